@@ -81,6 +81,7 @@ func TestClientCheckFaults(t *testing.T) {
 			}
 		}, 0, "node1", ""},
 		{"one node", Options{Failback: true}, func(w *World) { w.setUnreachable(0) }, 1, "node2", reason.ClientCheckFailedHere},
+		{"one node, with a connection drain", Options{ConnectionDrain: 8 * time.Second}, func(w *World) { w.setUnreachable(0) }, 1, "node2", reason.ClientCheckFailedHere},
 		{"two nodes", Options{}, func(w *World) { w.setUnreachable(0, 1) }, 2, "node3", reason.ClientCheckFailedHere},
 		{"all nodes", Options{Failback: true}, func(w *World) { w.setUnreachable(0, 1, 2) }, 2, "node3", reason.ClientCheckExhausted},
 		{"all nodes, with elections and restarts", Options{}, func(w *World) {

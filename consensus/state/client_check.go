@@ -13,8 +13,7 @@ import (
 
 // Limits on client checks.
 const (
-	MaxClientChecks        = 256  // groups with a client check, which keeps the nodes' reports small
-	MaxClientCheckCount    = 1000 // ClientCheck.Fall and ClientCheck.Rise
+	MaxClientChecks        = 256 // groups with a client check, which keeps the nodes' reports small
 	MinClientCheckInterval = 100 * time.Millisecond
 )
 
@@ -38,6 +37,17 @@ type ClientCheck struct {
 	// Grace is how long after a start a node ignores failed probes, so that routers and load balancers can
 	// converge. It ends with the node's first successful probe.
 	Grace time.Duration `json:"grace"`
+}
+
+// Host returns the host name or IP address in c.Target.
+func (c *ClientCheck) Host() string {
+	host, _, _ := strings.Cut(c.Target, "/")
+	if rest, isIPv6 := strings.CutPrefix(host, "["); isIPv6 {
+		host, _, _ = strings.Cut(rest, "]")
+		return host
+	}
+	host, _, _ = strings.Cut(host, ":")
+	return host
 }
 
 // SameProbe reports whether c and o make the same probes, regardless of their schedules. Either may be nil, which
@@ -158,8 +168,8 @@ func checkClientChecks(c *Config) error {
 		case x.Interval < MinClientCheckInterval || x.Interval > MaxTimeout || x.Timeout <= 0 || x.Timeout > MaxTimeout || x.Grace < 0 || x.Grace > MaxTimeout:
 			return fmt.Errorf("group %s: client_check needs an interval of at least %v and a timeout, and none of its times may exceed %v",
 				g.Name, MinClientCheckInterval, MaxTimeout)
-		case min(x.Fall, x.Rise) < 1 || max(x.Fall, x.Rise) > MaxClientCheckCount:
-			return fmt.Errorf("group %s: fall and rise of client_check must be 1 to %d", g.Name, MaxClientCheckCount)
+		case min(x.Fall, x.Rise) < 1 || max(x.Fall, x.Rise) > MaxCheckStreak:
+			return fmt.Errorf("group %s: fall and rise of client_check must be 1 to %d", g.Name, MaxCheckStreak)
 		}
 	}
 	return nil

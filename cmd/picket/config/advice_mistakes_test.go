@@ -98,6 +98,7 @@ func specimens() []specimen {
 		resourceSpecimen("- postgresql: 15/main", "  max_loss: 16MB"),
 		resourceSpecimen("- follow: https://127.0.0.1:8008/primary", "  ca: /etc/picket/ca.pem", "  expect: primary"),
 		groupSpecimen("nodes: [node1, node2]", "checks:", "  - tcp: 127.0.0.1:80", "    precondition: true"),
+		groupSpecimen("nodes: [node1, node2]", "client_check:", "  tcp: 192.168.60.200:80", "  grace: 10s"),
 		checkSpecimen("- http: https://127.0.0.1/health", "  method: POST", "  status: 200", "  expect_regex: ^ok", "  redirects: true",
 			"  ca_file: /etc/picket/ca.pem", "  server_name: www.example.org", "  cert_file: /etc/picket/c.pem", "  key_file: /etc/picket/c.key",
 			"  headers:", "    X-Site:", "      file: /etc/picket/site"),

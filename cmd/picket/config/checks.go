@@ -24,20 +24,35 @@ const (
 // commonCheckKeys are the keys of a check that relate it to its group. The kinds read all other keys.
 var commonCheckKeys = []string{"name", "precondition", "clone", "on_fail", "service", "start_timeout"}
 
+// checkSyntax describes a mapping that configures one probe.
+type checkSyntax struct {
+	kinds []kind.Kind
+	// kindNames are the keys that select the kind, common are those that the kinds do not read, and keys are all keys.
+	kindNames, common []string
+	keys              keySet
+	// example and twoKindsAdvice appear in error messages.
+	example, twoKindsAdvice string
+}
+
+func newCheckSyntax(list []kind.Kind, common []string, example, twoKindsAdvice string, hints map[string]string) checkSyntax {
+	s := checkSyntax{kinds: list, common: common, keys: keySet{hints: hints}, example: example, twoKindsAdvice: twoKindsAdvice}
+	for _, k := range list {
+		s.kindNames = append(s.kindNames, k.Name)
+		s.keys.known = append(s.keys.known, k.Keys...)
+	}
+	s.keys.known = slices.Concat(s.kindNames, slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.keys.known, common)))))
+	return s
+}
+
+// checkSyntaxOfEntries describes an entry of "checks".
+var checkSyntaxOfEntries = newCheckSyntax(kinds.Checks, commonCheckKeys, checkExample, "split it into two entries", map[string]string{
+	"monitor": "the schedule of a check has the keys 'interval' and 'timeout'",
+	"weight":  "to keep the group running when the check fails on every node, give the check 'clone: true'",
+	"body":    "the key for the body of a request is 'send', and the key for text in the response is 'expect'",
+})
+
 // checkKindNames are the keys that select the kind of a check, and checkKeys are all keys of a check.
-var checkKindNames, checkKeys = func() (names []string, keys keySet) {
-	for _, k := range kinds.Checks {
-		names = append(names, k.Name)
-		keys.known = append(keys.known, k.Keys...)
-	}
-	keys.known = slices.Concat(names, slices.Compact(slices.Sorted(slices.Values(slices.Concat(keys.known, commonCheckKeys)))))
-	keys.hints = map[string]string{
-		"monitor": "the schedule of a check has the keys 'interval' and 'timeout'",
-		"weight":  "to keep the group running when the check fails on every node, give the check 'clone: true'",
-		"body":    "the key for the body of a request is 'send', and the key for text in the response is 'expect'",
-	}
-	return names, keys
-}()
+var checkKindNames, checkKeys = checkSyntaxOfEntries.kindNames, checkSyntaxOfEntries.keys
 
 // checkOnlyKeys are the keys that indicate a check wherever they appear.
 var checkOnlyKeys = []string{"http", "tcp", "command", "method", "status", "headers", "send", "expect_regex", "redirects", "server_name",
@@ -90,23 +105,24 @@ func (r *clusterReader) readChecks(g *state.GroupConfig, f field, valid bool) {
 	g.Resources = slices.Concat(before, g.Resources, after)
 }
 
-// readCheck reads one entry of a "checks" list and reports whether it is valid.
-func (r *clusterReader) readCheck(g *state.GroupConfig, n ast.Node) (res state.ResourceConfig, ok bool) {
-	subject, errsBefore := "a check of group "+string(g.Name), len(r.errs)+r.omittedErrs
+// readProbe lets the kind that the mapping n selects read its keys. It returns the keys in syntax.common unread, and
+// reports whether there was no error.
+func (r *clusterReader) readProbe(subject string, n ast.Node, syntax checkSyntax) (res state.ResourceConfig, common map[string]field, ok bool) {
+	errsBefore := len(r.errs) + r.omittedErrs
 	failed := func() bool { return len(r.errs)+r.omittedErrs > errsBefore }
 	var chosen []kind.Kind
-	known := checkKeys
-	for _, k := range kinds.Checks {
+	known := syntax.keys
+	for _, k := range syntax.kinds {
 		if slices.Contains(mappingKeys(n), k.Name) {
-			chosen, known.suggestable = append(chosen, k), slices.Concat([]string{k.Name}, k.Keys, commonCheckKeys)
+			chosen, known.suggestable = append(chosen, k), slices.Concat([]string{k.Name}, k.Keys, syntax.common)
 		}
 	}
 	var own []field
-	common := map[string]field{}
-	for _, f := range r.readMapping(n, subject, checkExample) {
+	common = map[string]field{}
+	for _, f := range r.readMapping(n, subject, syntax.example) {
 		switch {
 		case !r.checkKey(f, subject, known):
-		case slices.Contains(commonCheckKeys, f.name):
+		case slices.Contains(syntax.common, f.name):
 			common[f.name] = f
 		default:
 			own = append(own, f)
@@ -114,14 +130,22 @@ func (r *clusterReader) readCheck(g *state.GroupConfig, n ast.Node) (res state.R
 	}
 	switch r.hasUnknownKey = failed(); {
 	case len(chosen) > 1:
-		r.fail(n, "split it into two entries", "%s has two kinds, '%s' and '%s'", subject, chosen[0].Name, chosen[1].Name)
+		r.fail(n, syntax.twoKindsAdvice, "%s has two kinds, '%s' and '%s'", subject, chosen[0].Name, chosen[1].Name)
 	case len(chosen) == 1:
 		k := chosen[0]
 		k.Read(r.newKindEntry(subject, n, own, append([]string{k.Name}, k.Keys...), func(f field) { r.failKeyOfOtherKind(subject, f, k.Name) }), &res)
 	case !failed():
-		r.fail(n, "write "+checkExample, "%s does not specify its kind with one of the keys %s", subject, strings.Join(checkKindNames, ", "))
+		r.fail(n, "write "+syntax.example, "%s does not specify its kind with one of the keys %s", subject, strings.Join(syntax.kindNames, ", "))
 	}
-	if failed() {
+	return res, common, !failed()
+}
+
+// readCheck reads one entry of a "checks" list and reports whether it is valid.
+func (r *clusterReader) readCheck(g *state.GroupConfig, n ast.Node) (res state.ResourceConfig, ok bool) {
+	subject, errsBefore := "a check of group "+string(g.Name), len(r.errs)+r.omittedErrs
+	failed := func() bool { return len(r.errs)+r.omittedErrs > errsBefore }
+	res, common, ok := r.readProbe(subject, n, checkSyntaxOfEntries)
+	if !ok {
 		return res, false
 	}
 	// The ID includes the group, because several groups may check the same target.

@@ -198,6 +198,7 @@ type clusterReader struct {
 	// totalResources counts the resources of all groups, and constraintRefs counts the group names in all
 	// constraints. The other two fields are their limits.
 	totalResources, constraintRefs, maxTotalResources, maxConstraintRefs int
+	clientChecks                                                         int // number of groups with a client check
 }
 
 // nodeRef is one entry in a group's list of nodes.

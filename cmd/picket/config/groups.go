@@ -23,7 +23,7 @@ const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 
 var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
-		"parallel", "restarts", "on_stop_fail", "connection_drain", "proof", "start", "beside", "checks"},
+		"parallel", "restarts", "on_stop_fail", "connection_drain", "proof", "start", "beside", "checks", "client_check"},
 	planned: []string{"failure_limit", "managed"},
 	hints:   map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint},
 }
@@ -43,6 +43,7 @@ func (r *clusterReader) readGroups(f field) {
 		}
 	}
 	sort.Slice(r.cfg.Groups, func(i, j int) bool { return r.cfg.Groups[i].Name < r.cfg.Groups[j].Name })
+	r.warnAboutClientChecks()
 	if r.totalResources > r.maxTotalResources {
 		r.fail(f.key, "remove resources that are not needed, or split the cluster in two",
 			"the groups have %d resources in total, but the maximum is %d", r.totalResources, r.maxTotalResources)
@@ -95,6 +96,8 @@ func (r *clusterReader) readGroup(f field) {
 			g.Resources = r.readResources(subject, k)
 		case "checks":
 			checks = k
+		case "client_check":
+			g.ClientCheck, r.astNodes["client_check/"+f.name] = r.readClientCheck(subject, k), k.key
 		case "with", "apart", "after", "beside":
 			r.readConstraint(&g, k)
 		}

@@ -26,6 +26,21 @@ func checkJSONSchema() *jsonSchema {
 	return jsonTypedEntry("check", entries)
 }
 
+// clientCheckJSONSchema returns the schema of "client_check".
+func clientCheckJSONSchema() *jsonSchema {
+	common := jsonProperties{
+		"grace": jsonDuration("How long after a start failed probes are ignored, so that routers and load balancers can converge.",
+			0, state.MaxTimeout).withDefault(defaultClientCheckGrace).named("client-check-grace"),
+	}
+	probes, entries := probeJSONProperties(), jsonProperties{}
+	for _, name := range clientCheckSyntax.kindNames {
+		entries[name] = jsonMapping("", mergeKeys(common, probes[name]))
+	}
+	entry := jsonTypedEntry("client-check", entries)
+	entry.target.Description = "A probe of the service address that the other nodes make. The group moves if most of them fail."
+	return entry
+}
+
 // probeJSONProperties returns the keys that each kind of check reads itself.
 func probeJSONProperties() map[string]jsonProperties {
 	schedule := jsonProperties{

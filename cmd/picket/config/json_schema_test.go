@@ -54,6 +54,10 @@ func TestJSONSchemaKeys(t *testing.T) {
 	for _, k := range kinds.Checks {
 		parsers = append(parsers, slices.Concat([]string{k.Name}, k.Keys, commonCheckKeys))
 	}
+	parsers = append(parsers, clientCheckSyntax.kindNames)
+	for _, k := range clientCheckSyntax.kinds {
+		parsers = append(parsers, slices.Concat([]string{k.Name}, k.Keys, clientCheckSyntax.common))
+	}
 	for _, k := range devices.All {
 		parsers = append(parsers, slices.Concat([]string{k.Name, "level"}, k.Keys))
 	}

@@ -35,7 +35,8 @@ var (
 		}},
 	}}
 	groupSchema = &schema{keys: groupKeys.known, children: map[string]*schema{
-		"checks": {isList: true, keys: checkKeys.known, kindKeys: checkKindNames, children: map[string]*schema{"headers": paramsSchema}},
+		"checks":       {isList: true, keys: checkKeys.known, kindKeys: checkKindNames, children: map[string]*schema{"headers": paramsSchema}},
+		"client_check": {keys: clientCheckSyntax.keys.known, children: map[string]*schema{"headers": paramsSchema}},
 		"resources": {isList: true, keys: resourceKeys.known, kindKeys: resourceKindNames, children: map[string]*schema{
 			"params": paramsSchema,
 			"monitor": {keys: monitorKeys.known, children: map[string]*schema{

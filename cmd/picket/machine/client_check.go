@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -33,7 +31,7 @@ func (insp *Inspector) ProbeService(ctx context.Context, a core.ProbeService) co
 	defer done()
 	// The two run concurrently, so that a slow name server does not use up the probe's timeout twice.
 	route := make(chan error, 1)
-	go func() { route <- checkRouteToService(ctx, c.Target) }()
+	go func() { route <- checkRouteToService(ctx, c.Host()) }()
 	err = check.Monitor(ctx)
 	switch noRoute := <-route; {
 	case noRoute != nil:
@@ -46,12 +44,10 @@ func (insp *Inspector) ProbeService(ctx context.Context, a core.ProbeService) co
 	return core.ServiceProbed{Token: a.Token}
 }
 
-// checkRouteToService returns an error unless this node can send a packet to the host of target, and that host is
+// checkRouteToService returns an error unless this node can send a packet to host, and host is
 // another machine. The probe's own error cannot show that, because a router that has no route to the service causes
 // the same error as a missing local route. Connecting a UDP socket sends nothing.
-func checkRouteToService(ctx context.Context, target string) error {
-	hostPort, _, _ := strings.Cut(target, "/")
-	host := (&url.URL{Host: hostPort}).Hostname()
+func checkRouteToService(ctx context.Context, host string) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "udp", net.JoinHostPort(host, "9"))
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err

@@ -95,6 +95,14 @@ type (
 			Text   string `json:"text"`
 			Action string `json:"action"`
 		} `json:"reason"`
+		ClientCheck struct {
+			Moves   int      `json:"moves"`
+			Probers []Prober `json:"probers"`
+		} `json:"client_check"`
+	}
+	// Prober is one node's result of a group's client check.
+	Prober struct {
+		State string `json:"state"`
 	}
 	// Event is one line of "picket events --json". Index is 0 if the event is not a Raft log entry.
 	Event struct {

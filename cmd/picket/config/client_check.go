@@ -1,0 +1,69 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/kinds"
+)
+
+// defaultClientCheckGrace is enough for BGP, and for a load balancer with the usual health check settings, to find a
+// group's new node.
+const defaultClientCheckGrace = 30 * time.Second
+
+// clientCheckSyntax describes the value of "client_check". A command would run on the probing node, where it says
+// nothing about the path to the service unless it contacts it, so only the kinds with an address are allowed.
+var clientCheckSyntax = newCheckSyntax(
+	slices.DeleteFunc(slices.Clone(kinds.Checks), func(k kind.Kind) bool { return k.Name == "command" }),
+	[]string{"grace"}, "'client_check: {http: http://192.168.60.200/health}'", "keep only one of them",
+	map[string]string{
+		"command": "a client check can use only 'http' or 'tcp'",
+		"on_fail": "a failed client check always moves the group",
+		"monitor": checkSyntaxOfEntries.keys.hints["monitor"],
+		"body":    checkSyntaxOfEntries.keys.hints["body"],
+	})
+
+// readClientCheck reads a group's "client_check". It returns nil if that is invalid.
+func (r *clusterReader) readClientCheck(group string, f field) *state.ClientCheck {
+	subject := "client_check of " + group
+	res, common, ok := r.readProbe(subject, f.val, clientCheckSyntax)
+	if !ok {
+		return nil
+	}
+	_, target, _ := strings.Cut(string(res.ID), ":")
+	c := &state.ClientCheck{
+		Probe: *res.Other, Target: target, Interval: res.Monitor, Timeout: res.MonitorTimeout,
+		Fall: res.Check.Fall, Rise: res.Check.Rise, Grace: defaultClientCheckGrace,
+	}
+	if grace, set := common["grace"]; set {
+		c.Grace = r.readDuration(grace, "grace of "+subject, defaultClientCheckGrace, 0, state.MaxTimeout)
+	}
+	if host := c.Host(); isOwnAddress(host) {
+		r.fail(f.val, "write the address that clients use, such as the group's virtual IP",
+			"%s probes %s, at which each node would reach itself and not the active node", subject, host)
+	}
+	if r.clientChecks++; r.clientChecks == state.MaxClientChecks+1 {
+		r.fail(f.key, "remove it from the groups that need it least", "more than %d groups have a client_check", state.MaxClientChecks)
+	}
+	return c
+}
+
+// isOwnAddress reports whether host means the local machine on every machine.
+func isOwnAddress(host string) bool {
+	a, err := netip.ParseAddr(host)
+	return strings.EqualFold(host, "localhost") || err == nil && (a.IsLoopback() || a.IsUnspecified())
+}
+
+// warnAboutClientChecks warns about client checks that cannot move their group.
+func (r *clusterReader) warnAboutClientChecks() {
+	for i := range r.cfg.Groups {
+		if g := &r.cfg.Groups[i]; g.ClientCheck != nil && len(g.With) > 0 {
+			r.warn(r.astNodes["client_check/"+string(g.Name)], "put it on group "+string(g.With[0])+" instead",
+				"the client_check of group %s can only report a failure, because the group cannot move without group %s", g.Name, g.With[0])
+		}
+	}
+}

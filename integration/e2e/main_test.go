@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/integration/harness/lbtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -50,6 +51,7 @@ var suite suiteConfig
 func TestMain(m *testing.M) {
 	netlab.Reexec()
 	runHelperProcess()
+	lbtest.RunHelper()
 	repeat := flag.Int("repeat", repeatFromEnv(), "how often each scene is played (or PICKET_STORIES_REPEAT)")
 	flag.Parse()
 	os.Exit(buildAndRun(m, *repeat))

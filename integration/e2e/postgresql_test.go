@@ -283,11 +283,12 @@ func testDBCrashAndRewind(s *dbScenario) {
 }
 
 // TestPostgreSQL checks that picket adopts a running database, switches it over, and fails it over when its
-// machine crashes.
+// machine crashes. It also puts the database behind HAProxy.
 func TestPostgreSQL(t *testing.T) {
 	db := newDBCluster(t, "node1", "node2", "node3")
 	db.runDBScenario("set-up", testDBSetup)
 	db.runDBScenario("move", testDBSwitchover)
+	db.runDBScenario("behind-haproxy", testDBBehindHAProxy)
 	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 }
 

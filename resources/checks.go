@@ -52,7 +52,7 @@ func (r *Runner) currentStartStage() int {
 // countProbe counts the result of a probe toward Rise or Fall, and reports whether the result decides the state of
 // the check. err is empty if the probe succeeded.
 func (e *entry) countProbe(err string) (decides bool) {
-	e.unsureCount = 0
+	e.unsureCount, e.doubted = 0, e.doubted && err != ""
 	failed, needed := e.state == StateFailed, e.spec.Check.Fall
 	if failed {
 		needed = e.spec.Check.Rise
@@ -62,7 +62,9 @@ func (e *entry) countProbe(err string) (decides bool) {
 		return true
 	}
 	if !failed {
-		e.err = ""
+		if e.err = ""; e.doubted {
+			e.err = err
+		}
 		if e.streak == 1 && !e.restart {
 			e.pendingReport = &ResourceState{ID: e.spec.ID, State: StateRunning, Err: fmt.Sprintf("%s (failed probe 1 of %d)", err, needed)}
 		}
@@ -93,4 +95,32 @@ func (r *Runner) abandonCheckStarts() {
 			r.opsToCancel[e.spec.ID], e.op = e.op.seq, nil
 		}
 	}
+}
+
+// VerifyHealth makes the health checks due now, because someone else has found the group not to be working. Until a
+// built-in check has had a successful probe, its failed or slow probes are a Problem even below Fall.
+func (r *Runner) VerifyHealth(now time.Duration) {
+	r.ScheduleMonitorsWithin(now, 0)
+	for _, e := range r.entries {
+		// Only the first probe of a series may be early, or the service would get less time than Fall allows it.
+		if e.doubted = e.isCheck() && e.state == StateRunning; e.doubted && e.streak == 0 {
+			e.nextCheckAt = min(e.nextCheckAt, r.now)
+		}
+	}
+}
+
+// minSlowProbe is the shortest time after which a pending probe supports a doubt.
+const minSlowProbe = 200 * time.Millisecond
+
+// supportsDoubt reports whether a check that VerifyHealth has put in doubt may be on its way to Fall.
+func (e *entry) supportsDoubt(now time.Duration) bool {
+	return e.doubted && (e.streak > 0 || e.hasPending(OpMonitor) && now-e.checkBeganAt > max(minSlowProbe, 2*e.checkDuration))
+}
+
+// MayBeFailing reports whether a started resource for which counts returns true has failed, or has an inconclusive health
+// check that can end in a failure.
+func (r *Runner) MayBeFailing(counts func(ids.Resource) bool) bool {
+	return slices.ContainsFunc(r.entries, func(e *entry) bool {
+		return e.isStarted() && (e.state == StateFailed || e.isCheckInconclusive(r.now) && !e.notQueried) && counts(e.spec.ID)
+	})
 }

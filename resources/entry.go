@@ -41,6 +41,8 @@ type entry struct {
 	notQueried               bool // the latest check did not reach the service
 	// streak counts the consecutive probes of a built-in check that contradict its state.
 	streak int
+	// doubted is set from Runner.VerifyHealth until the next successful probe of a built-in check.
+	doubted bool
 	// checkBeganAt is when the latest check began or, during a series of inconclusive checks, when the first of
 	// them began. checkDuration is how long the last successful check took, measured from checkBeganAt.
 	checkBeganAt, checkDuration time.Duration

@@ -91,7 +91,7 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 }
 
 // isCheckInconclusive reports whether the last health check was inconclusive, or whether the pending one has
-// taken longer than both unsureRetryDelay and twice the duration of the last successful check.
+// taken longer than both unsureRetryDelay and twice the duration of the last successful check. See also supportsDoubt.
 func (e *entry) isCheckInconclusive(now time.Duration) bool {
-	return e.unsureCount > 0 || e.hasPending(OpMonitor) && now-e.checkBeganAt > max(unsureRetryDelay, 2*e.checkDuration)
+	return e.unsureCount > 0 || e.supportsDoubt(now) || e.hasPending(OpMonitor) && now-e.checkBeganAt > max(unsureRetryDelay, 2*e.checkDuration)
 }

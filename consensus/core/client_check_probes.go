@@ -51,6 +51,7 @@ type probeRun struct {
 	token               uint64 // of the probe in progress, or 0
 	sentAt, nextAt      time.Duration
 	graceUntil          time.Duration
+	failingSince        time.Duration // when the first of the consecutive failed probes began
 	outcome             plan.ProbeOutcome
 	successes, failures int // consecutive probes with the same result
 	why                 string
@@ -78,6 +79,9 @@ func (p *serviceProbe) record(e ServiceProbed) {
 	case e.Local:
 		p.successes, p.failures, p.outcome, p.why = 0, 0, plan.ProbeUnavailable, truncateError(e.Err)
 	default:
+		if p.failures == 0 {
+			p.failingSince = p.sentAt
+		}
 		p.successes, p.failures, p.why = 0, p.failures+1, truncateError(e.Err)
 		if p.failures >= p.conf.Fall {
 			p.outcome = plan.ProbeUnreachable
@@ -88,8 +92,12 @@ func (p *serviceProbe) record(e ServiceProbed) {
 	}
 }
 
-// compare takes note of another node's result for the same group.
+// compare takes note of another node's result for the same group. A success means nothing until that node has had the
+// time to begin a probe after this node's first failure, and to see it time out.
 func (p *serviceProbe) compare(other plan.ProbeResult) {
+	if p.sentAt-p.failingSince < p.conf.Interval+p.conf.Timeout {
+		return
+	}
 	if other.Run == p.run && other.Outcome == plan.ProbeReachable && !other.LatestFailed && p.failures >= p.conf.Fall {
 		p.otherSucceeded = true
 	}

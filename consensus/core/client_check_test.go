@@ -179,3 +179,30 @@ func TestOwnerChecksItselfWhenProbesFail(t *testing.T) {
 		wantCount(t, "health checks after a report", monitors, want)
 	}
 }
+
+// TestSlowerProberDoesNotContradict checks that a node whose probes fail at once is not discounted because another node
+// repeats its last success while its own probe is waiting for the timeout.
+func TestSlowerProberDoesNotContradict(t *testing.T) {
+	b := newProber(t)
+	b.c.clients.probes[0].conf.Timeout = 10 * secs
+	b.answerProbes("s")
+	for range 10 {
+		b.reportProbe("n3", plan.ProbeReachable)
+		b.answerProbes("f")
+	}
+	if b.ownResult().Discounted {
+		t.Error("the node is discounted")
+	}
+}
+
+// TestProbesWaitForGroupWithAddress checks that a group is not blamed while the colocated group that has the probed address is down.
+func TestProbesWaitForGroupWithAddress(t *testing.T) {
+	b := newProber(t)
+	b.configureWeb("ip1 clientcheck=10.9.0.2:80\ngroup www n1,n2 ip2 with=web\ngroup xmpp n1,n2 ip3 with=web")
+	for _, line := range []string{"grant www n2", "started www", "restart www", "released www"} {
+		b.commit(line)
+		if probes := len(b.c.clients.localResults()) > 0; probes != (line == "started www") {
+			t.Errorf("after %q, probes=%t", line, probes)
+		}
+	}
+}

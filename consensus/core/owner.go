@@ -366,7 +366,7 @@ func (o *owner) expediteHealthChecks() {
 // checkHealthNow runs the health checks of a group without waiting for their interval, if the group runs here.
 func (o *owner) checkHealthNow(name ids.Group) {
 	if l := o.byName[name]; l != nil {
-		l.runner.ScheduleMonitorsWithin(o.now, 0)
+		l.runner.VerifyHealth(o.now)
 		l.steady = false
 	}
 }

@@ -3,7 +3,9 @@ package core
 import (
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -33,6 +35,9 @@ func (o *owner) activities() []plan.GroupActivity {
 			Unasked:    x.Unasked,
 			For:        o.now - x.Since,
 			Incomplete: l.firstStoppedAt != 0,
+		}
+		if g := o.st.Group(l.name); x.Op == resources.OpMonitor && o.st.ClientCheckRun(l.name) != 0 {
+			d.Tolerated = !l.runner.MayBeFailing(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore })
 		}
 		// A group that an earlier process left running keeps serving while it is being adopted.
 		if l.leftover && x.Op != resources.OpStop {

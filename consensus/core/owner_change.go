@@ -186,6 +186,10 @@ func (o *owner) stepAddedResources(l *localGroup, g *state.Group) {
 		key := "added/" + string(l.name) + "/" + string(a.Resource)
 		switch r := all[i]; {
 		case r.State == resources.StateStarting || r.State == resources.StateStopping:
+			if t, ok := l.retries[a.Resource]; ok && slices.ContainsFunc(l.held, func(c state.ResourceConfig) bool { return c.ID == r.ID && c.IsCheck() }) {
+				// A failing check uses its whole start timeout. The delay follows it, so that the other additions get a turn.
+				l.retries[a.Resource] = startRetry{t.count, o.now + plan.StartRetryDelay(t.count)}
+			}
 			return
 		case r.State == resources.StateRunning:
 			delete(l.retries, a.Resource)

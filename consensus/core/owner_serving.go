@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -176,6 +177,9 @@ func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
 	return !slices.ContainsFunc(l.held, func(r state.ResourceConfig) bool {
 		if !r.RunsEverywhere() || g.FindAdded(r.ID) != nil {
 			return false
+		}
+		if r.IsCheck() && (g.Phase != state.PhaseRevoked || g.Why.Code != reason.CopyFailed) {
+			return false // A cloned check only selects the node. The group serves here until another node is better.
 		}
 		c := o.st.LatestReplicaReport(r.ID, o.opt.Self)
 		return c != nil && c.Is != state.CopyReady

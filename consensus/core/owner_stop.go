@@ -14,7 +14,7 @@ import (
 // clients cannot use it here, since that would only lengthen the outage.
 func (o *owner) beginOrderedStop(l *localGroup, g *state.Group) {
 	switch g.Why.Code {
-	case reason.MonitorFailed, reason.StopFailed, reason.NoCarrier, reason.NicGone, reason.NicUnheard, reason.ReachesLess:
+	case reason.MonitorFailed, reason.StopFailed, reason.NoCarrier, reason.NicGone, reason.NicUnheard, reason.ReachesLess, reason.ClientCheckFailed:
 		o.beginStop(l, g.Why)
 	default:
 		o.beginPlannedStop(l, g.Why)

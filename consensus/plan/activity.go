@@ -23,6 +23,9 @@ type GroupActivity struct {
 	// Unasked is true if the health check could not query the service, but the kernel shows that the service is
 	// running.
 	Unasked bool `json:"unasked,omitempty"`
+	// Tolerated is true if the group's failure policy will respond to none of its current problems, however long they
+	// last. It is set only for a group with a client check.
+	Tolerated bool `json:"tolerated,omitempty"`
 	// Incomplete is true if a stop has already removed at least one resource of the group.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Inherited is true if the report came from the owner's previous daemon process.

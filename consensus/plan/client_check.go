@@ -87,7 +87,7 @@ type clientTally struct {
 // because the group's failure policy decides the response to a fault that the owner has noticed.
 func tallyClientCheck(s *state.State, f Facts, v nodeViews, g *state.Group) (t clientTally) {
 	results := f.ClientCheckResults(s, g.Name)
-	if len(results) == 0 || f.activity(g) != nil {
+	if d := f.activity(g); len(results) == 0 || d != nil && !d.Tolerated {
 		return t
 	}
 	possible := 0 // the nodes that could be probers if all were up

@@ -28,6 +28,8 @@ type placement struct {
 	verdicts       []Verdict
 	connectivity   *connectivityRanking
 	clients        clientTally
+	// checksWaivedOn is a node that its cloned health checks do not exclude (see nodeLeftInVain).
+	checksWaivedOn ids.Node
 	// failbackPending is what must still be shown about the best node before the group may fail back to it.
 	failbackPending string
 	// reportsOverdue is true if the group has had no owner for at least ReplicaReportTimeout.
@@ -61,6 +63,10 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 			}
 			r.fillAvoidedAndDisplaced(out, i)
 			p.chooseNode(s, f, v, reserved, r, out, i)
+			if p.checksWaivedOn = p.nodeLeftInVain(&s); p.checksWaivedOn != "" {
+				p.verdicts, p.needsDrainedNode = nil, false
+				p.chooseNode(s, f, v, reserved, r, out, i)
+			}
 		}
 		if g := p.group; (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && v.canRevoke(g) {
 			p.releaseReason = p.findReleaseReason(s, f, v.get(g.Owner.Node), reserved, r, out, i)

@@ -33,6 +33,7 @@ func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
 		switch c := s.LatestReplicaReport(r.ID, n); {
 		case p.reportsOverdue && r.Copies == state.Promoted && c != nil && c.Is == state.CopyReady && c.After != p.group.LastEpoch:
 			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
+		case r.IsCheck() && n == p.checksWaivedOn:
 		case c == nil && owns, c != nil && c.Is == state.CopyReady:
 		case owns && r.Copies == state.Cloned && c.Is == state.CopyBusy: // The clone is new and about to start.
 		case c == nil:
@@ -44,6 +45,20 @@ func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
 		}
 	}
 	return reason.Reason{}
+}
+
+// nodeLeftInVain returns the node that the group has left because of a cloned health check, if no node can take the group
+// now. Otherwise it returns "". The nodes notice a common fault at different moments, and a check that fails on all of
+// them must not keep the group down just because the owner was first.
+func (p *placement) nodeLeftInVain(s *state.State) ids.Node {
+	if why := p.group.Why; p.group.Epoch == 0 && p.best.IsZero() && why.Code == reason.CopyFailed {
+		for r := range s.Config.RequiredReplicas(p.conf) {
+			if r.IsCheck() && string(r.ID) == why.Get("resource") {
+				return ids.Node(why.Get("node"))
+			}
+		}
+	}
+	return ""
 }
 
 // stoppedCloneReason returns a reason that names a stopped group whose clones this group needs, or the zero

@@ -80,7 +80,7 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 	switch g.Phase {
 	case state.PhaseStarted:
 		why := p.ownershipReason(&s)
-		if activity != nil {
+		if activity != nil && !p.clients.unreachable {
 			return activity.groupStatus(g)
 		}
 		if !p.releaseWait.IsZero() {

@@ -27,7 +27,13 @@ var clientCheckMutants = []mutant{
 	{"client check: the result of an earlier start counts", []sourceEdit{
 		{"plan/client_check.go", "x.Group == name && x.Run == run &&", "x.Group == name &&"}}, 0, caughtByPlan},
 	{"client check: a group moves although its owner has noticed the fault", []sourceEdit{
-		{"plan/client_check.go", "if len(results) == 0 || f.activity(g) != nil {", "if len(results) == 0 {"}}, 0, caughtByPlan},
+		{"plan/client_check.go", "d != nil && !d.Tolerated {", "d != nil && false {"}}, 0, caughtByPlan},
+	{"client check: an ignored local failure prevents the move", []sourceEdit{
+		{"core/owner_activity.go", "return g.OnFail(id) != state.OnFailIgnore", "return g != nil"}}, 0, caughtByCore},
+	{"client check: the owner's built-in checks get no say", []sourceEdit{
+		{"core/owner.go", "l.runner.VerifyHealth(o.now)", "l.runner.ScheduleMonitorsWithin(o.now, 0)"}}, 0, caughtByCore},
+	{"client check: a group is blamed for the address of a group that is down", []sourceEdit{
+		{"state/client_check.go", "|| s.isProbedAddressDown(gc) {", "{"}}, 0, caughtByCore},
 	{"client check: an outdated report counts", []sourceEdit{
 		{"core/client_check.go", "|| c.exceededOrWake(r.receivedAt, clientCheckMaxAge) {", "{"}}, 0, caughtByCore},
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -40,8 +41,11 @@ type ClientCheck struct {
 }
 
 // Host returns the host name or IP address in c.Target.
-func (c *ClientCheck) Host() string {
-	host, _, _ := strings.Cut(c.Target, "/")
+func (c *ClientCheck) Host() string { return TargetHost(c.Target) }
+
+// TargetHost returns the host in the target of an HTTP or TCP check, which may also have a port and a path.
+func TargetHost(target string) string {
+	host, _, _ := strings.Cut(target, "/")
 	if rest, isIPv6 := strings.CutPrefix(host, "["); isIPv6 {
 		host, _, _ = strings.Cut(rest, "]")
 		return host
@@ -90,14 +94,40 @@ func (f *ClientFailures) retain(keep func(ids.Node) bool) {
 }
 
 // ClientCheckRun identifies the current start of a group under the current configuration. The result of a probe
-// applies only to the run that it observed. ClientCheckRun returns 0 if the group has no client check, or is not
-// running undisturbed according to the Raft log.
+// applies only to the run that it observed. ClientCheckRun returns 0 if the group has no client check, or if it or
+// the group with the probed address is not running undisturbed according to the Raft log.
 func (s *State) ClientCheckRun(name ids.Group) uint64 {
 	g, gc := s.Group(name), s.Config.Group(name)
-	if g == nil || gc == nil || gc.ClientCheck == nil || !s.IsRunning(g) || g.RestartAt != 0 || g.LapseAt != 0 || len(g.Dropped) > 0 {
+	if g == nil || gc == nil || gc.ClientCheck == nil || !s.runsUndisturbed(g) || s.isProbedAddressDown(gc) {
 		return 0
 	}
 	return max(g.StartedAt, s.Revision)
+}
+
+func (s *State) runsUndisturbed(g *Group) bool {
+	return s.IsRunning(g) && g.RestartAt == 0 && g.LapseAt == 0 && len(g.Dropped) == 0
+}
+
+// isProbedAddressDown reports whether the client check of gc probes the virtual IP of a group that is not running
+// undisturbed. That is usually a group that is colocated with gc, and moving gc would not bring the address back.
+func (s *State) isProbedAddressDown(gc *GroupConfig) bool {
+	addr, err := netip.ParseAddr(gc.ClientCheck.Host())
+	if err != nil || gc.HasAddress(addr) {
+		return false
+	}
+	for i := range s.Groups {
+		if g := &s.Groups[i]; !s.runsUndisturbed(g) {
+			if conf := s.Config.Group(g.Name); conf != nil && conf.HasAddress(addr) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// HasAddress reports whether addr is one of the group's virtual IPs.
+func (g *GroupConfig) HasAddress(addr netip.Addr) bool {
+	return slices.ContainsFunc(g.Resources, func(r ResourceConfig) bool { return r.IP != nil && r.IP.Prefix.Addr() == addr.WithZone("") })
 }
 
 // recordStart begins a new run of a group that has a client check.

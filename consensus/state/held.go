@@ -95,15 +95,18 @@ func SameParameters(a, b ResourceConfig) bool {
 }
 
 // DefiningFields returns r with only the fields that define the object on the machine. It clears the health check
-// settings, the timeouts, OnFail and Twice.
+// settings, the timeouts, OnFail and Twice. A built-in check keeps OnFailIgnore, because it starts without passing, and
+// must therefore go on trial when its failures begin to count.
 func (r ResourceConfig) DefiningFields() ResourceConfig {
 	r.Monitor = 0
 	r.MonitorTimeout = 0
 	r.StartTimeout = 0
 	r.StopTimeout = 0
 	r.Deep = nil
+	if !r.IsCheck() || r.OnFail != OnFailIgnore {
+		r.OnFail = ""
+	}
 	r.Check = nil
-	r.OnFail = ""
 	r.Twice = false
 	return r
 }

@@ -16,6 +16,8 @@ const (
 	NamedSecret   = "a value whose name suggests a secret"
 	Credentials   = "credentials in a URL or an HTTP header"
 	WebhookPath   = "the path of a webhook URL"
+	// ClientPassword describes the ways in which health checks commonly log in to a service.
+	ClientPassword = "a password for a client program or protocol"
 	// WitnessCode describes the last part of picket:HOST/NAME/CODE.
 	WitnessCode = "a witness enrollment code"
 )
@@ -27,6 +29,10 @@ const (
 		`(?:pass|pwd|[_-]pw|psk|\bcred)(?:[_-]?file)?|(?:key|identity|url|header)[_-]?file)`
 	// valueExpr matches a single word or a quoted string, including one whose quotes a log has escaped.
 	valueExpr = `("(?:[^"\\\n]|\\.)*"|'(?:[^'\n]|'')*'|\\"[^\n]*?\\"|\S+)`
+	// argumentsExpr matches what lies between a program and one of its options, in a command line or in a list.
+	argumentsExpr = `["']?,?[ \t](?:[^\n|;&]*?[ \t])?["']?`
+	// literalExpr matches an argument that does not begin with a shell expansion.
+	literalExpr = `("[^"$\n][^"\n]*"|'[^'\n]+'|[^\s$"'\\,]\S*)`
 )
 
 var (
@@ -57,6 +63,14 @@ var (
 		{Credentials, regexp.MustCompile(`://[^\s/:@]*:([^\s/]+)@`)},
 		{Credentials, regexp.MustCompile(`B(?:earer|asic) ([\w.~+/=-]{8,})`)},
 	}
+	// clientPasswordPatterns capture a password in their first group.
+	clientPasswordPatterns = []*regexp.Regexp{
+		regexp.MustCompile(`(?:redis|valkey|keydb)-cli` + argumentsExpr + `-a["']?[ \t,]+` + literalExpr),
+		regexp.MustCompile(`(?:mysql|mariadb)(?:-?admin)?` + argumentsExpr + `-p` + literalExpr),
+		regexp.MustCompile(`curl` + argumentsExpr + `(?:-[fksSL]*u|--user["',\s])["', \t]*[^\s:]*:` + literalExpr),
+		regexp.MustCompile(`(?i)(?:^|[\n"']|\\n)(?:auth|pass) (?:[\w-]+ )?(\S+?)(?:\r|\\r)`),
+		regexp.MustCompile(`(?:^|[\n"'])AUTH (?:[\w-]+ )?([^\s\\]+)(?:\n|\\n)`),
+	}
 	urlPattern = regexp.MustCompile(`https?://[^\s/?#"']+/?([^\s"'\\]*[^\s"'\\,.:;)\]}])`)
 )
 
@@ -74,6 +88,7 @@ func IsSecretFile(name, value string) bool {
 // FindByPattern returns the parts of text that look like secrets, and the paths of the files that text names as
 // containing secrets.
 func FindByPattern(text string) (found []Match, files []string) {
+	found = FindClientPasswords(text)
 	for _, s := range secretPatterns {
 		for _, at := range s.find.FindAllStringSubmatchIndex(text, -1) {
 			found = append(found, trimDelimiters(text, Match{at[2], at[3], s.what}))
@@ -101,6 +116,16 @@ func FindByPattern(text string) (found []Match, files []string) {
 		}
 	}
 	return found, files
+}
+
+// FindClientPasswords returns the matches of FindByPattern that are a [ClientPassword].
+func FindClientPasswords(text string) (found []Match) {
+	for _, r := range clientPasswordPatterns {
+		for _, at := range r.FindAllStringSubmatchIndex(text, -1) {
+			found = append(found, trimDelimiters(text, Match{at[2], at[3], ClientPassword}))
+		}
+	}
+	return found
 }
 
 // trimDelimiters shrinks m to exclude the quotes around the value or, if it is not quoted, any trailing commas,

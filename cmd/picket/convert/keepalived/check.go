@@ -245,9 +245,9 @@ func (c *check) mayTestService() bool {
 // that address.
 func (c *check) probesAddressUnguarded(a netip.Addr) bool {
 	has := func(w string) bool {
-		return slices.Contains(strings.FieldsFunc(w, func(r rune) bool {
+		return slices.ContainsFunc(strings.FieldsFunc(w, func(r rune) bool {
 			return strings.ContainsRune("/[]@=", r) || a.Is4() && (r == ':' || r == 'h')
-		}), a.String())
+		}), func(part string) bool { b, err := netip.ParseAddr(part); return err == nil && b.WithZone("") == a })
 	}
 	return slices.ContainsFunc(c.commands, func(x shellCommand) bool { return slices.ContainsFunc(x, has) }) &&
 		!slices.ContainsFunc(c.commands, func(x shellCommand) bool { return x.runsProgram("ip", "ifconfig", "hostname") })

@@ -23,6 +23,9 @@ const (
 	maxCheckTimeout = 10 * time.Minute
 )
 
+// defaultCheckTimeout is the timeout of a built-in check that does not set one.
+const defaultCheckTimeout = 5 * time.Second
+
 // maxRiseTime limits how long 'rise' may delay the start of a group.
 const maxRiseTime = time.Minute
 
@@ -113,8 +116,8 @@ func (g *group) scheduleKeys(c *check) (keys []convert.Pair, riseTime time.Durat
 	interval := normalizeInterval(c.interval)
 	g.markCheckTimingUsed(c, "interval", interval)
 	keys = append(keys, convert.Pair{Key: "interval", Value: convert.FormatDuration(interval)})
-	if c.timeout > 0 {
-		timeout := min(normalizeInterval(c.timeout), maxCheckTimeout)
+	if c.timeout > 0 || interval > defaultCheckTimeout { // By default, keepalived allows a script its whole interval.
+		timeout := min(normalizeInterval(cmp.Or(c.timeout, interval)), maxCheckTimeout)
 		g.markCheckTimingUsed(c, "timeout", timeout)
 		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(timeout)})
 	}

@@ -27,6 +27,16 @@ func TestClientCheck(t *testing.T) {
 	tc := newCluster(t)
 	inbox := tc.startAlertReceiver()
 	tc.startWebServers()
+	tc.runScenario("a mistyped check is refused", func(s *scenario) {
+		s.pollUntil("the client is served", s.webServerAnswers)
+		s.writeNodeFile("node1", "/run/mistyped.yaml", clusterFile(s.Nodes, s.Witness, strings.Replace(clientCheckConfig, "/health", "/helth", 1)))
+		out, err := s.PicketQuiet(s.ctx, "node1", "apply", "/run/mistyped.yaml")
+		if s.must(err); out.Code == 0 || !strings.Contains(out.Stderr, "404") {
+			s.Errorf("apply exits with %d:\n%s%s", out.Code, out.Stdout, out.Stderr)
+		}
+		s.Log(out.Stderr)
+		s.assertNoOutage()
+	})
 	tc.runScenario("one prober", func(s *scenario) {
 		s.applyConfig(clusterFile(s.Nodes, s.Witness, clientCheckConfig))
 		s.awaitAllProbesSucceed()

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -34,7 +36,20 @@ type checkSyntax struct {
 	example, twoKindsAdvice string
 }
 
+const checkAddressHint = "the whole address is the value of 'http' (a URL) or of 'tcp' (HOST:PORT)"
+
+// probeHints holds the advice for keys that the checks of other programs have.
+var probeHints = map[string]string{
+	"monitor":  "the schedule of a check has the keys 'interval' and 'timeout'",
+	"body":     "the key for the body of a request is 'send', and the key for text in the response is 'expect'",
+	"retries":  "the key for the number of failed probes in a row is 'fall'",
+	"password": "an HTTP check reads its password from the file that 'password_file' names",
+	"type":     "remove it, because the key that holds the address, 'http' or 'tcp', selects the kind",
+	"host":     checkAddressHint, "address": checkAddressHint, "port": checkAddressHint, "path": checkAddressHint,
+}
+
 func newCheckSyntax(list []kind.Kind, common []string, example, twoKindsAdvice string, hints map[string]string) checkSyntax {
+	maps.Copy(hints, probeHints)
 	s := checkSyntax{kinds: list, common: common, keys: keySet{hints: hints}, example: example, twoKindsAdvice: twoKindsAdvice}
 	for _, k := range list {
 		s.kindNames = append(s.kindNames, k.Name)
@@ -46,9 +61,9 @@ func newCheckSyntax(list []kind.Kind, common []string, example, twoKindsAdvice s
 
 // checkSyntaxOfEntries describes an entry of "checks".
 var checkSyntaxOfEntries = newCheckSyntax(kinds.Checks, commonCheckKeys, checkExample, "split it into two entries", map[string]string{
-	"monitor": "the schedule of a check has the keys 'interval' and 'timeout'",
-	"weight":  "to keep the group running when the check fails on every node, give the check 'clone: true'",
-	"body":    "the key for the body of a request is 'send', and the key for text in the response is 'expect'",
+	"args":   "the arguments follow the program in the value of 'command'",
+	"grace":  "the key for the time that a service may take to become ready is 'start_timeout'",
+	"weight": "to keep the group running when the check fails on every node, give the check 'clone: true'",
 })
 
 // checkKindNames are the keys that select the kind of a check, and checkKeys are all keys of a check.
@@ -133,7 +148,9 @@ func (r *clusterReader) readProbe(subject string, n ast.Node, syntax checkSyntax
 		r.fail(n, syntax.twoKindsAdvice, "%s has two kinds, '%s' and '%s'", subject, chosen[0].Name, chosen[1].Name)
 	case len(chosen) == 1:
 		k := chosen[0]
-		k.Read(r.newKindEntry(subject, n, own, append([]string{k.Name}, k.Keys...), func(f field) { r.failKeyOfOtherKind(subject, f, k.Name) }), &res)
+		k.Read(r.newKindEntry(subject, n, own, append([]string{k.Name}, k.Keys...), func(f field) {
+			r.fail(f.key, r.adviceToRemove(f), "'%s' is not allowed in %s of kind '%s'", f.name, subject, k.Name)
+		}), &res)
 	case !failed():
 		r.fail(n, "write "+syntax.example, "%s does not specify its kind with one of the keys %s", subject, strings.Join(syntax.kindNames, ", "))
 	}
@@ -150,6 +167,7 @@ func (r *clusterReader) readCheck(g *state.GroupConfig, n ast.Node) (res state.R
 	}
 	// The ID includes the group, because several groups may check the same target.
 	_, name, _ := strings.Cut(string(res.ID), ":")
+	addr, _ := netip.ParseAddr(state.TargetHost(name))
 	if f, set := common["name"]; set {
 		if name, ok = r.readText(f, "name of "+subject, "a name such as api"); ok {
 			r.checkName(f.val, "", "check name", name)
@@ -157,6 +175,15 @@ func (r *clusterReader) readCheck(g *state.GroupConfig, n ast.Node) (res state.R
 	}
 	res.ID = ids.Resource(res.Kind() + ":" + string(g.Name) + ":" + name)
 	r.readCheckPolicy(g, subject, common, &res)
+	if !failed() && g.HasAddress(addr) && (res.Check.Precondition || res.RunsEverywhere()) {
+		// Such a check passes on every node while the group runs, so nothing else would reveal the mistake before a failover.
+		key := "precondition"
+		if res.RunsEverywhere() {
+			key = "clone"
+		}
+		r.fail(common[key].key, "remove '"+key+"', or probe the node's own service at a loopback address",
+			"group %s could never start or fail over, because this check must pass first and probes the group's own virtual IP %s", g.Name, addr)
+	}
 	return res, !failed()
 }
 
@@ -246,6 +273,32 @@ func riseTime(res *state.ResourceConfig) time.Duration {
 		return 0
 	}
 	return time.Duration(res.Check.Rise-1) * res.Monitor
+}
+
+// startTimeOf returns how long the start of a group's resources may take according to their own settings. A check counts with
+// twice its rise time, or with its probes if their timeout is longer than the default. In a parallel group, the preconditions,
+// the resources and the other checks start one after the other.
+func startTimeOf(g *state.GroupConfig) time.Duration {
+	var before, services, after time.Duration
+	for i := range g.Resources {
+		res := &g.Resources[i]
+		stage, d := &services, res.StartTimeout
+		if res.IsCheck() && !res.RunsEverywhere() {
+			if stage = &after; res.Check.Precondition {
+				stage = &before
+			}
+			if d == 0 && res.MonitorTimeout > kinds.DefaultCheckTimeout {
+				d = time.Duration(res.Check.Rise)*res.MonitorTimeout + riseTime(res) + kinds.DefaultCheckTimeout
+			}
+			d = max(d, 2*riseTime(res))
+		}
+		if g.Parallel {
+			*stage = max(*stage, d)
+		} else {
+			*stage += d
+		}
+	}
+	return before + services + after
 }
 
 // rejectSlowRise rejects checks that cannot pass within their start timeout.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -91,6 +92,8 @@ func TestCheckMistakes(t *testing.T) {
 		web + "headers: {host: a, Host: b}", web + "headers: {Host: 'a b'}", web + "headers: {A: {file: relative}}", web + "user: a",
 		web + "key_file: /a", web + "ca_file: /a, insecure: true", web + "service: mail", web + "precondition: true, service: web",
 		web + "precondition: true, on_fail: restart", web + "clone: true, on_fail: move", web + "rise: 10, start_timeout: 10s",
+		"tcp: '192.168.60.200:80', precondition: true", "http: 'http://192.168.60.200/a', clone: true",
+		web + "headers: {X-Auth-Key: canary}", web + "user: 'a:canary'", "command: [redis-cli, -a, canary], user: 'a b'",
 	} {
 		_, err := ParseCluster("c.yaml", []byte(checkedGroup(checkedService, "{"+keys+"}")))
 		if text := fmt.Sprint(err); strings.Count(text, "c.yaml:") != 1 || !strings.Contains(text, "c.yaml:7:") || !strings.Contains(text, "; ") ||
@@ -113,6 +116,53 @@ func TestCheckAdvice(t *testing.T) {
 		_, err := ParseCluster("c.yaml", []byte(strings.Replace(valid, x[0], x[1], 1)))
 		if _, fix, _ := strings.Cut(strings.ReplaceAll(fmt.Sprint(err), "'", ""), "; write "); !strings.HasPrefix(fix, x[0]) {
 			t.Errorf("%s: %v", x[1], err)
+		}
+	}
+}
+
+// Advice must not send a key of a check to another part of the file, or suggest an address that is then rejected.
+func TestCheckAdviceStaysValid(t *testing.T) {
+	files := []string{groupWithClientCheck("{tcp: 80}"), groupWithClientCheck("{tcp: h}"), groupWithClientCheck("{http: h}"),
+		groupWithClientCheck("{tcp: 'h:1', name: a}")}
+	for _, key := range []string{"port", "host", "type", "args", "password", "status"} {
+		files = append(files, checkedGroup(checkedVIP, "{tcp: 'h:1', "+key+": 1}"), groupWithClientCheck("{tcp: 'h:1', "+key+": 1}"))
+	}
+	for _, text := range files {
+		_, err := ParseCluster("c.yaml", []byte(text))
+		if err == nil || slices.ContainsFunc([]string{"indent", "separate entry", "127.0.0.1", "::1"}, func(s string) bool { return strings.Contains(err.Error(), s) }) {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+// A password in a check causes a warning, and is known to the support bundle.
+func TestPasswordsInChecks(t *testing.T) {
+	for _, check := range []string{`{tcp: 'h:1', send: "AUTH canary\r\n"}`, "command: [redis-cli, -a, canary]", "command: mysql -pcanary", "command: curl -u a:canary h"} {
+		text := checkedGroup(checkedVIP, check)
+		c, err := ParseCluster("c.yaml", []byte(text))
+		warnings, found := strings.Join(c.Warnings, "\n"), FindSecrets(text).Values
+		if err != nil || !strings.Contains(warnings, "secret") || strings.Contains(warnings, "canary") || len(found) == 0 || found[0].Text != "canary" {
+			t.Errorf("%s: %v, the warnings %q and the secrets %v", check, err, warnings, found)
+		}
+	}
+}
+
+// The group's start must leave time for a probe that takes as long as its timeout allows.
+func TestStartTimeoutAllowsForChecks(t *testing.T) {
+	for _, text := range []string{
+		checkedGroup(checkedVIP, "{command: ok, timeout: 2m}"),
+		checkedGroup("{systemd: web, start_timeout: 1m}", "{command: ok, start_timeout: 1m}") + "    parallel: true\n",
+	} {
+		if c, err := ParseCluster("c.yaml", []byte(text)); err != nil || c.Config.Groups[0].StartTimeout < 2*time.Minute {
+			t.Errorf("the start timeout is too short (%v):\n%s", err, text)
+		}
+	}
+}
+
+func TestCheckWarnings(t *testing.T) {
+	for check, want := range map[string]string{"command: ./ok -q": "relative path", "{http: 'http://h/', expect: 200}": "'status'"} {
+		if c, err := ParseCluster("c.yaml", []byte(checkedGroup(checkedVIP, check))); err != nil || !strings.Contains(strings.Join(c.Warnings, "\n"), want) {
+			t.Errorf("%s: %v, and the warnings %q", check, err, c.Warnings)
 		}
 	}
 }

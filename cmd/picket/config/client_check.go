@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
@@ -21,17 +22,28 @@ var clientCheckSyntax = newCheckSyntax(
 	slices.DeleteFunc(slices.Clone(kinds.Checks), func(k kind.Kind) bool { return k.Name == "command" }),
 	[]string{"grace"}, "'client_check: {http: http://192.168.60.200/health}'", "keep only one of them",
 	map[string]string{
-		"command": "a client check can use only 'http' or 'tcp'",
-		"on_fail": "a failed client check always moves the group",
-		"monitor": checkSyntaxOfEntries.keys.hints["monitor"],
-		"body":    checkSyntaxOfEntries.keys.hints["body"],
+		"command":       "a client check can use only 'http' or 'tcp'",
+		"on_fail":       "a failed client check always moves the group",
+		"args":          "a client check can use only 'http' or 'tcp'",
+		"name":          "remove it, because a group has only one client check",
+		"start_timeout": "the key for the time that a service may take to become reachable is 'grace'",
 	})
+
+// clientAddressExamples adapts the advice of the kinds of checks, whose examples are loopback addresses.
+var clientAddressExamples = strings.NewReplacer("write 127.0.0.1", "write the address that clients connect to, such as 192.168.60.200",
+	"127.0.0.1", "192.168.60.200", "[::1]", "[fd00:60::200]")
+
+// DiagAtClientCheck returns a Diag that holds the position of a group's client check. See [Cluster.DiagAtResource].
+func (c Cluster) DiagAtClientCheck(g ids.Group) Diag { return c.diagAt("client_check/" + string(g)) }
 
 // readClientCheck reads a group's "client_check". It returns nil if that is invalid.
 func (r *clusterReader) readClientCheck(group string, f field) *state.ClientCheck {
-	subject := "client_check of " + group
+	subject, errsBefore := "client_check of "+group, len(r.errs)
 	res, common, ok := r.readProbe(subject, f.val, clientCheckSyntax)
 	if !ok {
+		for i := errsBefore; i < len(r.errs); i++ {
+			r.errs[i].Fix = clientAddressExamples.Replace(r.errs[i].Fix)
+		}
 		return nil
 	}
 	_, target, _ := strings.Cut(string(res.ID), ":")
@@ -55,7 +67,7 @@ func (r *clusterReader) readClientCheck(group string, f field) *state.ClientChec
 // isOwnAddress reports whether host means the local machine on every machine.
 func isOwnAddress(host string) bool {
 	a, err := netip.ParseAddr(host)
-	return strings.EqualFold(host, "localhost") || err == nil && (a.IsLoopback() || a.IsUnspecified())
+	return strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") || err == nil && (a.IsLoopback() || a.IsUnspecified())
 }
 
 // warnAboutClientChecks warns about client checks that cannot move their group.

@@ -41,7 +41,7 @@ func TestInvalidClientCheck(t *testing.T) {
 		"", "true", "http://192.168.60.200/", "{}", "[{tcp: '10.0.0.1:80'}]", "{command: ok}", "{interval: 1s}",
 		"{tcp: '10.0.0.1:80', http: 'http://10.0.0.1/'}", "{tcp: '10.0.0.1:80', status: 200}", "{tcp: '10.0.0.1:80', on_fail: fence}",
 		"{tcp: '10.0.0.1:80', grace: -1s}", "{tcp: '10.0.0.1:80', fall: 0}", "{tcp: 10.0.0.1}",
-		"{tcp: '127.0.0.1:80'}", "{tcp: '0.0.0.0:80'}", "{http: 'http://localhost/'}", "{http: 'http://[::1]:8080/x'}",
+		"{tcp: '127.0.0.1:80'}", "{tcp: 'localhost.:80'}", "{tcp: '0.0.0.0:80'}", "{http: 'http://localhost/'}", "{http: 'http://[::1]:8080/x'}",
 	} {
 		text := groupWithClientCheck(value)
 		_, err := ParseCluster("c.yaml", []byte(text))

@@ -2,6 +2,8 @@ package config
 
 import (
 	"regexp"
+
+	"github.com/picket-ha/picket/consensus/redact"
 )
 
 // passwordOptionPattern matches the -P option of ipmitool and the rest of the line. All of it is redacted,
@@ -15,6 +17,9 @@ var mistypedPasswordPattern = regexp.MustCompile(`(ipmitool.*?\s\S*)P["'\s].*`)
 // urlPasswordPattern matches the password in a URL, up to the last @ on the line.
 var urlPasswordPattern = regexp.MustCompile(`(://[^\s/:@]*:).*@`)
 
+// userPasswordPattern matches a user that is written as NAME:PASSWORD.
+var userPasswordPattern = regexp.MustCompile(`(\buser: +["']?[\w.@-]+:)\S.*`)
+
 // vrrpPasswordPattern matches keepalived's password setting, which has no colon after its name.
 var vrrpPasswordPattern = regexp.MustCompile(`(?i)(auth[_-]pass\W+).*`)
 
@@ -27,6 +32,8 @@ var danglingPasswordOptionPattern = regexp.MustCompile(`[` + dashCharacters + `]
 // redactLine removes everything that may be a secret from a source line. prev is the preceding line, which is
 // needed because a folded scalar may break between -P and its value.
 func redactLine(line, prev string) string {
+	line = redact.Replace(line, redact.FindClientPasswords(line), "***")
+	line = userPasswordPattern.ReplaceAllString(line, "${1}***")
 	line = urlPasswordPattern.ReplaceAllString(mistypedPasswordPattern.ReplaceAllString(line, "${1}P ***"), "${1}***@")
 	line = witnessServerPattern.ReplaceAllString(vrrpPasswordPattern.ReplaceAllString(line, "${1}***"), "${1}***")
 	line = redactSecretURLs(alertSecretPattern.ReplaceAllString(line, "${1}${2}***"))
@@ -42,4 +49,4 @@ func redactAndClip(s string) string { return clip(redactLine(s, "")) }
 
 // secretParamPattern matches a parameter whose name suggests a secret, together with its value and the rest of
 // the line. It does not match a value in braces, so the path in {file: ...} remains visible.
-var secretParamPattern = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|api[_-]?key|cookie|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)
+var secretParamPattern = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|(?:api|auth|access)[_-]?key|cookie|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)

@@ -126,6 +126,8 @@ func (r *clusterReader) warnInlineSecrets(root ast.Node) {
 		switch {
 		case v.Keys[0] == "nodes" || slices.Contains(v.Keys, "webhook"):
 			continue // The readers of fence devices and webhooks check these values.
+		case name == "send":
+			fix = "probe something that needs no login, or let a 'command' check read the secret from a file of mode 0600"
 		case len(v.Keys) > 1 && v.Keys[len(v.Keys)-2] == "params":
 			fix = "write {file: /etc/picket/" + clip(name) + "}, and store the whole value in that file on every node with mode 0600"
 		}

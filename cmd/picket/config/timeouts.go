@@ -77,7 +77,7 @@ func fillUnsetTimeouts(g *state.GroupConfig, unset unsetTimeouts, required map[i
 			*sum += d
 		}
 	}
-	var start, stop time.Duration
+	var stop time.Duration
 	filled := RequiredTimes{}
 	for i := range g.Resources {
 		r := &g.Resources[i]
@@ -93,11 +93,10 @@ func fillUnsetTimeouts(g *state.GroupConfig, unset unsetTimeouts, required map[i
 		if l.Interval > 0 && slices.Contains(unset.monitor, r.ID) {
 			r.Monitor = min(max(l.Interval, minMonitorInterval), state.MaxTimeout)
 		}
-		add(&start, r.StartTimeout)
 		add(&stop, r.StopTimeout)
 	}
 	if filled.Start > 0 {
-		g.StartTimeout = max(g.StartTimeout, min(start+DefaultStartTimeout, state.MaxTimeout))
+		g.StartTimeout = max(g.StartTimeout, min(startTimeOf(g)+DefaultStartTimeout, state.MaxTimeout))
 	}
 	if filled.Stop > 0 {
 		g.StopTimeout = max(g.StopTimeout, min(stop+DefaultStopTimeout, state.MaxTimeout))
@@ -116,7 +115,7 @@ func addKillMargin(d time.Duration) time.Duration {
 func RemoveKillMargin(d time.Duration) time.Duration { return d * 3 / 4 }
 
 // deriveGroupTimeouts raises each timeout that the group does not specify to the sum of its resources'
-// timeouts, or to the longest of them for a parallel group. A check counts with twice its rise time. It applies the default monitor interval, and
+// timeouts, or to the longest of them for a parallel group. It applies the default monitor interval, and
 // rejects a group timeout that is shorter than that of one resource. seen holds the keys that the group
 // specifies.
 //
@@ -130,14 +129,13 @@ func (r *clusterReader) deriveGroupTimeouts(at ast.Node, g *state.GroupConfig, s
 			*sum += d
 		}
 	}
-	var start, stop, check time.Duration
+	var stop, check time.Duration
 	unset := unsetTimeouts{start: !seen["start_timeout"], stop: !seen["stop_timeout"]}
 	for i := range g.Resources {
 		res := &g.Resources[i]
 		if res.Monitor == 0 {
 			res.Monitor, unset.monitor = DefaultMonitor, append(unset.monitor, res.ID)
 		}
-		add(&start, max(res.StartTimeout, 2*riseTime(res)))
 		add(&stop, res.StopTimeout)
 		check = max(check, res.MonitorTimeout)
 		for _, d := range res.Deep {
@@ -146,7 +144,7 @@ func (r *clusterReader) deriveGroupTimeouts(at ast.Node, g *state.GroupConfig, s
 	}
 	r.unsetTimeouts[g.Name] = unset
 	if !seen["start_timeout"] {
-		g.StartTimeout = max(g.StartTimeout, min(start, time.Hour))
+		g.StartTimeout = max(g.StartTimeout, min(startTimeOf(g), time.Hour))
 	}
 	if !seen["stop_timeout"] {
 		g.StopTimeout = max(g.StopTimeout, min(max(stop, 2*check), time.Hour))

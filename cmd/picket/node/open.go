@@ -273,6 +273,7 @@ func (n *Node) createStatusComponents() error {
 		Cluster:      n.cluster,
 		Resources:    n.inspector,
 		Probe:        n.inspector.Probe,
+		ProbeService: n.inspector.ProbeService,
 		Alerts:       sender.CheckTargets,
 		Watchdog:     n.watchdogGuard.CheckUsable,
 		Attachment:   ip.AttachmentOf,

@@ -40,6 +40,8 @@ type ExaminerOptions struct {
 	}
 	// Probe tries a built-in health check once, and returns why it fails, or "". It may be nil.
 	Probe func(context.Context, state.ResourceConfig) string
+	// ProbeService makes one probe of a client check. It may be nil.
+	ProbeService func(context.Context, core.ProbeService) core.ServiceProbed
 	// Alerts returns the problems that may keep this node's alerts from arriving, keyed by target ID.
 	Alerts func(context.Context, []state.AlertTarget) map[string]string
 	// Watchdog returns an error if this node cannot use the watchdog that a configuration assigns to it.
@@ -171,7 +173,7 @@ func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[i
 	var wg sync.WaitGroup
 	for name, q := range requests {
 		if len(q.Resources)+len(q.Twins)+len(q.Fence)+len(q.Times)+len(q.Running)+len(q.Names)+len(q.Alerts) == 0 &&
-			len(q.Interfaces)+len(q.Neighbors) == 0 && q.Watchdog == nil {
+			len(q.Interfaces)+len(q.Neighbors)+len(q.ClientChecks) == 0 && q.Watchdog == nil {
 			continue
 		}
 		switch st := states[name]; {
@@ -246,6 +248,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	if !r.Shadow {
 		unstarted = resourcesNotStartedByCluster(c.Config, s)
 		addWatchdogChecks(requests, c.Config, s.Nodes)
+		addClientProbes(requests, c.Config, s)
 	}
 	addRunningChecks(requests, unstarted, s.Nodes)
 	addCheckProbes(requests, c.Config, s)
@@ -258,6 +261,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	noteUnprobedAddresses(*c, s.Config, &v)
 	running := results.findExternallyStartedGroups(*c, s, unstarted, &v)
 	results.reportFailedProbes(*c, s, running, &v)
+	results.reportFailedClientProbes(*c, s, !op.Force, &v)
 	v.warnings = append(v.warnings, c.ApplyRequiredTimes(results.requiredTimes(c.Config, s.Config))...)
 	for _, name := range slices.Sorted(maps.Keys(requests)) {
 		if len(requests[name].Resources) == maxExaminedResources {

@@ -71,3 +71,45 @@ func TestFailingPrecondition(t *testing.T) {
 		t.Errorf("got %+v, and the nodes %v are unfit for failback", v, unfit)
 	}
 }
+
+// TestApplyProbesClientCheck checks that a client check that would move a healthy group is refused.
+func TestApplyProbesClientCheck(t *testing.T) {
+	failed := core.ServiceProbed{Err: "PROBE-FAILED"}
+	for name, x := range map[string]struct {
+		result                    core.ServiceProbed
+		unit                      string
+		owner                     ids.Node
+		force, unchanged, refused bool
+		warnings                  int
+	}{
+		"the probe succeeds":       {unit: "web", owner: "node2"},
+		"the probe fails":          {result: failed, unit: "web", owner: "node2", refused: true},
+		"with --force":             {result: failed, unit: "web", owner: "node2", force: true, warnings: 1},
+		"the service is replaced":  {result: failed, unit: "other", owner: "node2", warnings: 1},
+		"the node cannot probe":    {result: core.ServiceProbed{Err: failed.Err, Local: true}, unit: "web", owner: "node2", warnings: 1},
+		"the check is not new":     {result: failed, unit: "web", owner: "node2", unchanged: true},
+		"the owner makes no probe": {result: failed, unit: "web", owner: "node1"},
+		"the group is not running": {result: failed, unit: "web"},
+	} {
+		old, c := parseCheckedGroup(t, "web", ""), parseCheckedGroup(t, x.unit, "")
+		if c.Config.Groups[0].ClientCheck = new(state.ClientCheck); x.unchanged {
+			old = c
+		}
+		s := state.State{Config: old.Config, Nodes: []state.Node{{Name: "node1", Role: state.Witness}}, Groups: []state.Group{{Name: "web"}}}
+		if g := &s.Groups[0]; x.owner != "" {
+			g.Phase, g.Owner.Node, g.Epoch, g.LastEpoch, g.Held = state.PhaseStarted, x.owner, 1, 1, old.Config.Groups[0].Resources
+		}
+		r := NewExaminer(ExaminerOptions{
+			Cluster:      &clustertest.Cluster{Name: "node1"},
+			Resources:    fakeInspector{},
+			ProbeService: func(context.Context, core.ProbeService) core.ServiceProbed { return x.result },
+			Look:         func(context.Context) (core.View, error) { return core.View{}, nil },
+			Log:          slog.New(slog.DiscardHandler),
+		}, cluster.CallMux{})
+		var a control.Answer
+		if _, err := r.ExamineConfig(t.Context(), &c, s, control.Operation{Force: x.force}, &a); (err != nil) != x.refused ||
+			strings.Count(strings.Join(a.Warnings, "\n"), failed.Err) != x.warnings {
+			t.Errorf("%s: %v, %q", name, err, a.Warnings)
+		}
+	}
+}

@@ -44,6 +44,8 @@ type examineRequest struct {
 	Running []state.ResourceConfig `json:"running,omitempty"`
 	// Probes lists the health checks to try once.
 	Probes []state.ResourceConfig `json:"probes,omitempty"`
+	// ClientChecks holds the client checks to try once.
+	ClientChecks map[ids.Group]state.ClientCheck `json:"client_checks,omitempty"`
 	// Alerts lists the targets to which the node may have to send alerts.
 	Alerts []state.AlertTarget `json:"alerts,omitempty"`
 	// Watchdog is the watchdog that the configuration assigns to the node, including its timeout.
@@ -78,6 +80,8 @@ type examineResponse struct {
 	Running map[ids.Resource]bool `json:"running,omitempty"`
 	// Probes holds the reason for each requested health check that failed.
 	Probes map[ids.Resource]string `json:"probes,omitempty"`
+	// ClientChecks holds the result of each requested client check. It omits those that the node had no time for.
+	ClientChecks map[ids.Group]clientProbeResult `json:"client_checks,omitempty"`
 	// Alerts holds the problems that may keep alerts from arriving, keyed by target ID.
 	Alerts map[string]string `json:"alerts,omitempty"`
 	// Watchdog explains why the node has no usable watchdog, and is "" if it has one. It is nil if the node did
@@ -150,6 +154,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 			}
 		})
 	})
+	wg.Go(func() { out.ClientChecks = r.probeClientChecks(ctx, q.ClientChecks) })
 	wg.Go(func() { out.Interfaces, out.Neighbors = r.examineLocalInterfaces(ctx, q) })
 	if len(q.Alerts) > 0 && r.Alerts != nil {
 		wg.Go(func() { out.Alerts = r.Alerts(ctx, q.Alerts) })

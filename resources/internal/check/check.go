@@ -70,7 +70,9 @@ func (c *check) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		case <-time.After(pause):
 		}
 	}
-	if failure == nil {
+	if failure == nil && c.conf.Check.Rise == 1 {
+		failure = errors.New("its first probe did not finish")
+	} else if failure == nil {
 		failure = fmt.Errorf("it needs %d successful probes in a row, but they did not finish", c.conf.Check.Rise)
 	}
 	return fmt.Errorf("the check did not pass within the start timeout: %v", failure)

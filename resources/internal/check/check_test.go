@@ -3,6 +3,9 @@ package check
 import (
 	"context"
 	"errors"
+	"net"
+	"os"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -110,4 +113,12 @@ func TestCloneRiseAndFall(t *testing.T) {
 			t.Errorf("got the states %s after %d probes, want %s", got, p.probes, want)
 		}
 	})
+}
+
+func TestMissingSocketIsNoFailureOfTheService(t *testing.T) {
+	for cause, local := range map[error]bool{os.NewSyscallError("socket", syscall.EMFILE): true, os.NewSyscallError("connect", syscall.ECONNREFUSED): false} {
+		if err := describeNetworkError(t.Context(), "h:1", time.Second, &net.OpError{Op: "dial", Err: cause}); errors.Is(err, resources.ErrNotAsked) != local {
+			t.Errorf("%v: want local=%t", err, local)
+		}
+	}
 }

@@ -63,7 +63,11 @@ func (o *commandOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
 	}
 }
 
-func (o *commandOptions) crossCheck(*clusterfile.Entry, map[string]clusterfile.Position) {}
+func (o *commandOptions) crossCheck(e *clusterfile.Entry, at map[string]clusterfile.Position) {
+	if p := o.program(); strings.Contains(p, "/") && !filepath.IsAbs(p) {
+		e.Warn(at["command"], "give the program's absolute path on the nodes", "'%s' is a relative path, but a check does not run in the directory of this file", p)
+	}
+}
 
 // program returns the program that the command runs first, or "" if only a shell can tell.
 func (o *commandOptions) program() string {

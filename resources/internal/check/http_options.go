@@ -213,7 +213,7 @@ func readHeaderValue(e *clusterfile.Entry, f clusterfile.Field, name string) str
 	s, ok := e.Text(f, "the header "+name, "its value, or {file: /etc/picket/web.token}")
 	switch {
 	case !ok:
-	case secretHeaderPattern.MatchString(name):
+	case secretHeaderPattern.MatchString(name), redact.IsSecret(name, s):
 		e.Fail(f.Key, "write {file: /etc/picket/web.token}, and store the whole value in that file on every node with mode 0600",
 			"the header %s contains a secret, which everyone who can see the cluster configuration could read", name)
 	case !isHeaderValue(s):
@@ -256,6 +256,8 @@ func (o *httpOptions) crossCheck(e *clusterfile.Entry, at map[string]clusterfile
 		e.Fail(at["user"], "remove 'user' and 'password_file', or the header", "'user' would replace the header Authorization")
 	case o.Method == http.MethodHead && o.Expect+o.Regex != "":
 		e.Fail(at["method"], "remove 'method'", "the response to HEAD has no body that could contain the expected text")
+	case len(o.Status) == 0 && statusPattern.MatchString(o.Expect):
+		e.Warn(at["expect"], "if you mean the HTTP status, rename the key to 'status'", "'expect' searches the body of the response for the text %s", o.Expect)
 	case (o.User != "" || hasSecretHeader) && (u.Scheme == "http" || o.Insecure) && !isLoopback(u.Hostname()):
 		e.Warn(at["http"], "", "the check sends a secret to %s without verifying the server, so others on the network may obtain it", u.Hostname())
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"regexp/syntax"
 	"strings"
@@ -69,7 +70,11 @@ func describeNetworkError(ctx context.Context, address string, timeout time.Dura
 	if hasEnded(ctx) {
 		return timeoutError{fmt.Errorf("%s did not respond within %v", address, timeout)}
 	}
-	return fmt.Errorf("cannot query %s: %s", address, sanitize(neterr.StripVaryingDetails(err).Error(), secrets...))
+	described := fmt.Errorf("cannot query %s: %s", address, sanitize(neterr.StripVaryingDetails(err).Error(), secrets...))
+	if call, ok := errors.AsType[*os.SyscallError](err); ok && call.Syscall == "socket" { // For example, the daemon is out of file descriptors.
+		return unavailableError{described}
+	}
+	return described
 }
 
 // sanitize makes text from a server or a command fit for a message. It removes control characters, the given

@@ -2,7 +2,6 @@ package keepalived
 
 import (
 	"cmp"
-	"net"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -175,7 +174,7 @@ func (g *group) probeKeys(n *node, c *check) []convert.Pair {
 		return keys
 	}
 	if m := plainConnect.FindStringSubmatch(plain); m != nil && isEndpoint(m[1]+m[3], m[2]+m[4]) {
-		return []convert.Pair{{Key: "tcp", Value: net.JoinHostPort(m[1]+m[3], m[2]+m[4])}}
+		return []convert.Pair{{Key: "tcp", Value: joinEndpoint(m[1]+m[3], m[2]+m[4])}}
 	}
 	keys := []convert.Pair{textPair("command", command)}
 	if bashSyntax.MatchString(command) && !strings.Contains(programName(command), "bash") {
@@ -208,4 +207,12 @@ func parseUser(e *entry) []string {
 		return nil
 	}
 	return words
+}
+
+// joinEndpoint returns HOST:PORT, with an IPv6 address in brackets.
+func joinEndpoint(host, port string) string {
+	if strings.Contains(host, ":") {
+		host = "[" + host + "]"
+	}
+	return host + ":" + port
 }

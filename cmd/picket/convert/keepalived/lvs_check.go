@@ -2,7 +2,6 @@ package keepalived
 
 import (
 	"cmp"
-	"net"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -98,7 +97,7 @@ func convertLVSChecker(virtual, server *entry) (keys []convert.Pair, exact bool)
 	if !isEndpoint(host, port) {
 		port, exact = "80", false
 	}
-	address := net.JoinHostPort(host, port)
+	address := joinEndpoint(host, port)
 	keys = []convert.Pair{{Key: "tcp", Value: address}}
 	if urls := checker.children("url"); len(urls) == 1 && (checker.key() == "HTTP_GET" || checker.key() == "SSL_GET") {
 		if request := convertLVSURL(urls[0], checker.key() == "SSL_GET", address, setting("virtualhost", urls[0])); request != nil {

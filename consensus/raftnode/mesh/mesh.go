@@ -71,6 +71,7 @@ type dialResult struct {
 	at           time.Time
 	refused      bool // ECONNREFUSED
 	daemonDown   bool // the refusal shows that the kernel is up but nothing is listening
+	sawExit      bool // daemonDown has been set since the last successful connect
 	connected    bool
 	lastResponse time.Time // when a connect was last accepted or refused
 }

@@ -28,6 +28,7 @@ func (m *Mesh) recordDial(ctx context.Context, p path, err error) (daemonDown bo
 		o.lastResponse = o.at
 	}
 	o.daemonDown = o.refused && m.isRefusalCredibleLocked(p)
+	o.sawExit = o.daemonDown || !o.connected && m.dialResults[p].sawExit
 	m.dialResults[p] = o
 	return o.daemonDown
 }

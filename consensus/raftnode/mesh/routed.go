@@ -58,5 +58,5 @@ func (m *Mesh) recordPeerClose(peer ids.Node) {
 func (m *Mesh) isRefusalCredibleLocked(p path) bool {
 	to := p.to.Addr()
 	inSubnet := slices.ContainsFunc(m.links, func(l *localLink) bool { return l.Name == p.link && l.currentSubnet().Contains(to) })
-	return inSubnet || to.IsLoopback() || m.dialResults[p].daemonDown || time.Since(m.closedAt[p.peer]) < closeWindow
+	return inSubnet || to.IsLoopback() || m.dialResults[p].sawExit || time.Since(m.closedAt[p.peer]) < closeWindow
 }

@@ -19,8 +19,8 @@ func routedAddr(node ids.Node, link int) netip.Addr {
 }
 
 // connectRouted starts such a lab, and connects node1's link a to node2's link a. It returns both ends of the connection.
-func connectRouted(t *testing.T) (a, b *testNode, out, in net.Conn) {
-	l := newLab(t, memnet.New(), func(o *Options) {
+func connectRouted(t *testing.T, network *memnet.Network) (a, b *testNode, out, in net.Conn) {
+	l := newLab(t, network, func(o *Options) {
 		for i := range o.Links {
 			o.Links[i].Addr, o.Links[i].Bits = routedAddr(o.Self, i), 24
 		}
@@ -50,7 +50,7 @@ func connectRouted(t *testing.T) (a, b *testNode, out, in net.Conn) {
 // that contradicts them.
 func TestRoutedPathsReplaceGuesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, _, out, _ := connectRouted(t)
+		a, _, out, _ := connectRouted(t, memnet.New())
 		if n := len(a.Ways()); n != 4 {
 			t.Errorf("%d paths before any is known, want all 4 combinations", n)
 		}
@@ -83,7 +83,7 @@ func TestRoutedRefusalNeedsOrderlyClose(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a, b, out, in := connectRouted(t)
+				a, b, out, in := connectRouted(t, memnet.New())
 				go func() { _, _ = io.Copy(io.Discard, out); out.Close() }()
 				if c.closes {
 					in.Close()
@@ -100,4 +100,28 @@ func TestRoutedRefusalNeedsOrderlyClose(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestRoutedRefusalSurvivesPacketLoss checks that a machine whose daemon was seen to exit still counts as running after a
+// probe has gone unanswered. Otherwise an operator could confirm that it is off.
+func TestRoutedRefusalSurvivesPacketLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memnet.New()
+		a, b, out, in := connectRouted(t, network)
+		go func() { _, _ = io.Copy(io.Discard, out); out.Close() }()
+		in.Close()
+		time.Sleep(time.Second)
+		b.Close()
+		for i, reachable := range []bool{true, false, true} {
+			if network.Restore(); !reachable {
+				network.Cut(routedAddr("node2", 0))
+				network.Cut(routedAddr("node2", 1))
+			}
+			probed, err := a.ProbeForRefusal(t.Context(), "node2")
+			if refused, _ := a.Refused("node2"); err != nil || probed != reachable || refused != reachable {
+				t.Fatalf("probe %d: ProbeForRefusal = %v, %v and Refused = %v, want %v", i, probed, err, refused, reachable)
+			}
+			time.Sleep(2 * closeWindow)
+		}
+	})
 }

@@ -123,14 +123,15 @@ func (s *Service) logPair(msg string, p *linkPair) {
 }
 
 // claimSend reports whether a heartbeat should be sent on the pair now. A candidate on which none arrive is only probed
-// occasionally, because it may lead nowhere.
+// occasionally, because it may lead nowhere. It may also work in this direction only, so the probes must be frequent enough
+// to keep the peer from reporting this node as silent.
 func (p *linkPair) claimSend(now, dead time.Duration) bool {
 	switch {
 	case p.blocked:
 		return false
 	case p.adopted, now-p.heardAt <= dead:
 		return true
-	case now-p.probedAt < min(dead, maxProbeInterval):
+	case now-p.probedAt < min(dead/2, maxProbeInterval):
 		return false
 	}
 	p.probedAt = now

@@ -268,3 +268,23 @@ func TestEchoTest(t *testing.T) {
 		})
 	}
 }
+
+// TestOneWayCandidateContradictsSilence checks that a node which hears a peer only on a candidate never goes without a
+// heartbeat for the dead time, after which it would report the peer as silent.
+func TestOneWayCandidateContradictsSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRoutedSystem()
+		a, _ := r.startPair(t, "eth0=10.1.1.1", "eth0=10.1.2.1")
+		r.route(func(from, _ netip.Addr) bool { return from.String() == "10.1.2.1" })
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if len(a.offPath) < 2 {
+			t.Fatalf("%d heartbeats arrived", len(a.offPath))
+		}
+		for i, b := range a.offPath[1:] {
+			if gap := time.Duration(b.Seq - a.offPath[i].Seq); gap > a.opts.Dead-a.opts.Interval {
+				t.Fatalf("two heartbeats are %v apart, and the dead time is %v", gap, a.opts.Dead)
+			}
+		}
+	})
+}

@@ -65,6 +65,12 @@ type LinkView struct {
 	RoutedTo string
 }
 
+// IsRoutedElsewhere reports whether the view describes a routed path to another NIC of the peer than peerNIC. When a failed path
+// has been replaced, the view from the end that both paths share says nothing about the failed one.
+func (l LinkView) IsRoutedElsewhere(peerNIC string) bool {
+	return l.RoutedTo != "" && l.RoutedTo != peerNIC
+}
+
 // Beat is a heartbeat: the validated content of one authenticated packet.
 type Beat struct {
 	From ids.Node

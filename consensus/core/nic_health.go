@@ -67,7 +67,7 @@ func (v *connectivityTracker) judgeNIC(n *state.Node, a state.LinkAddr, wasFaili
 		}
 		remoteNIC := cmp.Or(l.RoutedTo, nearestNIC(o.Links, a.Addr))
 		back, reported := findLink(v.peers.linksOf(o.Name), n.Name, remoteNIC)
-		if back.RoutedTo != "" && back.RoutedTo != a.Interface {
+		if back.IsRoutedElsewhere(a.Interface) {
 			back = l // The remote NIC now has a path to another NIC of n, so its report says nothing about this one.
 		}
 		if !reported && l.State == heartbeat.LinkUp && v.peers.view(o.Name).Silent {

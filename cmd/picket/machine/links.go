@@ -173,7 +173,7 @@ func (ls *Links) linkFacts(now time.Duration, l heartbeat.LinkView, silent []ids
 	if v := ls.peerViews[l.Peer]; v.links != nil && now-v.receivedAt < peerViewTTL {
 		far := ls.peerInterface(l)
 		for _, x := range v.links {
-			if x.Peer == ls.opts.Self && x.Interface == far {
+			if x.Peer == ls.opts.Self && x.Interface == far && !x.IsRoutedElsewhere(l.Interface) {
 				f.There = x.State
 			}
 		}

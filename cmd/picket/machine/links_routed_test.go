@@ -44,3 +44,18 @@ func TestRoutedFindings(t *testing.T) {
 		}
 	}
 }
+
+// TestReplacedPathIsNotOneWay checks that a peer's report counts for a failed path only if it is about that path, and not
+// about the one that has replaced it.
+func TestReplacedPathIsNotOneWay(t *testing.T) {
+	for peerHears, want := range map[string]reason.Code{"eth0": reason.LinkDeaf, "eth1": reason.LinkDead} {
+		ls := NewLinks(LinkOptions{Self: "node1", State: func() state.State { return state.State{} }})
+		ls.RecordHeartbeat(0, heartbeat.Beat{From: "node2", Links: []heartbeat.LinkView{
+			{Peer: "node1", Interface: "ens3", State: heartbeat.LinkUp, RoutedTo: peerHears},
+		}})
+		failed := heartbeat.LinkView{Peer: "node2", Interface: "eth0", State: heartbeat.LinkDead, RoutedTo: "ens3"}
+		if got, _ := heartbeat.DiagnoseLink(ls.linkFacts(0, failed, nil, nil)); got.Code != want {
+			t.Errorf("the peer hears %s: got %s, want %s", peerHears, got.Code, want)
+		}
+	}
+}

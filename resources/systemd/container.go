@@ -31,13 +31,22 @@ func outsideContainerRemedy(argv []string) string {
 	hasAny := func(words ...string) bool {
 		return slices.ContainsFunc(argv, func(arg string) bool { return slices.Contains(words, arg) })
 	}
-	if !hasAny("run", "start", "up") {
+	if !hasAny("run", "start", "up", "play") {
 		return ""
 	}
+	if path.Base(argv[0]) == "env" {
+		isCommand := func(arg string) bool { return !strings.HasPrefix(arg, "-") && !strings.Contains(arg, "=") }
+		argv = argv[1+slices.IndexFunc(argv[1:], isCommand):]
+	}
 	switch path.Base(argv[0]) {
+	case "podman-compose", "podman-remote", "nerdctl":
+		return "start it with 'podman run --cgroups=split'"
 	case "docker", "docker-compose":
 		return "use Podman, or the agent 'ocf: heartbeat:docker'"
 	case "podman":
+		if len(argv) > 1 && (argv[1] == "--remote" || argv[1] == "-r") {
+			return "start it with 'podman run --cgroups=split', without " + argv[1]
+		}
 		options := strings.Fields(strings.ReplaceAll(strings.Join(argv, " "), "--cgroups ", "--cgroups="))
 		if !slices.Contains(options, "--cgroups=split") && !slices.Contains(options, "--cgroups=disabled") {
 			return "start it with 'podman run --cgroups=split'"

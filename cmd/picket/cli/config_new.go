@@ -90,11 +90,17 @@ func starterConfig(s control.Status, nets []subnet, address, unit string) (strin
 	if err != nil {
 		return "", control.Usage("'%s' is not an IP address: specify the virtual IP that clients will use, such as 192.168.60.200", address)
 	}
-	at := slices.IndexFunc(nets, func(n subnet) bool { return n.Contains(addr) })
+	at := slices.IndexFunc(nets, func(n subnet) bool { return n.Contains(addr) && !n.IsSingleIP() })
 	if at < 0 {
 		var available []string
 		for _, n := range nets {
-			available = append(available, fmt.Sprintf("%s (%s)", n.Masked(), n.nic))
+			if !n.IsSingleIP() {
+				available = append(available, fmt.Sprintf("%s (%s)", n.Masked(), n.nic))
+			}
+		}
+		if len(available) == 0 {
+			return "", control.Usage("this machine has no subnet with room for a virtual IP: write the configuration yourself, " +
+				"and set 'announce' as docs/reference/resources.md describes for routed networks")
 		}
 		return "", control.Usage("%s is not in any subnet of this machine: choose an unused address in %s", addr, strings.Join(available, " or "))
 	}

@@ -36,7 +36,7 @@ func FindMTUBlackHoles(ctx context.Context, nic string, to []netip.Addr) ([]neti
 	if err != nil || ifi.Flags&net.FlagLoopback != 0 || ifi.MTU <= minIPv6MTU || len(to) == 0 {
 		return nil, err
 	}
-	k := openSocket(to[0].Is6(), nic, 0)
+	k := openSocket(to[0].Is6(), nic, netip.Addr{}, 0)
 	if k.err != nil {
 		return nil, k.err
 	}

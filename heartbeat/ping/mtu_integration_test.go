@@ -92,7 +92,7 @@ func TestMeasurePathMTU(t *testing.T) {
 				t.Helper()
 				var got PathMTU
 				err := a.Do(func() (err error) {
-					got, err = MeasurePathMTU(t.Context(), "eth0", netip.MustParseAddr(to), 0)
+					got, err = MeasurePathMTU(t.Context(), "eth0", netip.Addr{}, netip.MustParseAddr(to), 0)
 					return err
 				})
 				if got != want || !errors.Is(err, wantErr) {

@@ -36,12 +36,13 @@ type PathMTU struct {
 
 // MeasurePathMTU measures the MTU of the path through nic to an address, by sending echo requests of various lengths
 // that must not be fragmented. The result is at most the MTU of nic. roundTrip is the expected round-trip time.
-func MeasurePathMTU(ctx context.Context, nic string, to netip.Addr, roundTrip time.Duration) (PathMTU, error) {
+// from is the source address, on which the route may depend. If it is the zero Addr, the kernel chooses one.
+func MeasurePathMTU(ctx context.Context, nic string, from, to netip.Addr, roundTrip time.Duration) (PathMTU, error) {
 	ifi, err := netif.ByName(nic)
 	if err != nil {
 		return PathMTU{}, err
 	}
-	k := openSocket(to.Is6(), nic, 0)
+	k := openSocket(to.Is6(), nic, from, 0)
 	if k.err != nil {
 		return PathMTU{}, k.err
 	}

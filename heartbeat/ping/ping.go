@@ -256,7 +256,7 @@ func (s *Service) socketForLocked(to netip.Addr) (*socket, error) {
 		k.close()
 	}
 	var k *socket
-	if err := s.opts.inNamespace(func() error { k = openSocket(to.Is6(), s.tracker.cfg.Interface, now); return nil }); err != nil {
+	if err := s.opts.inNamespace(func() error { k = openSocket(to.Is6(), s.tracker.cfg.Interface, netip.Addr{}, now); return nil }); err != nil {
 		return nil, err
 	}
 	s.socks[i] = k

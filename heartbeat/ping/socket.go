@@ -53,7 +53,8 @@ type socket struct {
 // openSocket opens an ICMP socket. It prefers a ping socket (see net.ipv4.ping_group_range in icmp(7)), which
 // needs no capability and receives only its own replies. If that is not permitted, it opens a raw socket, which
 // needs CAP_NET_RAW. A failure is recorded in the err field of the result.
-func openSocket(v6 bool, nic string, now time.Duration) *socket {
+// If from is valid, it is the source address of the requests.
+func openSocket(v6 bool, nic string, from netip.Addr, now time.Duration) *socket {
 	k := &socket{v6: v6, retryAt: now + reopenDelay}
 	var b [10]byte
 	if _, err := rand.Read(b[:]); err != nil {
@@ -61,10 +62,10 @@ func openSocket(v6 bool, nic string, now time.Duration) *socket {
 		return k
 	}
 	k.nonce, k.id = binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint16(b[8:])
-	conn, err := listenICMP(v6, unix.SOCK_DGRAM, nic)
+	conn, err := listenICMP(v6, unix.SOCK_DGRAM, nic, from)
 	if isPermissionError(err) || errors.Is(err, unix.EPROTONOSUPPORT) {
 		k.raw = true
-		conn, err = listenICMP(v6, unix.SOCK_RAW, nic)
+		conn, err = listenICMP(v6, unix.SOCK_RAW, nic, from)
 	}
 	switch {
 	case isPermissionError(err):
@@ -90,11 +91,16 @@ func describeNIC(nic string) string {
 
 // listenICMP creates an ICMP socket that uses the runtime's network poller. golang.org/x/net/icmp has a similar
 // function, but it cannot bind the socket to a NIC.
-func listenICMP(v6 bool, kind int, nic string) (net.PacketConn, error) {
+func listenICMP(v6 bool, kind int, nic string, from netip.Addr) (net.PacketConn, error) {
 	family, proto := unix.AF_INET, unix.IPPROTO_ICMP
-	var wildcard unix.Sockaddr = &unix.SockaddrInet4{}
+	var local unix.Sockaddr = &unix.SockaddrInet4{}
 	if v6 {
-		family, proto, wildcard = unix.AF_INET6, unix.IPPROTO_ICMPV6, &unix.SockaddrInet6{}
+		family, proto, local = unix.AF_INET6, unix.IPPROTO_ICMPV6, &unix.SockaddrInet6{}
+	}
+	if from.Is4() {
+		local = &unix.SockaddrInet4{Addr: from.As4()}
+	} else if from.Is6() {
+		local = &unix.SockaddrInet6{Addr: from.As16()}
 	}
 	fd, err := unix.Socket(family, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, proto)
 	if err != nil {
@@ -114,7 +120,7 @@ func listenICMP(v6 bool, kind int, nic string) (net.PacketConn, error) {
 			return fail("setsockopt ICMP_FILTER", err)
 		}
 	}
-	if err := unix.Bind(fd, wildcard); err != nil {
+	if err := unix.Bind(fd, local); err != nil {
 		return fail("bind", err)
 	}
 	f := os.NewFile(uintptr(fd), "icmp")

@@ -126,6 +126,8 @@ type ServiceNIC struct {
 type TCPFacts struct {
 	Peer, Interface, Addr string
 	Err                   string // empty if the connection succeeded; otherwise nothing was measured
+	// RouteInterface is the interface of the best route from the link's address to Addr. It is set only together with Err.
+	RouteInterface string
 	// RoundTrip is the median round-trip time.
 	RoundTrip time.Duration
 	// MTU is the path MTU. If it could not be measured, NoMTU gives the reason.

@@ -192,6 +192,7 @@ func (j *checker) checkRPFilter() {
 		if l.RPFilter != 1 {
 			continue
 		}
+		j.checkReverseRoutes(l)
 		for _, o := range j.facts.Links[:i] {
 			if l.Prefix.IsValid() && o.Prefix.IsValid() && l.Prefix.Masked() == o.Prefix.Masked() {
 				j.report(l.Interface, Bad, fmt.Sprintf("%s and %s are in the same subnet and rp_filter is strict, so the kernel drops packets that arrive on the interface that it would not reply on",

@@ -69,17 +69,24 @@ func (j *checker) checkRoundTrip() {
 	}
 }
 
+// requiredMTU is the length in bytes of the longest IP packet that picket sends, with heartbeats as well as with TCP.
+const requiredMTU = 1280
+
 // checkPathMTU reports the measured MTU of every path, and warns about a path that silently drops full-size packets.
-// Heartbeats are short enough to pass such a path, but Raft's log entries and snapshots are not.
 func (j *checker) checkPathMTU() {
 	var working []TCPFacts
 	for _, p := range j.connectedPaths("the path MTU was") {
 		switch {
 		case p.NoMTU != "":
 			j.report(p.subject(), Skipped, fmt.Sprintf("the path MTU to %s on %s was not measured: %s", p.Peer, p.Interface, p.NoMTU), "")
+		case p.MTU.BlackHole && p.MTU.Bytes < requiredMTU:
+			j.report(p.subject(), Bad,
+				fmt.Sprintf("the path to %s on %s silently drops packets that are longer than %d bytes, which can stall Raft while heartbeats still arrive",
+					p.Peer, p.Interface, p.MTU.Bytes),
+				fmt.Sprintf("raise the MTU of the routers and tunnels on the path to at least %d bytes", requiredMTU))
 		case p.MTU.BlackHole:
 			j.report(p.subject(), Warn,
-				fmt.Sprintf("the path to %s on %s silently drops packets that are longer than %d bytes, which can stall Raft while heartbeats still arrive",
+				fmt.Sprintf("the path to %s on %s silently drops packets that are longer than %d bytes, which does not affect picket but can stall other traffic, such as replication",
 					p.Peer, p.Interface, p.MTU.Bytes),
 				fmt.Sprintf("let the routers and firewalls on the path pass ICMP \"fragmentation needed\" and \"packet too big\" messages, or lower the MTU on both nodes, "+
 					"here with: ip link set %s mtu %d", p.Interface, p.MTU.Bytes))

@@ -1,6 +1,9 @@
 package doctor
 
 import (
+	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -73,5 +76,36 @@ func TestMTUBehindRouter(t *testing.T) {
 	f.Daemon.Paths[0].PeerAddr, f.Daemon.Paths[0].MTU = "192.168.62.12", 9000
 	if got := findingsOf(f, "mtu"); len(got) != 1 || got[0].Level != OK {
 		t.Errorf("got %+v, want one OK finding", got)
+	}
+}
+
+// TestBlackHoleConsequence checks that a path which drops long packets is said to affect Raft only if it drops packets of
+// the size that picket sends, and that the remedy never sets an MTU below that size.
+func TestBlackHoleConsequence(t *testing.T) {
+	for bytes, tooSmall := range map[int]bool{1279: true, 1280: false} {
+		f := healthyFacts()
+		f.TCP[0].MTU.Bytes, f.TCP[0].MTU.BlackHole = bytes, true
+		if got := findingsOf(f, "path-mtu")[0]; strings.Contains(got.Text, "Raft") != tooSmall || strings.Contains(got.Mend, "ip link set") == tooSmall {
+			t.Errorf("%d bytes: %+v", bytes, got)
+		}
+	}
+}
+
+// TestPathsWithoutDaemon checks that doctor examines the paths that the daemon used, and no address that merely has a route.
+func TestPathsWithoutDaemon(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"peers.json": `[{"name": "node2", "links": [{"addr": "127.0.1.2"}, {"addr": "10.2.2.1"}, {"addr": "127.0.9.2"}]}]`,
+		"paths.json": `[{"peer": "node2", "addr": "10.2.1.1", "peer_addr": "10.2.2.1"}, {"peer": "gone", "addr": "10.2.1.1", "peer_addr": "10.2.3.1"}]`,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f := Facts{Links: []LinkFacts{
+		{Interface: "lo", Prefix: netip.MustParsePrefix("127.0.1.1/24")}, {Interface: "wg7", Prefix: netip.MustParsePrefix("10.2.1.1/32")},
+	}}
+	if got, want := f.peerAddrs(dir), []peerAddr{{"node2", "lo", "127.0.1.2"}, {"node2", "wg7", "10.2.2.1"}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

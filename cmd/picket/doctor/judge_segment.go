@@ -12,10 +12,35 @@ import (
 // because it has never worked, but it provides no redundancy either.
 func (j *checker) reportUnusedLinks() {
 	for _, s := range j.facts.Daemon.Sockets {
-		if s.Open && !slices.ContainsFunc(j.facts.Daemon.Paths, func(p control.LocalPath) bool { return p.Interface == s.Interface }) {
+		if s.Open && j.isUnusedLink(s.Interface) {
 			j.report(s.Interface, Warn, s.Interface+" has no path to any other node, so it carries no heartbeats",
-				fmt.Sprintf("give the other nodes a link on the same network, add routes through %s in both directions and allow UDP port %d; or remove the link from node.yaml",
+				fmt.Sprintf("give the other nodes a link on the same network, add routes through %s in both directions, allow UDP port %d, "+
+					"and finalize any pending upgrade; or remove the link from node.yaml",
 					s.Interface, j.facts.Port))
+		}
+	}
+}
+
+// isUnusedLink reports whether the daemon has paths, but none on the given interface.
+func (j *checker) isUnusedLink(iface string) bool {
+	d := j.facts.Daemon
+	return d != nil && len(d.Paths) > 0 && !slices.ContainsFunc(d.Paths, func(p control.LocalPath) bool { return p.Interface == iface })
+}
+
+// checkReverseRoutes reports the routed paths whose packets the strict reverse path filter of a link drops.
+func (j *checker) checkReverseRoutes(l LinkFacts) {
+	if !l.Prefix.Addr().Is4() { // The filter does not apply to IPv6.
+		return
+	}
+	if j.isUnusedLink(l.Interface) {
+		j.report(l.Interface, Skipped, fmt.Sprintf("%s has no path to check; its rp_filter is strict, so a path requires that the best route to the other end uses %[1]s", l.Interface), "")
+	}
+	for _, p := range j.facts.TCP {
+		if p.Interface == l.Interface && j.isBehindRouter(p.Interface, p.Addr) && p.RouteInterface != "" && p.RouteInterface != l.Interface {
+			j.report(p.subject(), Bad,
+				fmt.Sprintf("rp_filter is strict on %s and the route to %s uses %s, so the kernel drops the packets of %s that arrive on %[1]s",
+					l.Interface, p.Addr, p.RouteInterface, p.Peer),
+				fmt.Sprintf("ip route add %s via GATEWAY dev %s", p.Addr, l.Interface))
 		}
 	}
 }

@@ -19,6 +19,9 @@ func TestRoutedLinksAreReported(t *testing.T) {
 		"an unused link": {func(f *Facts) {
 			f.Daemon.Paths = slices.Delete(f.Daemon.Paths, 1, 2)
 		}, "link-beats", "eth1", Warn},
+		"an unused link with strict rp_filter": {func(f *Facts) {
+			f.Daemon.Paths, f.Links[1].RPFilter = slices.Delete(f.Daemon.Paths, 1, 2), 1
+		}, "rp-filter", "eth1", Skipped},
 	} {
 		f := healthyFacts()
 		c.change(&f)

@@ -182,7 +182,8 @@ func collectFenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 type peerAddr struct{ peer, iface, addr string }
 
 // peerAddrs returns the peers' addresses on each link. It uses the running daemon's paths or, if there is no
-// daemon, the peers file that the last daemon wrote.
+// daemon, the peers and routed paths that the last daemon saved. A route is not enough, because a default route also leads
+// to the addresses of networks that this node is not connected to.
 func (f *Facts) peerAddrs(stateDir string) []peerAddr {
 	var out []peerAddr
 	if f.Daemon != nil {
@@ -203,14 +204,34 @@ func (f *Facts) peerAddrs(stateDir string) []peerAddr {
 	if err != nil || json.Unmarshal(b, &list) != nil {
 		return nil
 	}
+	routed := f.savedRoutedPaths(stateDir)
 	for _, p := range list {
 		for _, l := range p.Links {
-			iface, ok := findLinkForHost(f.Links, l.Addr)
-			if !ok {
-				iface, ok = findLinkByRoute(f.Links, l.Addr)
-			}
-			if ok {
+			if iface, ok := findLinkForHost(f.Links, l.Addr); ok {
 				out = append(out, peerAddr{p.Name, iface, l.Addr})
+			} else if iface, ok := routed[l.Addr]; ok {
+				out = append(out, peerAddr{p.Name, iface, l.Addr})
+			}
+		}
+	}
+	return out
+}
+
+// savedRoutedPaths returns the local interface of each routed path that the last daemon saved, by the peer's address.
+func (f *Facts) savedRoutedPaths(stateDir string) map[string]string {
+	var list []struct {
+		Addr     string `json:"addr"`
+		PeerAddr string `json:"peer_addr"`
+	}
+	b, err := os.ReadFile(filepath.Join(stateDir, "paths.json"))
+	if err != nil || json.Unmarshal(b, &list) != nil {
+		return nil
+	}
+	out := map[string]string{}
+	for _, p := range list {
+		for _, l := range f.Links {
+			if l.Prefix.Addr().String() == p.Addr {
+				out[p.PeerAddr] = l.Interface
 			}
 		}
 	}

@@ -43,23 +43,18 @@ func probeLink(l config.Link) LinkFacts {
 	return out
 }
 
-// findLinkByRoute returns the interface of the link through which the routing table leads to host. It returns false
-// if the route uses another interface, or if there is none.
-func findLinkByRoute(links []LinkFacts, host string) (string, bool) {
-	addr, err := netip.ParseAddr(host)
+// routeInterface returns the interface of the best route from a local address to another address, or "" if there is no
+// such route or it has several next hops.
+func routeInterface(from, to netip.Addr) string {
+	routes, err := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{SrcAddr: from.AsSlice(), FIBMatch: true})
+	if err != nil || len(routes) == 0 || len(routes[0].MultiPath) > 0 {
+		return ""
+	}
+	link, err := netlink.LinkByIndex(routes[0].LinkIndex)
 	if err != nil {
-		return "", false
+		return ""
 	}
-	routes, err := netlink.RouteGet(addr.AsSlice())
-	if err != nil || len(routes) == 0 {
-		return "", false
-	}
-	for _, l := range links {
-		if i, err := netif.ByName(l.Interface); err == nil && i.Index == routes[0].LinkIndex && l.Prefix.Addr().Is6() == addr.Is6() {
-			return l.Interface, true
-		}
-	}
-	return "", false
+	return link.Attrs().Name
 }
 
 // Constants for the ethtool ioctl, from include/uapi/linux/ethtool.h.

@@ -49,12 +49,12 @@ func probePath(ctx context.Context, to peerAddr, link LinkFacts, port int) TCPFa
 		samples = append(samples, sample)
 	}
 	if len(samples) == 0 {
-		facts.Err = describeDialError(err)
+		facts.Err, facts.RouteInterface = describeDialError(err), routeInterface(link.Prefix.Addr(), addr)
 		return facts
 	}
 	slices.Sort(samples)
 	facts.RoundTrip = max(samples[len(samples)/2], time.Microsecond)
-	if facts.MTU, err = ping.MeasurePathMTU(ctx, to.iface, addr, facts.RoundTrip); err != nil {
+	if facts.MTU, err = ping.MeasurePathMTU(ctx, to.iface, link.Prefix.Addr(), addr, facts.RoundTrip); err != nil {
 		facts.NoMTU = firstLine(err.Error())
 	}
 	return facts

@@ -157,6 +157,9 @@ func TestCheckThatIsNoLongerIgnoredIsOnTrial(t *testing.T) {
 	if b.runWithFaults(10*secs, faults); b.s.Group("web").FindAdded(check.ID) == nil || !b.c.Serving().Group("web").Serves(b.now) {
 		t.Errorf("the group is %+v, and its added resources are %v", b.c.Serving().Group("web"), b.s.Group("web").Added)
 	}
+	if g := plan.Decide(b.s, b.healthyFacts()).Groups[0]; g.State != "running" || g.Reason.Get("why") != "refused" {
+		t.Errorf("the group is %s with the reason %v, which does not say why the check fails", g.State, g.Reason)
+	}
 }
 
 // TestFailingTrialLetsOthersStart checks that a new check whose start times out does not keep later additions waiting.

@@ -110,7 +110,7 @@ func groupConditions(s state.State, f Facts) []Condition {
 		}
 		for _, a := range g.Added {
 			if a.Why != "" && g.Epoch != 0 {
-				add(string(g.Name), reason.New(reason.AddedFailed, "group", string(g.Name), "resource", string(a.Resource), "node", string(g.Owner.Node), "why", a.Why))
+				add(string(g.Name), addedFailureReason(&g, a))
 			}
 		}
 	}

@@ -92,6 +92,9 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 		if p.conf != nil && !p.conf.Failback && !p.best.IsZero() && p.best.Node != g.Owner.Node && p.releaseReason.IsZero() {
 			why = reason.New(reason.Stays, "node", owner)
 		}
+		if r := p.failedTrialReason(); !r.IsZero() {
+			why = r
+		}
 		if r := p.pendingMoveReason(x.node.Name); !r.IsZero() {
 			why = r
 		}
@@ -192,4 +195,18 @@ func (p *placement) heldReason(s state.State, f Facts, v nodeViews) reason.Reaso
 		return reason.New(reason.WaitsForFence, "node", string(g.Owner.Node))
 	}
 	return fenceWaitReason(s, f, v, fe)
+}
+
+// failedTrialReason describes the first new or changed health check that the group runs without, or returns the zero Reason.
+func (p *placement) failedTrialReason() reason.Reason {
+	for _, a := range p.group.Added {
+		if a.Why != "" && slices.ContainsFunc(p.group.Held, func(r state.ResourceConfig) bool { return r.ID == a.Resource && r.IsCheck() }) {
+			return addedFailureReason(p.group, a)
+		}
+	}
+	return reason.Reason{}
+}
+
+func addedFailureReason(g *state.Group, a state.AddedResource) reason.Reason {
+	return reason.New(reason.AddedFailed, "group", string(g.Name), "resource", string(a.Resource), "node", string(g.Owner.Node), "why", a.Why)
 }

@@ -39,7 +39,7 @@ func TestBuiltInChecks(t *testing.T) {
 		s.Helper()
 		s.poll(func() string {
 			out, err := s.PicketQuiet(s.ctx, "node1", "why", cluster.WebGroup)
-			if s.must(err); !strings.Contains(out.Stdout, text) {
+			if s.must(err); !strings.Contains(strings.Join(strings.Fields(out.Stdout), " "), text) { // The lines are wrapped.
 				return "picket why does not mention " + text + ":\n" + out.Stdout
 			}
 			s.Log(out.Stdout)

@@ -27,7 +27,7 @@ var catalogue = mergeSorted(logCatalogue, []Entry{
 		"{what} has a stop timeout of {have}, but its agent requires {need}: the stop could be interrupted",
 		"apply the cluster configuration again to adopt the agent's timeout (picket config show >FILE; picket apply FILE), or raise the stop_timeout that the configuration sets"},
 	{PlaceTaken, Warning,
-		"on {node}, {what}: this does not appear to belong to group {group}, so picket leaves it alone, and {resource} cannot start there",
+		"on {node}, {what}: this does not appear to belong to group {group}, so picket leaves it alone, although it conflicts with {resource}",
 		"stop or remove it on {node}, and make sure that it does not return at boot; if it belongs there, configure {group} so that the two do not conflict, or remove {node} from the group's nodes"},
 	{NotOfGroup, Info, "on {node}, {what}: this does not belong to group {group}, so picket leaves it alone", ""},
 	{ResourceTrouble, Warning,

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Stop ends the announcements, removes the address and verifies that no interface of this node still has it. It
@@ -93,7 +94,10 @@ func (a *Address) StopOwn(context.Context, bool) error {
 // Others implements resources.OwnStopper. It describes an interface that has the address and thereby prevents a
 // start, or returns "" if there is none. An address on lo does not count, because the servers behind a load
 // balancer have it there permanently. Others queries the kernel only if the last stop left an address in place.
-func (a *Address) Others(context.Context, bool) string {
+//
+// With BGP, every interface counts on a node of the group, because its routing daemon draws the clients away from the
+// active node, and no duplicate address probe would reveal that.
+func (a *Address) Others(_ context.Context, listed bool) string {
 	a.announcerMu.Lock()
 	left := a.foreignLeft
 	a.announcerMu.Unlock()
@@ -103,6 +107,9 @@ func (a *Address) Others(context.Context, bool) string {
 	found, err := a.ns.findAddrs(presenceMaxAge, a.opt.Prefix.Addr())
 	if err != nil {
 		return ""
+	}
+	if listed && a.opt.Announce == state.AnnounceBGP && len(found) > 0 {
+		return fmt.Sprintf("%s is on %s, where the routing daemon can advertise it", found[0].prefix(), a.ns.linkName(found[0].index))
 	}
 	l, _ := a.ns.link(a.opt.Interface, presenceMaxAge) // On error the index is 0, so every interface counts as another one.
 	i := slices.IndexFunc(found, func(f ifAddr) bool {

@@ -16,12 +16,14 @@ import (
 // only checks the result, so a stop does not involve the daemon at all (see DESIGN.md).
 
 const (
-	// routingTimeout bounds one check of the routing daemon, including the time that the daemon may take to notice
-	// a new address. BIRD needs less than a millisecond for that, and FRR about 60 ms.
+	// routingTimeout bounds one query of the routing daemon.
 	routingTimeout = 2 * time.Second
-	// The daemon is polled for a new route at intervals that double between these bounds.
+	// routeWait is how long the daemon may take to advertise a new address.
+	routeWait = 2 * time.Second
+	// The daemon is polled for a new route after a quarter of the time that has passed, but within these bounds. The
+	// next resource of the group thus starts soon after the route has appeared.
 	minRoutePollInterval = time.Millisecond
-	maxRoutePollInterval = 50 * time.Millisecond
+	maxRoutePollInterval = 100 * time.Millisecond
 	// maxHoldTimeWithoutBFD is the longest hold time that causes no warning.
 	maxHoldTimeWithoutBFD = 10 * time.Second
 	// maxListedSessions bounds the number of sessions in a message.
@@ -53,19 +55,26 @@ func (a *Address) connectToRoutingDaemon(ctx context.Context) (routing.Daemon, [
 	if !slices.ContainsFunc(sessions, func(s routing.Session) bool { return s.Carries(addr) }) {
 		family := map[bool]string{true: "IPv4", false: "IPv6"}[addr.Is4()]
 		return nil, nil, routingFault{fmt.Errorf("%s cannot be advertised because %s has no established BGP session for %s (%s): "+
-			"check the link to the router, and the BGP configuration on both sides", addr, daemon.Name(), family, describeSessions(sessions))}
+			"check the link to the router, and the BGP configuration on both sides", addr, daemon.Name(), family, describeSessions(sessions, family))}
 	}
 	return daemon, sessions, nil
 }
 
-// describeSessions lists the states of the first few sessions.
-func describeSessions(sessions []routing.Session) string {
+// describeSessions lists the states of the first few sessions, none of which carries the given address family.
+func describeSessions(sessions []routing.Session, family string) string {
 	if len(sessions) == 0 {
 		return "no session is configured"
 	}
 	var states []string
 	for _, s := range sessions[:min(len(sessions), maxListedSessions)] {
-		states = append(states, s.Name+" is "+s.State)
+		if s.State == "Established" {
+			states = append(states, s.Name+" does not carry "+family)
+		} else {
+			states = append(states, s.Name+" is "+s.State)
+		}
+	}
+	if more := len(sessions) - len(states); more > 0 {
+		states = append(states, fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(states, ", ")
 }
@@ -73,7 +82,10 @@ func describeSessions(sessions []routing.Session) string {
 // routingQueryError describes a query that failed with err. A daemon that hangs also stops serving its sessions, so
 // repeated timeouts fail the health check. Other errors say nothing about the route.
 func (a *Address) routingQueryError(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return fmt.Errorf("%w: %w", resources.ErrNotAsked, ctx.Err())
+	}
+	if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%w: the routing daemon did not respond in time to a query about %s: restart it if it hangs",
 			resources.ErrUnsure, a.opt.Prefix.Addr())
 	}
@@ -83,33 +95,42 @@ func (a *Address) routingQueryError(ctx context.Context, err error) error {
 
 // awaitRoute waits until the routing daemon advertises the address. It fails at once if the daemon is not running
 // or has no session, so that the group can move to another node without delay.
+// The result is always that of the last query, because the daemon can hang or lose its sessions during the wait.
 func (a *Address) awaitRoute(ctx context.Context) error {
+	began, limit := time.Now(), routeWait
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2) // The last query needs time too.
+	}
+	for {
+		waited := time.Since(began)
+		retry, err := a.queryRoute(ctx)
+		if !retry || waited >= limit {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return a.routingQueryError(ctx, ctx.Err())
+		case <-time.After(min(max(waited/4, minRoutePollInterval), maxRoutePollInterval)):
+		}
+	}
+}
+
+// queryRoute returns an error unless the routing daemon advertises the address now. retry is set if the daemon may just
+// not have noticed the address yet, or if it rejected the query, which may name a session that has just ended.
+func (a *Address) queryRoute(ctx context.Context) (retry bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
 	defer cancel()
 	daemon, sessions, err := a.connectToRoutingDaemon(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
-	answered := false
-	for delay := minRoutePollInterval; ctx.Err() == nil; delay = min(2*delay, maxRoutePollInterval) {
-		advertised, err := daemon.Advertises(a.opt.Prefix, sessions)
-		switch {
-		case advertised:
-			return nil
-		case err == nil:
-			answered = true
-		case ctx.Err() == nil:
-			return a.routingQueryError(ctx, err)
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(delay):
-		}
+	switch advertised, err := daemon.Advertises(a.opt.Prefix, sessions); {
+	case err != nil:
+		return ctx.Err() == nil, a.routingQueryError(ctx, err)
+	case advertised:
+		return false, nil
 	}
-	if !answered {
-		return a.routingQueryError(ctx, ctx.Err())
-	}
-	return routingFault{fmt.Errorf("%s does not advertise %s to any peer: configure it to import the addresses of %s, "+
+	return true, routingFault{fmt.Errorf("%s does not advertise %s to any peer: configure it to import the addresses of %s, "+
 		"and to export this one to the router (see %s)", daemon.Name(), a.opt.Prefix, a.opt.Interface, bgpPage)}
 }
 
@@ -149,7 +170,7 @@ func (a *Address) examineRouting(ctx context.Context, present bool) *resources.O
 	}
 	if advertised, _ := daemon.Advertises(a.opt.Prefix, sessions); advertised && !present {
 		return warning("%s advertises %s although the node does not have that address, so clients can be sent to the wrong node: "+
-			"remove the static route or 'network' statement", daemon.Name(), a.opt.Prefix)
+			"remove the static route or 'network' statement, or restart the routing daemon if it has neither", daemon.Name(), a.opt.Prefix)
 	}
 	for _, s := range sessions {
 		switch {
@@ -163,7 +184,7 @@ func (a *Address) examineRouting(ctx context.Context, present bool) *resources.O
 				duration = "indefinitely"
 			}
 			return warning("the BGP session %s has no BFD, so the router can keep the route to a failed node %s: "+
-				"enable BFD, or shorten the hold time", s.Name, duration)
+				"enable BFD on the node and the router, or shorten the hold time", s.Name, duration)
 		}
 	}
 	return nil

@@ -3,14 +3,18 @@
 package ip
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -158,9 +162,15 @@ func TestBGPFaults(t *testing.T) {
 	var status syscall.WaitStatus
 	_, err := syscall.Wait4(b.nodeBIRD.Process.Pid, &status, syscall.WUNTRACED, nil)
 	b.node.must(err)
-	if err := a.Monitor(t.Context()); !errors.Is(err, resources.ErrUnsure) || errors.Is(err, resources.ErrNotAsked) {
-		t.Errorf("Monitor with a hung daemon = %v, want an inconclusive result that counts", err)
+	var checks sync.WaitGroup
+	for range 30 { // This is more than BIRD's listen queue holds.
+		checks.Go(func() {
+			if err := a.Monitor(t.Context()); !errors.Is(err, resources.ErrUnsure) || errors.Is(err, resources.ErrNotAsked) {
+				t.Errorf("Monitor with a hung daemon = %v, want an inconclusive result that counts", err)
+			}
+		})
 	}
+	checks.Wait()
 	b.node.must(b.nodeBIRD.Process.Signal(syscall.SIGCONT))
 
 	for _, process := range []birdProcess{b.routerBIRD, b.nodeBIRD} {
@@ -172,6 +182,57 @@ func TestBGPFaults(t *testing.T) {
 	mustStop(t, a)
 	wantRoutingFault(t, "Start without an address to adopt", a.Start(t.Context(), 2, true))
 	mustStop(t, a)
+}
+
+// TestBGPFaultDuringWait checks that the export filter is not blamed if the daemon hangs or loses its session after it has
+// answered once that it does not have the route yet.
+func TestBGPFaultDuringWait(t *testing.T) {
+	for want, laterReply := range map[string]string{"did not respond": "", "no established BGP session": "0000 \n"} {
+		t.Chdir(t.TempDir())
+		ln, err := net.Listen("unix", "bird.ctl")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var asked atomic.Bool
+		serve := func(conn net.Conn) {
+			defer conn.Close()
+			fmt.Fprintln(conn, "0001 BIRD 2.0.12 ready.")
+			for commands := bufio.NewScanner(conn); commands.Scan(); {
+				reply := "1002-router BGP\n BGP state: Established\n Channel ipv4\n State: UP\n0000 \n"
+				if asked.Load() {
+					reply = laterReply
+				} else if strings.HasPrefix(commands.Text(), "show route") {
+					asked.Store(true)
+					reply = "8001 Network not found\n"
+				}
+				fmt.Fprint(conn, reply)
+			}
+		}
+		go func() {
+			for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+				go serve(conn)
+			}
+		}()
+		a := &Address{opt: Options{Prefix: hostRoute4, BGPSocket: "bird.ctl"}}
+		if err := a.awaitRoute(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("awaitRoute = %v, want %q", err, want)
+		}
+		ln.Close()
+	}
+}
+
+// TestBGPForeignAddress checks that an address on lo that picket did not add is reported on a node of the group.
+func TestBGPForeignAddress(t *testing.T) {
+	r := newTestNode(t)
+	r.up("lo")
+	r.addAddr("lo", hostRoute4.String(), "")
+	a := r.newAddress(Options{Prefix: hostRoute4, Interface: "lo", Announce: state.AnnounceBGP})
+	for _, listed := range []bool{true, false} {
+		r.must(a.StopOwn(t.Context(), listed))
+		if got := a.Others(t.Context(), listed); (got != "") != listed {
+			t.Errorf("Others = %q with listed = %v", got, listed)
+		}
+	}
 }
 
 // TestBGPWarnings checks that Examine warns of the settings that leave the router with a route to the wrong node.

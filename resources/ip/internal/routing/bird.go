@@ -39,6 +39,9 @@ func greetBIRD(c connection) (Daemon, error) {
 	if lines[0].code != birdGreeting {
 		return nil, fmt.Errorf("the socket does not belong to BIRD: it sent %.60q", lines[0].text)
 	}
+	if strings.HasPrefix(lines[0].text, "BIRD 1.") { // It has no channels, so every session would seem to carry nothing.
+		return nil, errors.New("BIRD 1 is not supported")
+	}
 	return b, nil
 }
 

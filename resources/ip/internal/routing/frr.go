@@ -60,9 +60,13 @@ func (f frr) Sessions() ([]Session, error) {
 	}
 	var sessions []Session
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		if entries[name][0] != '{' {
+			continue // Some entries are flags, such as bgpNoSuchNeighbor.
+		}
 		var n frrNeighbor
 		if json.Unmarshal(entries[name], &n) != nil || !isPlainName(name) || !isPlainName(n.State) {
-			continue // Some entries are flags, such as bgpNoSuchNeighbor.
+			// Skipping the neighbor would turn an unknown format into a lost session, and stop the group.
+			return nil, fmt.Errorf("FRR describes the neighbor %.64q in an unknown format", name)
 		}
 		sessions = append(sessions, Session{
 			Name:            name,

@@ -21,6 +21,9 @@ var defaultSockets = []string{"/run/bird/bird.ctl", "/run/bird.ctl", "/run/frr/b
 // maxOutput bounds the number of bytes that are read from one connection. A session takes about 3 kB.
 const maxOutput = 8 << 20
 
+// maxDialInterval is the longest pause between two attempts to connect to a busy daemon.
+const maxDialInterval = 20 * time.Millisecond
+
 // ErrNotRunning is wrapped by the error from Connect if no daemon listens on the socket.
 var ErrNotRunning = errors.New("no routing daemon is running")
 
@@ -65,7 +68,7 @@ func Connect(ctx context.Context, path string) (Daemon, error) {
 		paths = []string{path}
 	}
 	for _, path := range paths {
-		conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
+		conn, err := dial(ctx, path)
 		if errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ECONNREFUSED) {
 			continue
 		}
@@ -80,6 +83,22 @@ func Connect(ctx context.Context, path string) (Daemon, error) {
 		return greetBIRD(c)
 	}
 	return nil, fmt.Errorf("%w (nothing listens on %s)", ErrNotRunning, strings.Join(paths, ", "))
+}
+
+// dial connects to a Unix socket, and waits for as long as its listen queue is full. Both daemons queue only a few
+// connections, so that happens when many addresses start together, and after a few queries to a daemon that hangs.
+func dial(ctx context.Context, path string) (net.Conn, error) {
+	for delay := time.Millisecond; ; delay = min(2*delay, maxDialInterval) {
+		conn, err := new(net.Dialer).DialContext(ctx, "unix", path)
+		if !errors.Is(err, syscall.EAGAIN) {
+			return conn, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(delay):
+		}
+	}
 }
 
 // connection is an open control socket.

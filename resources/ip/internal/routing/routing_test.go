@@ -63,6 +63,18 @@ func TestSessions(t *testing.T) {
 	}
 }
 
+// TestUnknownFormats checks that a reply that picket does not understand is not taken for a lack of sessions.
+func TestUnknownFormats(t *testing.T) {
+	for _, reply := range []string{`{"192.168.61.1":{"state":"Established"}}`, `{"192.168.61.1":{"bgpState":"Established","peerBfdInfo":[]}}`} {
+		if got, err := (frr{replying(reply, frrSuccess)}).Sessions(); err == nil {
+			t.Errorf("Sessions = %+v for %s, want an error", got, reply)
+		}
+	}
+	if _, err := greetBIRD(replying("0001 BIRD 1.6.8 ready.\n")); err == nil {
+		t.Error("BIRD 1 is accepted")
+	}
+}
+
 func TestAdvertises(t *testing.T) {
 	sessions := []Session{
 		{Name: "down", State: "Active", IPv4: true},

@@ -21,7 +21,8 @@ import (
 // configuration.
 
 // routedAlternatives is the remedy for a virtual IP that ARP cannot announce.
-const routedAlternatives = "write 'announce: bgp' (docs/how-to/bgp.md), write 'announce: none' if something else directs the traffic, " +
+const routedAlternatives = "use a /32 or /128 address with 'interface: lo' and 'announce: bgp' (docs/how-to/bgp.md), " +
+	"write 'announce: none' if something else directs the traffic, " +
 	"or replace the virtual IP with a load balancer (docs/how-to/load-balancer.md)"
 
 // neighborProbe asks a node which machine has an address on the segment of one of its interfaces.

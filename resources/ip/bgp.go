@@ -86,7 +86,7 @@ func (a *Address) routingQueryError(ctx context.Context, err error) error {
 		return fmt.Errorf("%w: %w", resources.ErrNotAsked, ctx.Err())
 	}
 	if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: the routing daemon did not respond in time to a query about %s: restart it if it hangs",
+		return fmt.Errorf("%w: the routing daemon may need a restart, because it did not respond in time to a query about %s",
 			resources.ErrUnsure, a.opt.Prefix.Addr())
 	}
 	return fmt.Errorf("%w: a query to the routing daemon about %s failed (%v): check 'bgp_socket', and that the daemon is BIRD 2 "+

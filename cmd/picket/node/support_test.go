@@ -251,6 +251,8 @@ groups:
         user: picket
         password_file: ` + line("check password_file") + `
         clone: true
+      - {tcp: "127.0.0.1:9", name: login, send: "AUTH ` + a.plainCanary("check send", exposedInConfig) + `\r\n", clone: true}
+      - {command: [/nonexistent/redis-cli, -a, ` + a.plainCanary("check redis-cli -a", exposedInConfig) + `], clone: true}
       - {http: "https://127.0.0.1:9", cert_file: ` + a.dir + `/none.pem, key_file: ` + a.secretFile(a.privateKeyCanary("check key_file")) + `, clone: true}
       - {tcp: "127.0.0.1:9", clone: true}
       - {command: [/etc/init.d/talker, --password, ` + a.plainCanary("check --password", exposedInConfig) + `], clone: true}

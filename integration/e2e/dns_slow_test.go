@@ -74,7 +74,10 @@ func TestDNSRecipe(t *testing.T) {
 	tc.runStep("the service survives an outage of the DNS server", func(s *scenario) {
 		web := s.awaitAllRunning("")
 		s.runOn(netlab.Router, "sh", "-c", "kill $(cat /run/named.pid)")
-		s.awaitStatusWithin(settleTimeout, "the record cannot be set", func(st cluster.Status) bool { return st.Group(dnsGroup).State == "failed" })
+		s.awaitStatusWithin(settleTimeout, "the record cannot be set", func(st cluster.Status) bool {
+			_, failedHere := st.FindCondition("FAILED_HERE", dnsGroup)
+			return failedHere && st.Group(dnsGroup).State == "held" // The group may not try a node without the web server.
+		})
 		s.assertSameAssignment(web)
 
 		target := s.otherNode(web.Owner)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -52,7 +53,8 @@ func (s *scenario) initFirstNode(links ...string) {
 
 func (s *scenario) createToken() string {
 	s.Helper()
-	return strings.TrimSpace(s.retryPicket("node1", "token", "create"))
+	// Older releases print instructions around the token.
+	return regexp.MustCompile(`picket1\.\S+`).FindString(s.retryPicket("node1", "token", "create"))
 }
 
 // tryJoin runs picket join on a node, which must select its links itself.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/harness/bgptest"
 	"github.com/picket-ha/picket/integration/harness/lbtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
@@ -38,7 +39,7 @@ type steeringCase struct {
 	url string
 	// prepare, if not nil, is called before the configuration is applied. Programs that it starts must end with ctx.
 	prepare func(ctx context.Context, c *cluster.Cluster) error
-	// beforeRun, if not nil, is called before each run, when all nodes are up. It restores what a crash has destroyed.
+	// beforeRun, if not nil, is called before each run, when all nodes have power. It restores what a crash has destroyed.
 	beforeRun func(ctx context.Context, c *cluster.Cluster) error
 	// allowance is the part of an outage that is due to the mechanism itself, such as a balancer's check interval.
 	allowance time.Duration
@@ -54,6 +55,20 @@ var steeringCases = []steeringCase{
 	haproxyCase("haproxy", publishedCheckInterval),
 	// A failover falls at a random moment of the check interval, so only a short interval shows picket's share precisely.
 	haproxyCase("haproxy-20ms", 20*time.Millisecond),
+	bgpCase("bgp-bird", bgptest.BIRD),
+	bgpCase("bgp-frr", bgptest.FRR),
+}
+
+// bgpCase returns a case with the published configurations of the routing daemons, including their timers. It has no
+// allowance, so the result is an upper bound on what picket adds. In particular, the BFD timeout is not subtracted,
+// because it runs at the same time as picket's own failure detection.
+func bgpCase(name string, d bgptest.Daemon) steeringCase {
+	start := func(ctx context.Context, c *cluster.Cluster) error { return d.Start(ctx, c) }
+	return steeringCase{
+		name: name, programs: d.Programs, lab: d.Lab, prepare: start, beforeRun: start,
+		resources: fmt.Sprintf("      - {ip: %s/32, interface: lo, announce: bgp}\n", bgptest.VIPs[0]),
+		url:       fmt.Sprintf("http://%s:%d/", bgptest.VIPs[0], lbtest.ServicePort),
+	}
 }
 
 // publishedCheckInterval is the check interval in examples/haproxy/http.cfg.
@@ -115,7 +130,7 @@ func newSteeredCluster(b *testing.B, picket string, c steeringCase) *benchCluste
 	b.Helper()
 	for _, p := range c.programs {
 		if _, err := exec.LookPath(p); err != nil {
-			b.Skipf("needs %s: make bench provides it", p)
+			b.Skipf("needs %s: packaging/with-tools.sh all provides it", p)
 		}
 	}
 	head, _, _ := strings.Cut(cluster.ConfigText([]string{"node1", "node2", "node3"}, "", ""), "      - ip:")
@@ -140,14 +155,14 @@ func newSteeredCluster(b *testing.B, picket string, c steeringCase) *benchCluste
 
 // measureSteering moves the group or cuts the power of its owner, which is not the leader, and measures the client's outage.
 func (bc *benchCluster) measureSteering(ctx context.Context, c steeringCase, crash bool) (map[string]float64, string, error) {
-	st, err := bc.placeGroup(ctx, func(owner, leader string) bool { return !crash || owner != leader })
-	if err != nil {
-		return nil, "", err
-	}
 	if c.beforeRun != nil {
 		if err := c.beforeRun(ctx, bc.Cluster); err != nil {
 			return nil, "", err
 		}
+	}
+	st, err := bc.placeGroup(ctx, func(owner, leader string) bool { return !crash || owner != leader })
+	if err != nil {
+		return nil, "", err
 	}
 	owner := st.Group(cluster.WebGroup).Owner
 	note := "owner " + owner + ", leader " + st.Leader

@@ -98,6 +98,9 @@ func whyReplicasNotReady(s control.Status, g control.GroupStatus) (out []Finding
 		case c.Kind == "followed", c.Kind == "cloned" && n.Mode != "active":
 		case c.State != "ready" || c.Kind == "promoted" && !c.Complete:
 			why := "its state is " + c.State
+			if c.State == "ready" {
+				why = "it is running, but is not in sync yet"
+			}
 			if c.Text != "" {
 				why += "; " + c.Text
 			}

@@ -1,7 +1,9 @@
 package status
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,17 +101,61 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 		if l.State == heartbeat.LinkDead && !isPeerSilent(v, l.Peer) && !slices.Contains(nonReceivingNICs(v), l.Interface) &&
 			!isReported(string(l.Peer)+":"+l.Interface) &&
 			!isReported(string(v.Inc.Node)+":"+l.Interface) {
-			why := reason.New(reason.LinkDead, "node", string(l.Peer), "interface", l.Interface)
-			if l.RoutedTo != "" {
-				why = why.With("do", "check "+l.Interface+" of "+string(v.Inc.Node)+", "+l.RoutedTo+" of "+string(l.Peer)+", and the routers and firewalls between them")
-			}
-			list = append(list, plan.Condition{Subject: string(l.Peer) + ":" + l.Interface, Reason: why})
+			list = append(list, deadLinkCondition(v.Inc.Node, l, l.RoutedTo))
 		}
 	}
+	list = append(list, deadPathsBetweenPeers(v, isReported)...)
 	slices.SortStableFunc(list, func(a, b plan.Condition) int {
 		return int(reason.Explain(b.Reason.Code).Severity) - int(reason.Explain(a.Reason.Code).Severity)
 	})
 	return list
+}
+
+// deadLinkCondition reports that node's link l is dead. If farNIC, the peer's interface, is given, the advice names both ends.
+func deadLinkCondition(node ids.Node, l heartbeat.LinkView, farNIC string) plan.Condition {
+	why := reason.New(reason.LinkDead, "node", string(l.Peer), "interface", l.Interface)
+	if farNIC != "" {
+		devices := "switches"
+		if l.RoutedTo != "" {
+			devices = "routers"
+		}
+		why = why.With("do", fmt.Sprintf("check %s of %s, %s of %s, and the %s and firewalls between them", l.Interface, node, farNIC, l.Peer, devices))
+	}
+	return plan.Condition{Subject: string(l.Peer) + ":" + l.Interface, Reason: why}
+}
+
+// deadPathsBetweenPeers returns a condition for each path between two other nodes that both of them report as dead, as
+// when the connection between two sites fails. It leaves out the paths that another condition explains: those of a node to
+// which one of this node's links is not up either, and those for whose subject isReported returns true.
+func deadPathsBetweenPeers(v core.View, isReported func(subject string) bool) (out []plan.Condition) {
+	peers := slices.DeleteFunc(slices.Clone(v.Peers), func(p heartbeat.PeerView) bool {
+		return p.Silent || slices.ContainsFunc(v.Links, func(l heartbeat.LinkView) bool { return l.Peer == p.Peer && l.State != heartbeat.LinkUp })
+	})
+	deadLinks := func(from, to heartbeat.PeerView) []heartbeat.LinkView {
+		return slices.DeleteFunc(slices.Clone(from.Beat.Links), func(l heartbeat.LinkView) bool {
+			return l.Peer != to.Peer || l.State != heartbeat.LinkDead || slices.Contains(from.Beat.Silent, to.Peer) ||
+				isReported(string(from.Peer)+":"+l.Interface) || isReported(string(to.Peer)+":"+l.Interface)
+		})
+	}
+	for i, a := range peers {
+		for _, b := range peers[i+1:] {
+			for _, l := range deadLinks(a, b) {
+				back := deadLinks(b, a)
+				far := slices.IndexFunc(back, func(x heartbeat.LinkView) bool { return x.Interface == cmp.Or(l.RoutedTo, l.Interface) })
+				if far < 0 && l.RoutedTo == "" { // The two interfaces in a subnet can have different names.
+					far = slices.IndexFunc(back, func(x heartbeat.LinkView) bool { return x.RoutedTo == "" })
+				}
+				if far < 0 {
+					continue
+				}
+				// Alerts and metrics identify a condition by its code and subject.
+				if c := deadLinkCondition(a.Peer, l, back[far].Interface); !slices.ContainsFunc(out, func(x plan.Condition) bool { return x.Subject == c.Subject }) {
+					out = append(out, c)
+				}
+			}
+		}
+	}
+	return out
 }
 
 // partitionedPeerConditions returns a condition for each pair of peers that receive no heartbeats from each

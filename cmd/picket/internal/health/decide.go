@@ -61,7 +61,7 @@ func decide(f facts, c check) verdict {
 	if conf == nil || g == nil {
 		return verdict{undecided: served.IsUndecided()}
 	}
-	if c.roles == roleRunning && !slices.ContainsFunc(conf.Resources, hasInstanceOnEachNode) {
+	if c.roles == roleRunning && !slices.ContainsFunc(conf.Resources, servesOnEachNode) {
 		c.roles = roleActive
 	}
 	switch {
@@ -107,12 +107,15 @@ func hasInstanceOnEachNode(r state.ResourceConfig) bool {
 	return r.Copies == state.Promoted || r.Copies == state.Cloned
 }
 
+// servesOnEachNode is like hasInstanceOnEachNode, but is false for a cloned health check, which serves no clients.
+func servesOnEachNode(r state.ResourceConfig) bool { return hasInstanceOnEachNode(r) && !r.IsCheck() }
+
 // hasActiveReplicas reports whether the local replicas agree that this node serves the group. The core learns of a failed
 // clone only from the log, and it does not notice that an operator has switched over an unmanaged group by hand.
 func (f facts) hasActiveReplicas(g *state.Group) bool {
 	for _, r := range g.Held {
 		switch {
-		case g.FindAdded(r.ID) != nil:
+		case g.FindAdded(r.ID) != nil, r.IsCheck(): // A cloned check only selects the node.
 		case r.RunsEverywhere() && !f.replica(r.ID).Ready:
 			return false
 		case isPromotable(r) && f.state.IsUnmanaged(g) && !f.replica(r.ID).Primary:

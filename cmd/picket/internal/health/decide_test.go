@@ -16,6 +16,7 @@ var (
 	database = state.ResourceConfig{ID: "postgresql:17/main", Copies: state.Promoted, Other: &state.Other{Kind: "postgresql"}}
 	mirror   = state.ResourceConfig{ID: "drbd:r0", Copies: state.Promoted, Other: &state.Other{Kind: "drbd"}}
 	clone    = state.ResourceConfig{ID: "systemd:cache.service", Copies: state.Cloned, Systemd: &state.SystemdResource{}}
+	probe    = state.ResourceConfig{ID: "tcp:db:port", Copies: state.Cloned, Other: &state.Other{Kind: "tcp"}, Check: &state.HealthCheck{}}
 	service  = state.ResourceConfig{ID: "systemd:app.service", Systemd: &state.SystemdResource{}}
 )
 
@@ -96,6 +97,8 @@ func TestDecide(t *testing.T) {
 		{"service elsewhere", "n2", service, func(*node) {}, ""},
 		{"clone on the active node", "n1", clone, func(*node) {}, active + "/health"},
 		{"clone on another node", "n2", clone, func(*node) {}, "/health"},
+		{"cloned check on another node", "n2", probe, func(*node) {}, ""},
+		{"failed cloned check on the active node", "n1", probe, func(n *node) { n.replica.Ready = false }, active + "/health"},
 		{"failed clone on the active node", "n1", clone, func(n *node) { n.replica.Ready = false }, ""},
 	} {
 		n := newNode(c.owner, c.resource)

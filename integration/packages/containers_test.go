@@ -86,7 +86,7 @@ func (s *lab) testContainerFailover() {
 	node3.mustRun("picket", "group", "move", "web", "--to", "node2", "--wait")
 	s.awaitContainerOnlyOn("node2")
 	node2.mustRun("podman", "kill", "web")
-	node3.awaitOutput("RESTARTED_HERE", "picket events --json")
+	node3.awaitOutput("it will be restarted there", "picket events --json")
 	s.awaitContainerOnlyOn("node2")
 	node2.awaitOutput("Restart=no\nNRestarts=0", "systemctl show -p Restart -p NRestarts web.service")
 
@@ -136,8 +136,10 @@ func (s *lab) testContainerOutsideUnit() {
 func (s *lab) awaitContainerOnlyOn(name string) {
 	s.tb.Helper()
 	s.nodes[name].awaitOutput(name, "curl --silent --max-time 2 192.168.60.200")
-	if owner, server := s.awaitAllGroupsRunning(), s.awaitServer(""); owner != name || server != name {
-		s.tb.Fatalf("the active node is %s and the server is %s, want %s", owner, server, name)
+	// awaitAllGroupsRunning would also require a healthy cluster, but a node may be off.
+	s.nodes["node3"].awaitOutput("web", "picket status | grep -E '^web +started +running +"+name+"'")
+	if server := s.awaitServer(""); server != name {
+		s.tb.Fatalf("the server is %s, want %s", server, name)
 	}
 	for other, n := range s.nodes {
 		if other == name || !n.IsOn() {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
@@ -185,7 +186,13 @@ func TestRoutedPaths(t *testing.T) {
 		owner := s.awaitHealthy().Group(cluster.WebGroup).Owner
 		s.fencesBefore = len(s.fenceHistory())
 		i := s.NodeIndex(owner) + 1
-		s.setRouterRule(fmt.Sprintf("ip daddr { 192.168.6%d.1%[1]d, 10.10.1%[1]d.1%[1]d } tcp flags syn reject with tcp reset", i))
+		addrs := fmt.Sprintf("{ 192.168.6%d.1%[1]d, 10.10.1%[1]d.1%[1]d }", i)
+		// Unlike a real power failure, the lab's ends the processes first, so the kernel closes their connections. The peers
+		// must see neither those closes nor one from the 5 s before.
+		dropCloses := "ip saddr " + addrs + " tcp flags & fin == fin drop"
+		s.setRouterRule(dropCloses)
+		s.assertStatusHolds("the group keeps running", 6*time.Second, isWebRunning)
+		s.setRouterRule(dropCloses + "; ip daddr " + addrs + " tcp flags syn reject with tcp reset")
 		s.must(s.Lab.SetPower(s.ctx, owner, false))
 		s.awaitFenceFor("LOST_SILENT")
 	})

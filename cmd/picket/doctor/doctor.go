@@ -96,6 +96,8 @@ type Facts struct {
 	NoFence   string // the reason why Fence is unknown
 	Watchdog  WatchdogFacts
 	UUID      bool // whether this process can read the DMI UUID; Daemon.UUID takes precedence
+	// HealthFirewall is like Firewall for the port of the health endpoint, if node.yaml enables that.
+	HealthFirewall FirewallFacts
 }
 
 // LinkFacts is the kernel's view of one of this node's links.
@@ -128,6 +130,8 @@ type TCPFacts struct {
 	Err                   string // empty if the connection succeeded; otherwise nothing was measured
 	// RouteInterface is the interface of the best route from the link's address to Addr. It is set only together with Err.
 	RouteInterface string
+	// NoRoute is true if no route leads through Interface to Addr. It is also set only together with Err.
+	NoRoute bool
 	// RoundTrip is the median round-trip time.
 	RoundTrip time.Duration
 	// MTU is the path MTU. If it could not be measured, NoMTU gives the reason.

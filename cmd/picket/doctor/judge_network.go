@@ -93,6 +93,8 @@ func (j *checker) checkHeartbeats() {
 		inbound, outbound := p.State == "up", p.Back == "up"
 		switch {
 		case inbound && outbound:
+		case slices.ContainsFunc(j.facts.TCP, func(t TCPFacts) bool { return t.NoRoute && t.subject() == name }):
+			j.reportMissingRoute(p.Peer, p.Interface, p.PeerAddr)
 		case inbound && p.Back != "":
 			j.report(name, Bad, fmt.Sprintf("heartbeats from %s arrive on %s, but that node does not receive this node's heartbeats: outgoing %s is being dropped",
 				p.Peer, p.Interface, port),
@@ -126,9 +128,16 @@ func (j *checker) checkHeartbeats() {
 	j.reportOKIfNoFindings(fmt.Sprintf("heartbeats arrive in both directions on all %d links to peers", len(j.facts.Daemon.Paths)))
 }
 
+func (j *checker) reportMissingRoute(peer, iface, addr string) {
+	j.report(peer+":"+iface, Bad, fmt.Sprintf("this node has no route through %s to %s, the address of %s on that link", iface, addr, peer),
+		fmt.Sprintf("add the route, for example with: ip route add %s via GATEWAY dev %s", addr, iface))
+}
+
 func (j *checker) checkTCP() {
 	for _, t := range j.facts.TCP {
-		if t.Err != "" {
+		if t.NoRoute {
+			j.reportMissingRoute(t.Peer, t.Interface, t.Addr)
+		} else if t.Err != "" {
 			j.report(t.Peer+":"+t.Interface, Bad, fmt.Sprintf("cannot connect to TCP port %d of %s through %s: %s", j.facts.Port, t.Peer, t.Interface, t.Err),
 				fmt.Sprintf("check that the peer's daemon is running, then allow TCP %d incoming on %s and outgoing on this node", j.facts.Port, t.Peer))
 		}

@@ -158,6 +158,16 @@ func TestJudge(t *testing.T) {
 		{"health port in use", func(f *Facts) {
 			f.Daemon.HealthEndpoint = &control.LocalHealthEndpoint{Addr: "0.0.0.0:6943", Problem: "address already in use"}
 		}, "health-endpoint bad ", "0.0.0.0:6943", true},
+		{"health port dropped", func(f *Facts) {
+			f.Daemon.HealthEndpoint = &control.LocalHealthEndpoint{Addr: "0.0.0.0:6943"}
+			f.HealthFirewall.Drops = []string{"ip saddr != 192.0.2.1 tcp dport 6943 drop", "inet f in: tcp dport 6943 drop"}
+		}, "health-endpoint warn ", "inet f in", false},
+		{"health port not opened", func(f *Facts) {
+			f.Daemon.HealthEndpoint, f.HealthFirewall.Policy = &control.LocalHealthEndpoint{Addr: "0.0.0.0:6943"}, []string{"chain INPUT"}
+		}, "health-endpoint warn ", "chain INPUT", false},
+		{"no route", func(f *Facts) {
+			f.Daemon.Paths[1].Back, f.TCP[1].Err, f.TCP[1].NoRoute = "dead", "no response", true
+		}, "link-beats bad node2:eth1", "no route through eth1", true},
 		{"not locked", func(f *Facts) { f.Daemon.Realtime.Locked = false }, "realtime warn ", "not locked", false},
 		{"realtime off", func(f *Facts) { f.Daemon.Realtime.Wanted = false }, "realtime warn ", "disables", false},
 		{"no unit", func(f *Facts) { f.Unit.Props["LoadState"] = "not-found" }, "unit warn ", "no picket.service", false},

@@ -67,6 +67,9 @@ func GatherFacts(ctx context.Context, o Options) Facts {
 	f.TCP = probePaths(ctx, f.peerAddrs(o.StateDir), f.Links, f.Port)
 	f.Clock = probeClock()
 	f.Firewall = probeFirewall(ctx, f.Port)
+	if conf.Health.IsValid() {
+		f.HealthFirewall = probeFirewall(ctx, int(conf.Health.Port()))
+	}
 	f.Unit, f.Sleep = probeUnit(ctx), probeSuspendSettings(ctx)
 	f.Watchdog = probeWatchdogs(ctx, conf.Watchdog)
 	f.UUID = hasReadableContent("/sys/class/dmi/id/product_uuid")

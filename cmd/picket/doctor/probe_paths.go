@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/heartbeat/ping"
 )
 
@@ -50,6 +51,7 @@ func probePath(ctx context.Context, to peerAddr, link LinkFacts, port int) TCPFa
 	}
 	if len(samples) == 0 {
 		facts.Err, facts.RouteInterface = describeDialError(err), routeInterface(link.Prefix.Addr(), addr)
+		facts.NoRoute = link.Up && link.Prefix.IsValid() && !link.Prefix.Contains(addr) && netif.LacksRouteThrough(link.Interface, link.Prefix.Addr(), addr)
 		return facts
 	}
 	slices.Sort(samples)

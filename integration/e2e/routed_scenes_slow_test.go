@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/harness/bgptest"
+	"github.com/picket-ha/picket/integration/harness/lbtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -41,14 +42,6 @@ func TestRoutedScenes(t *testing.T) {
 		tc.runScene(sc.Key, sc)
 		tc.runStep("sessions after "+sc.Key, awaitSessions)
 	}
-	tc.runScenario("a path between two followers", func(s *scenario) {
-		followers := slices.DeleteFunc(slices.Clone(s.Nodes), func(n string) bool { return n == s.before.Leader })
-		s.must(s.Lab.Impair(s.ctx, followers[0], netlab.Cut{Link: netlab.LinkHeartbeat, Peer: followers[1]}))
-		s.assertNotMoved(s.awaitStatus("the leader names both ends of the path", func(st cluster.Status) bool {
-			c, _ := st.FindCondition("LINK_DEAD", "")
-			return strings.Contains(c.Action, "eth1 of "+followers[0]) && strings.Contains(c.Action, "eth1 of "+followers[1])
-		}))
-	})
 	awaitServedBy := func(s *scenario, accept func(string) bool) {
 		_, err := s.AwaitWebGroupRunning(s.ctx, 2*settleTimeout, accept)
 		s.must(err)
@@ -70,4 +63,46 @@ func TestRoutedScenes(t *testing.T) {
 	}
 	failOverAndBack("graceful stop", func(s *scenario) error { return s.Lab.StopDaemon(s.ctx, "node1") })
 	failOverAndBack("client network", func(s *scenario) error { return s.Lab.CutCarrier(s.ctx, "node1", netlab.LinkPublic) })
+}
+
+// TestRoutedDiagnosis checks that picket status and picket doctor name the right cause for faults that resemble each other.
+func TestRoutedDiagnosis(t *testing.T) {
+	tc := newCluster(t, func(o *cluster.Options) {
+		o.Lab.Routed, o.Lab.Delay, o.BeforeApply = true, 20*time.Millisecond, lbtest.Prepare
+		o.File = clusterFile([]string{"node1", "node2", "node3"}, "", "        announce: none\n")
+	})
+	step := func(name string, body func(*scenario)) {
+		tc.runStep(name, func(s *scenario) {
+			s.awaitAllPathsUp("eth0", "eth1")
+			s.before = s.awaitHealthy()
+			body(s)
+			s.healFaults()
+		})
+	}
+	step("a path between two followers", func(s *scenario) {
+		followers := slices.DeleteFunc(slices.Clone(s.Nodes), func(n string) bool { return n == s.before.Leader })
+		s.must(s.Lab.Impair(s.ctx, followers[0], netlab.Cut{Link: netlab.LinkHeartbeat, Peer: followers[1]}))
+		s.assertNotMoved(s.awaitStatus("the leader names both ends of the path", func(st cluster.Status) bool {
+			c, _ := st.FindCondition("LINK_DEAD", "")
+			return strings.Contains(c.Action, "eth1 of "+followers[0]) && strings.Contains(c.Action, "eth1 of "+followers[1])
+		}))
+	})
+	step("one direction", func(s *scenario) {
+		s.sleep(watchPeriod) // Let TCP pass its checks first.
+		s.cutLinks("node3", netlab.In, netlab.LinkHeartbeat)
+		s.awaitLinkCondition("LINK_DEAF", "LINK_MUTE")
+		s.assertStatusHolds("no node claims that TCP works", watchPeriod, func(st cluster.Status) bool { return !hasCondition(st, "LINK_UDP_BLOCKED") })
+	})
+	step("a missing route and a closed health port", func(s *scenario) {
+		s.runOn("node3", "ip", "route", "del", "10.10.0.0/16")
+		s.runOn("node3", "nft", "table inet test { chain c { type filter hook input priority 0; tcp dport 6943 drop; }; }")
+		s.awaitLinkCondition("LINK_NO_PEER_ROUTE")
+		out, err := s.Picket(s.ctx, "node3", "doctor", "--json")
+		s.must(err)
+		for text, want := range map[string]bool{"no route through eth1": true, "drops the port of the health endpoint": true, "is being dropped": false} {
+			if strings.Contains(out.Stdout, text) != want {
+				s.Errorf("the presence of %q is not %t in: %s", text, want, out.Stdout)
+			}
+		}
+	})
 }

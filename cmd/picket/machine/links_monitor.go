@@ -29,6 +29,7 @@ func (ls *Links) RunDiagnostics(ctx context.Context) error {
 		}
 		found := ls.diagnose(now)
 		ls.opts.Walled(heartbeatBlockedNICs(found))
+		ls.recheckTCP(found)
 		for _, c := range ls.updateFindings(found) {
 			if c.Reason.Code != reason.LinkDead { // A dead link was already reported when it failed.
 				peer, _, _ := strings.Cut(c.Subject, ":")
@@ -42,6 +43,19 @@ func (ls *Links) RunDiagnostics(ctx context.Context) error {
 		}
 		return healthyDiagnosisInterval
 	})
+}
+
+// recheckTCP has the mesh check the links of new findings that rely on TCP to be working. If only this node's outgoing
+// packets are lost, nothing else prompts a check, and the last successful one can be half a minute old.
+func (ls *Links) recheckTCP(found map[string]reason.Reason) {
+	for subject, r := range found {
+		ls.mu.Lock()
+		isNew := ls.findings[subject] == nil || ls.findings[subject].reason.Code != r.Code
+		ls.mu.Unlock()
+		if isNew && r.Code == reason.LinkUDPBlocked {
+			ls.opts.Mesh.CheckSoon(ids.Node(r.Get("node")), r.Get("interface"))
+		}
+	}
 }
 
 // heartbeatBlockedNICs returns the sorted names of the NICs on which TCP to some peer passes but heartbeats do

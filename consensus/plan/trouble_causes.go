@@ -221,7 +221,12 @@ func (t *Trouble) addRollbackAdvice(s state.State, g *state.Group) {
 		return
 	}
 	concernsGroup := func(l string) bool { return strings.HasPrefix(l, "group "+string(g.Name)+" ") }
-	if slices.ContainsFunc(now.Summary, func(l string) bool { return concernsGroup(l) && !strings.HasSuffix(l, " is new") }) {
+	mayCauseFailure := func(l string) bool {
+		// Neither a client check nor a connection drain can make a resource fail.
+		return concernsGroup(l) && !slices.ContainsFunc([]string{" is new", " client_check", "(client_check)", " before a planned stop"},
+			func(suffix string) bool { return strings.HasSuffix(l, suffix) })
+	}
+	if slices.ContainsFunc(now.Summary, mayCauseFailure) {
 		t.Cause += fmt.Sprintf("; the failures began with configuration revision %d, applied by %s", now.Revision, now.Operator)
 		t.Action += fmt.Sprintf("; to undo that change, run: picket config rollback %d", before.Revision)
 		// For example, a group added by that revision would be stopped.

@@ -117,8 +117,7 @@ func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery
 			// exact.
 			c.recordOutage(outage{earliest: e.Time, latest: e.Time, moved: true})
 		case code == reason.ClientCheckFailed:
-			why := "the other nodes could not reach it on " + eventArg(e, "node") + ": " + eventArg(e, "why")
-			c.recordOutage(outage{latest: e.Time, why: why, code: e.Code})
+			c.recordOutage(clientCheckOutage(e, conf))
 		case code == reason.NicUnheard, code == reason.NicGone:
 			c.recordOutage(outage{latest: e.Time, moved: true})
 		}
@@ -168,6 +167,16 @@ func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
 	}
 	if _, name, _ := strings.Cut(id, ":"); len(g.Resources) > 1 && !strings.Contains(o.why, name) {
 		o.why = id + ": " + o.why
+	}
+	return o
+}
+
+// clientCheckOutage returns the outage of a group that the other nodes could not reach. It began no later than the first of
+// their failed probes.
+func clientCheckOutage(e *control.Event, conf *state.Config) outage {
+	o := outage{latest: e.Time, why: "the other nodes could not reach it on " + eventArg(e, "node") + ": " + eventArg(e, "why"), code: e.Code}
+	if g := conf.Group(ids.Group(e.Group)); g != nil && g.ClientCheck != nil {
+		o.latest = e.Time.Add(-time.Duration(g.ClientCheck.Fall-1) * g.ClientCheck.Interval)
 	}
 	return o
 }

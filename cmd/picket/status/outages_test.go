@@ -15,7 +15,7 @@ import (
 // TestOutageLength checks that an outage is measured from when the clients lost the service, and is reported as
 // a range if that moment was not observed.
 func TestOutageLength(t *testing.T) {
-	conf := &state.Config{Groups: []state.GroupConfig{{Name: "web", Resources: []state.ResourceConfig{
+	conf := &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Fall: 3}, Resources: []state.ResourceConfig{
 		{ID: "ip:10.0.0.9"}, {ID: "script:nginx", Monitor: 10 * time.Second}}}}}
 	at := func(second int, kind, subject string, code reason.Code, args ...string) *control.Event {
 		e := control.NewEvent(kind, reason.New(code, args...))
@@ -67,7 +67,7 @@ func TestOutageLength(t *testing.T) {
 			[]*control.Event{up(1000, "node2", "", "60s"), up(1100, "node3", "", "60s"), silent(1130, "1s"), runs(1132, "node2")},
 			"web failed over to node2: the heartbeats of node1 stopped; 3.0s"},
 		"its client check fails": {[]*control.Event{at(99, "group", "web", reason.ClientCheckFailed, "node", "node1", "why", "timeout"), runs(101, "node2")},
-			"web failed over to node2: the other nodes could not reach it on node1: timeout; 2.0s or more"},
+			"web failed over to node2: the other nodes could not reach it on node1: timeout; 6.0s or more"},
 		"its cable is pulled": {[]*control.Event{at(99, "group", "web", reason.NoCarrier), released, runs(101, "node2")},
 			"web moved from node1 to node2: no carrier; 2.0s"},
 	} {

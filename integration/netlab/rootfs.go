@@ -216,7 +216,14 @@ func mountDev(root string) error {
 	if err := mountTmpfs(dev, "mode=0755,size=1m"); err != nil {
 		return err
 	}
-	for _, n := range []string{"null", "zero", "full", "random", "urandom", "tty"} {
+	devices := []string{"null", "zero", "full", "random", "urandom", "tty"}
+	if _, err := os.Stat("/dev/net/tun"); err == nil { // It creates interfaces only in the caller's network namespace.
+		if err := os.Mkdir(dev+"/net", 0o755); err != nil {
+			return fmt.Errorf("create /dev/net: %w", err)
+		}
+		devices = append(devices, "net/tun")
+	}
+	for _, n := range devices {
 		f, err := os.Create(filepath.Join(dev, n))
 		if err != nil {
 			return fmt.Errorf("create /dev/%s: %w", n, err)

@@ -116,7 +116,7 @@ func (r *Local) renderPaths(v core.View, reports map[ids.Node]Report) []control.
 		if i >= 0 {
 			p.PeerInterface, p.PeerAddr = ends[i].Far.Interface, ends[i].Far.Addr.String()
 			p.MTU = reports[l.Peer].MTU[p.PeerInterface]
-			p.Back = peerLinkState(v, l.Peer, r.Self(), p.PeerInterface)
+			p.Back = peerLinkState(v, l.Peer, r.Self(), p.PeerInterface, l.Interface)
 		}
 		out = append(out, p)
 	}
@@ -124,14 +124,14 @@ func (r *Local) renderPaths(v core.View, reports map[ids.Node]Report) []control.
 }
 
 // peerLinkState returns the state of a peer's end of a link according to the peer's latest heartbeat, or "" if
-// that heartbeat is too old.
-func peerLinkState(v core.View, peer, self ids.Node, iface string) string {
+// that heartbeat is too old or describes another path.
+func peerLinkState(v core.View, peer, self ids.Node, peerNIC, ownNIC string) string {
 	for _, x := range v.Peers {
 		if x.Peer != peer || !x.Ever || x.Age > v.State.Config.Timing.Dead && x.Age > time.Second {
 			continue
 		}
 		for _, l := range x.Beat.Links {
-			if l.Peer == self && l.Interface == iface {
+			if l.Peer == self && l.Interface == peerNIC && !l.IsRoutedElsewhere(ownNIC) {
 				return string(l.State)
 			}
 		}

@@ -164,7 +164,7 @@ func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
 			return false
 		}
 	case resources.PhaseStopped:
-		// A restarted daemon does not adopt an unmanaged group, so it has only the word of the log. To report the
+		// A restarted daemon does not adopt an unmanaged group, so it can only rely on the log. To report the
 		// group as down would cause the outage that maintenance mode exists to prevent.
 		return l.leftover && o.st.IsUnmanaged(g)
 	default:

@@ -46,7 +46,29 @@ func (a *Address) Examine(ctx context.Context) *resources.Obstacle {
 	if a.opt.Announce == state.AnnounceBGP {
 		return a.examineRouting(ctx, len(found) > 0)
 	}
+	if p := a.opt.Prefix; a.opt.Announce == state.AnnounceNone && !p.IsSingleIP() && a.lacksSubnet(l.index) {
+		return &resources.Obstacle{Works: true, Text: fmt.Sprintf(
+			"%s is not in %s, so the active node would no longer reach that subnet through its router: write %s/%d",
+			l.name, p.Masked(), p.Addr(), p.Addr().BitLen())}
+	}
 	return nil
+}
+
+// lacksSubnet reports whether the interface with the given index is known to have no address whose subnet contains
+// the virtual IP.
+func (a *Address) lacksSubnet(index int) bool {
+	all, err := a.ns.cache.get(0)
+	if err != nil {
+		return false
+	}
+	for _, same := range all {
+		for _, f := range same {
+			if f.index == index && f.prefix().Contains(a.opt.Prefix.Addr()) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // checkBridgePort returns an error if l is a port of a bridge, bond or team. The master device takes all
@@ -57,19 +79,8 @@ func (a *Address) checkBridgePort(l link) error {
 		return nil
 	}
 	m, err := a.ns.nl.LinkByIndex(l.master)
-	if err != nil || !slices.Contains([]string{"bridge", "bond", "team"}, m.Type()) {
+	if err != nil || !slices.Contains([]string{"bridge", "bond", "team"}, m.Type()) || !a.lacksSubnet(l.master) {
 		return nil
-	}
-	all, err := a.ns.cache.get(0)
-	if err != nil {
-		return nil
-	}
-	for _, same := range all {
-		for _, f := range same {
-			if f.index == l.master && f.prefix().Contains(a.opt.Prefix.Addr()) {
-				return nil
-			}
-		}
 	}
 	masterName := m.Attrs().Name
 	return fmt.Errorf("%s is a port of %s, so an address on it would be unreachable: set 'interface: %s' in the cluster configuration",

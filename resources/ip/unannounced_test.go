@@ -4,6 +4,7 @@ package ip
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,6 +52,18 @@ func TestAnnounceNoneOnLoopback(t *testing.T) {
 		mustStop(t, a)
 		if present() {
 			t.Errorf("%s is present after Stop", prefix)
+		}
+	}
+}
+
+// TestAnnounceNoneWithForeignSubnet checks the warning about a prefix whose route would hide a subnet behind the router.
+func TestAnnounceNoneWithForeignSubnet(t *testing.T) {
+	l := newLab(t)
+	l.n1.addAddr("eth0", "192.168.60.11/24", "")
+	for prefix, want := range map[string]bool{"192.168.60.200/24": false, "192.0.2.80/32": false, "192.0.2.81/24": true} {
+		o := l.n1.newAddress(Options{Prefix: netip.MustParsePrefix(prefix), Announce: state.AnnounceNone}).Examine(t.Context())
+		if (o != nil) != want || want && (!o.Works || !strings.HasSuffix(o.Text, "write 192.0.2.81/32")) {
+			t.Errorf("%s: Examine = %+v, want a warning: %t", prefix, o, want)
 		}
 	}
 }

@@ -174,6 +174,9 @@ func (w *World) acceptAnyLoss(m *machine) {
 	}
 	v := p.core.View()
 	gc := v.State.Config.Group(dataGroup)
+	if gc == nil { // A leader that has just restarted may not have applied its log yet.
+		return
+	}
 	_, lacks := v.State.OutOfSyncResource(gc, m.name)
 	number, _ := v.State.DataLoss(dataResource, m.name)
 	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {

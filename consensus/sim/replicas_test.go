@@ -63,3 +63,11 @@ func TestReplicas(t *testing.T) {
 		})
 	}
 }
+
+// TestOperatorBeforeLogReplay runs a world in which the operator tries accept-loss while the leader has no configuration.
+func TestOperatorBeforeLogReplay(t *testing.T) {
+	const seed = 17985
+	if r := Run(seed, replicaWorldOptions(seed, 2)); len(r.Violations) > 0 {
+		t.Error(strings.Join(r.Violations, "\n"))
+	}
+}

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -46,11 +47,13 @@ func (s *scenario) watchHealth(group string, port int) *healthWatch {
 // awaitAllServed waits until every node is online and every group is running.
 func (s *scenario) awaitAllServed() cluster.Status {
 	s.Helper()
-	return s.awaitStatusWithin(2*settleTimeout, "all nodes are online and all groups run", func(st cluster.Status) bool {
-		return st.Leader == st.Node && st.Quorum.Reachable == len(s.Nodes) &&
-			!slices.ContainsFunc(st.Nodes, func(n cluster.Node) bool { return n.State != "online" }) &&
-			!slices.ContainsFunc(st.Groups, func(g cluster.Group) bool { return g.State != "running" })
-	})
+	return s.awaitStatusWithin(2*settleTimeout, "all nodes are online and all groups run", isAllServed)
+}
+
+func isAllServed(st cluster.Status) bool {
+	return st.Leader == st.Node && st.Quorum.Reachable == len(st.Nodes) && len(st.Groups) > 0 &&
+		!slices.ContainsFunc(st.Nodes, func(n cluster.Node) bool { return n.State != "online" }) &&
+		!slices.ContainsFunc(st.Groups, func(g cluster.Group) bool { return g.State != "running" })
 }
 
 // readUntilSuccess returns the unread samples once they include a 200 for a request that was sent after the call.
@@ -93,6 +96,24 @@ func (s *scenario) findOverlap(w *healthWatch, st cluster.Status) string {
 		return fmt.Sprintf("%s was granted to %v in turn, which does not explain %+v", w.group, owners, x)
 	}
 	return ""
+}
+
+// restartUntilServed repairs the network, and keeps starting a node until all groups are served. Once is not enough: a
+// fence that has found the node off leaves it off, even if it was powered on just before the power-off command arrived.
+func (s *scenario) restartUntilServed(node string) cluster.Status {
+	s.Helper()
+	s.must(s.Lab.Heal(s.ctx, "", ""))
+	var st cluster.Status
+	s.must(cluster.PollUntil(s.ctx, 2*settleTimeout, func() (missing string, err error) {
+		if err := errors.Join(s.Lab.SetPower(s.ctx, node, true), s.Lab.StartDaemon(s.ctx, node)); err != nil {
+			return "", err
+		}
+		if st, err = s.Status(s.ctx); err == nil && !isAllServed(st) {
+			missing = st.Summary()
+		}
+		return missing, err
+	}))
+	return st
 }
 
 // healthFaults lists the faults of TestHealthEndpointIsExclusive. None of them hides a running daemon from the observer.
@@ -157,8 +178,7 @@ func TestHealthEndpointIsExclusive(t *testing.T) {
 			// fails if the node is off.
 			_ = s.Lab.ResumeDaemon(s.ctx, node)
 			s.sleep(200 * time.Millisecond)
-			s.healFaults()
-			st = s.awaitAllServed()
+			st = s.restartUntilServed(node)
 			for _, w := range watches {
 				if overlap := s.findOverlap(w, st); overlap != "" {
 					s.Fatalf("%s\n%s", overlap, s.eventLog())

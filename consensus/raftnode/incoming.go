@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"errors"
+	"io"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -71,7 +72,20 @@ func (t *transport) filterRequest(rpc raft.RPC) {
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: q.RPCHeader}, ErrDamaged)
 			return
 		}
+		if len(q.Entries) == 0 && t.isCompacted(q.PrevLogEntry) {
+			// After a rejection, the leader would try only older entries, forever. After an error, it sends its
+			// newer entries, which failIfDiverged can judge.
+			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: q.RPCHeader}, raft.ErrLogNotFound)
+			return
+		}
 		t.adjustAppendRequest(q)
+	case *raft.InstallSnapshotRequest:
+		// A snapshot shows the same about the leader's log as an empty request that follows it.
+		if q.Term >= t.storedTerm.Load() && t.failIfDiverged(&raft.AppendEntriesRequest{PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm}) {
+			_, _ = io.Copy(io.Discard, rpc.Reader) // The data must not be read as the next request.
+			rpc.Respond(&raft.InstallSnapshotResponse{RPCHeader: q.RPCHeader}, ErrDamaged)
+			return
+		}
 	case *raft.RequestVoteRequest:
 		if t.refusesCandidate(q.LastLogTerm) && denyElectionRequest(rpc) {
 			return

@@ -129,6 +129,7 @@ func (n *Node) startRaft() error {
 		wakeReplication:  n.wakeReplication,
 		triggerNextBatch: n.triggerNextBatch,
 		failIfDiverged:   n.failIfDiverged,
+		isCompacted:      n.isCompacted,
 		refusesCandidate: n.refusesCandidate,
 		storeCalls:       &n.store.calls,
 		commits:          n.commits,

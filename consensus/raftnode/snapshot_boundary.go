@@ -38,3 +38,9 @@ func (sn *snapshotStore) recordSnapshotEnd(p logPosition) error {
 	sn.boundary.Store(&p)
 	return nil
 }
+
+// isCompacted reports whether an entry precedes the end of the latest snapshot and is no longer stored.
+func (n *Node) isCompacted(index uint64) bool {
+	end := n.trans.snapshotBoundary.Load()
+	return end != nil && 0 < index && index < end.index && errors.Is(n.cache.GetLog(index, new(raft.Log)), raft.ErrLogNotFound)
+}

@@ -49,6 +49,7 @@ type transport struct {
 	witness          heldWitnessVotes
 	peerTerm         maxTerm // highest term in a follower's response
 	failIfDiverged   func(*raft.AppendEntriesRequest) bool
+	isCompacted      func(index uint64) bool
 	refusesCandidate func(lastTerm uint64) bool
 	requests         chan raft.RPC // filtered requests for Raft
 	done             chan struct{} // closed by stop

@@ -184,18 +184,39 @@ func (n *Node) ChangeVote(ctx context.Context, from, to vote.Vote) error {
 // a fatal error if they do. This happens only after an operator has overruled this node. Raft would replace the
 // entries but keep the state that resulted from them.
 func (n *Node) failIfDiverged(q *raft.AppendEntriesRequest) bool {
+	if n.failIfSnapshotDiverged(logPosition{q.PrevLogEntry, q.PrevLogTerm}) {
+		return true
+	}
 	var own raft.Log
 	for _, l := range q.Entries {
 		if l.Index > n.fsm.applied.Load() {
 			break
 		}
 		if n.cache.GetLog(l.Index, &own) == nil && own.Term != l.Term {
-			n.store.fail(fmt.Errorf("%w: entry %d differs from the cluster's, because this node continued without its peer and was overruled: %s",
-				ErrDamaged, l.Index, n.opts.Anew))
+			n.failOverruled(l.Index)
+			return true
+		}
+		if n.failIfSnapshotDiverged(logPosition{l.Index, l.Term}) {
 			return true
 		}
 	}
 	return false
+}
+
+// failIfSnapshotDiverged is like failIfDiverged for a position in the leader's log whose entry this node may no
+// longer store. Terms never decrease along a log, so no entry in a snapshot has a higher term than its last one.
+func (n *Node) failIfSnapshotDiverged(p logPosition) bool {
+	end := n.trans.snapshotBoundary.Load()
+	if end == nil || p.index > end.index || p.term <= end.term {
+		return false
+	}
+	n.failOverruled(p.index)
+	return true
+}
+
+func (n *Node) failOverruled(index uint64) {
+	n.store.fail(fmt.Errorf("%w: entry %d differs from the cluster's, because this node continued without its peer and was overruled: %s",
+		ErrDamaged, index, n.opts.Anew))
 }
 
 // refusesCandidate reports whether this node must deny its vote to a candidate whose log ends in lastTerm. See

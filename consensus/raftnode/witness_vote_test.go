@@ -170,3 +170,43 @@ func TestOverruledInTurn(t *testing.T) {
 		})
 	}
 }
+
+// TestOverruledAfterCompaction checks that an overruled node ends with a fatal error even if it ran alone for
+// so long that it no longer stores the entries that the leader contradicts.
+func TestOverruledAfterCompaction(t *testing.T) {
+	for _, sent := range []string{"entries", "snapshot"} {
+		t.Run(sent, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c, a, b := newTwoNodeCluster(t)
+				c.tuneOptions = func(o *Options) { o.TrailingLogs = 1 }
+				c.stop(a)
+				c.stop(b)
+				runAlone := func(m *member, minTerm uint64, entries int, compact bool) {
+					c.start(m)
+					m.node.SetWitnessVotes([]vote.Vote{someVote}, minTerm)
+					for range entries {
+						c.propose(string(m.name))
+					}
+					if compact {
+						if err := m.node.Snapshot(wait.Context(t, 10*time.Second)); err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+				runAlone(a, 0, 20, true)
+				minTerm := vote.MinOverruleTerm(a.node.Term(), false)
+				c.stop(a)
+				runAlone(b, minTerm, 3, sent == "snapshot")
+				c.start(a)
+				wait.Until(t, 30*time.Second, "the overruled node ends", func() bool { return len(a.fatals()) > 0 })
+				if err := a.fatals()[0]; !errors.Is(err, ErrDamaged) {
+					t.Fatal(err)
+				}
+				c.stop(a)
+				a.mu.Lock()
+				a.fatal = nil
+				a.mu.Unlock()
+			})
+		})
+	}
+}

@@ -30,7 +30,7 @@ func FuzzRecords(f *testing.F) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_ = readHeldVotes(path, "b").Has(vote.Vote{Epoch: 1})
+		_ = readHeldVotes(path, "b", "k").Has(vote.Vote{Epoch: 1})
 		if entries, ok := readRunRecord(path, "b"); ok {
 			if err := writeRunRecord(path+".again", "b", entries); err != nil {
 				t.Fatal(err)

@@ -73,7 +73,7 @@ func (n *Node) openCore() error {
 		return err
 	}
 	entries, hasRecord := readRunRecord(runRecordPath(n.opt.Paths), n.host.Boot)
-	n.heldVotes = readHeldVotes(n.heldVotesPath(), n.host.Boot)
+	n.heldVotes = readHeldVotes(n.heldVotesPath(), n.host.Boot, n.identity.KeyHash)
 	n.createHealthEndpoint()
 	o := driver.Options{
 		Logger:  n.log,

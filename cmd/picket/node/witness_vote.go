@@ -24,16 +24,19 @@ import (
 // witness store, whereas a rebooted machine has to query the store.
 type heldVotesRecord struct {
 	Boot ids.Boot `json:"boot"`
+	// Key is the hash of the node's key. A machine that is set up again without a reboot is a new node with
+	// another log, and must not inherit the votes. Older versions do not write this field.
+	Key string `json:"key,omitempty"`
 	core.Hold
 }
 
 func (n *Node) heldVotesPath() string { return filepath.Join(n.runDir(), "vote.json") }
 
-// readHeldVotes returns the witness votes that the given boot holds. It returns none if the record is
+// readHeldVotes returns the witness votes that the given boot and key hold. It returns none if the record is
 // unreadable, which is safe because the witness store is authoritative.
-func readHeldVotes(path string, boot ids.Boot) core.Hold {
+func readHeldVotes(path string, boot ids.Boot, key string) core.Hold {
 	var r heldVotesRecord
-	if b, err := os.ReadFile(path); err != nil || json.Unmarshal(b, &r) != nil || r.Boot != boot {
+	if b, err := os.ReadFile(path); err != nil || json.Unmarshal(b, &r) != nil || r.Boot != boot || r.Key != "" && r.Key != key {
 		return core.Hold{}
 	}
 	return r.Hold
@@ -41,7 +44,7 @@ func readHeldVotes(path string, boot ids.Boot) core.Hold {
 
 // Hold stores which witness votes this node holds and passes them to Raft. It implements driver.Machine.
 func (n *Node) Hold(h core.Hold) {
-	b, err := json.Marshal(heldVotesRecord{n.host.Boot, h})
+	b, err := json.Marshal(heldVotesRecord{n.host.Boot, n.identity.KeyHash, h})
 	if err == nil {
 		err = atomicfile.Write(n.heldVotesPath(), b, 0o600)
 	}

@@ -95,6 +95,27 @@ func (d clusterDir) get(name string) (string, error) {
 	return names[0], err
 }
 
+// lookUp is like get for a name that may not exist on the server.
+func (d clusterDir) lookUp(name string) (value string, found bool, err error) {
+	if names, err := d.listOrCreate(); err != nil || !slices.Contains(names, name) {
+		return "", false, err
+	}
+	value, err = d.get(name)
+	return value, true, err
+}
+
+// makeDurable flushes a value that the caller has read. It then reads the value again, because the flush also
+// succeeds on a server that has restarted and lost the value in the meantime.
+func (d clusterDir) makeDurable(name, value string) error {
+	if err := d.flush(name, value); err != nil {
+		return err
+	}
+	if current, _, err := d.lookUp(name); err != nil || current == value {
+		return err
+	}
+	return errors.New("the file server lost a claim before it was durable: check its logs")
+}
+
 // remove deletes a value that putIfAbsent stored.
 func (d clusterDir) remove(name, value string) error {
 	if d.smb {

@@ -109,11 +109,8 @@ func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
 func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 	return withDir(ctx, s, s.claimMount, func(d clusterDir) (none vote.Claim, err error) {
 		name := kit.ClaimName(e)
-		if names, err := d.listOrCreate(); err != nil || !slices.Contains(names, name) {
-			return none, err
-		}
-		value, err := d.get(name)
-		if err != nil {
+		value, found, err := d.lookUp(name)
+		if err != nil || !found {
 			return none, err
 		}
 		c, ok := kit.ParseClaim(value)
@@ -122,7 +119,7 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 				name, kit.DirName(s.cluster))
 		}
 		if s.claimMount.flushedEpoch != e {
-			if err := d.flush(name, value); err != nil {
+			if err := d.makeDurable(name, value); err != nil {
 				return none, err
 			}
 			s.claimMount.flushedEpoch = e

@@ -36,6 +36,9 @@ func divergenceConditions(f Facts) (out []Condition) {
 	return out
 }
 
+// suspendsFence reports whether a divergence prevents the power-off attempts of an open fence.
+func (f Facts) suspendsFence(fe *state.Fence) bool { return len(f.Diverged) > 0 && fe.Operator == "" }
+
 // dropOpsIfDiverged removes the operations that fence a node or end its ownership while states differ, because
 // this node's state may be the wrong one. A fence that an operator has ordered continues, because it is a way
 // to resolve the divergence.
@@ -48,7 +51,7 @@ func dropOpsIfDiverged(s *state.State, f Facts, ops []Op) []Op {
 		case state.FenceIntent, state.Lapse, state.Lapsed:
 			return true
 		case state.FenceBegin:
-			return cmd.Op == fencing.OpOff && s.Fence(cmd.Fence).Operator == ""
+			return cmd.Op == fencing.OpOff && f.suspendsFence(s.Fence(cmd.Fence))
 		}
 		return false
 	})

@@ -19,6 +19,12 @@ func fenceWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence) reaso
 		return r.With("do", r.Advice()+"; or power "+node+" off yourself")
 	case r.Code == reason.FenceNoDevice:
 		return r.With("do", r.Advice()+"; only if you have verified that "+node+" has no power, run: picket fence confirm "+node)
+	case r.Code == reason.FenceUnproven && f.suspendsFence(fe):
+		do := "resolve the divergence (docs/how-to/disaster-recovery.md); "
+		if running {
+			return r.With("do", do+"or power "+node+" off yourself")
+		}
+		return r.With("do", do+"only if you have verified that "+node+" has no power, run: picket fence confirm "+node)
 	case r.Code == reason.FenceUnproven && running:
 		return r.With("do", node+" is still sending heartbeats; fix its fence device, or power the node off yourself")
 	case r.Code == reason.WaitsForFence && !running:
@@ -59,6 +65,9 @@ func fenceObstacle(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.
 		return reason.New(reason.FenceNoDevice, "node", node)
 	}
 	power := powerOffWaitReason(s, f, v, fe, groups)
+	if f.suspendsFence(fe) {
+		power = reason.New(reason.FenceUnproven, "node", node, "why", "automatic fencing is suspended because the cluster state has diverged", "groups", groups)
+	}
 	progress := "in progress"
 	if power.Code == reason.FenceUnproven || power.Code == reason.FenceIdentity {
 		progress = power.Get("why")

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/consensus/vote"
 )
 
 func (r *runner) configValidateCommand() *cobra.Command {
@@ -59,6 +60,9 @@ func (r *runner) validateFile(fileType config.FileType, name string, data []byte
 			_, _, err := operate.ParseWitness(address, false)
 			return err
 		})
+		if address, _, _ := operate.ParseWitness(b.Witness, false); err == nil && address == vote.BMC {
+			r.warnOnce(name + ": the BMC witness has been tested only with simulated BMCs; test a failover on your hardware before you rely on it")
+		}
 		return fmt.Sprintf("bootstrap of cluster %s, %s", b.Cluster, pluralize(len(b.Seeds), "seed")), err
 	}
 	c, err := config.ParseCluster(name, data)

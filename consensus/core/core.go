@@ -391,6 +391,8 @@ func (c *Core) handleMessage(e Received) {
 		c.lead.handleCleanupReport(e.From, m.Cleans)
 	case m.Cleanup != nil:
 		c.lead.handleBlockedCleanup(e.From, m.Cleanup)
+	case m.Unanswered > 0:
+		c.lead.handleUnansweredCheck(e.From, m.Unanswered)
 	case len(m.Devices) > 0:
 		c.exec.handleDeviceReport(e.From, m.Devices)
 	}

@@ -62,6 +62,7 @@ type leader struct {
 	// leaderSeenAt is when this node last knew of a leader. leaderless is how long it had no leader before the
 	// current one became known.
 	leaderSeenAt, leaderless time.Duration
+	unansweredChecks         map[ids.Node]unansweredCheck
 
 	plan          plan.Plan // the newest plan, which was made from planFacts
 	planFacts     plan.Facts
@@ -72,6 +73,7 @@ type leader struct {
 func newLeader(s *shared, p *peers, x *executor, r *connectivityTracker, k *clientChecks, v *witnessVoter, c *checksums) *leader {
 	d := &leader{shared: s, peers: p, exec: x, connectivity: r, clients: k, witness: v, checksums: c, times: newEntryTimes(), startedAt: s.now, leaderSeenAt: s.now}
 	d.termState = newTermState() // A message can arrive before the first Leadership event.
+	d.unansweredChecks = map[ids.Node]unansweredCheck{}
 	d.queue = newProposalQueue(s, d.admitUnderRevokeBudget)
 	return d
 }

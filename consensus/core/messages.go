@@ -1,6 +1,8 @@
 package core
 
 import (
+	"time"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -26,6 +28,8 @@ type Message struct {
 	// Cleanup describes a stop that has kept a starting node from announcing itself for a long time. The node
 	// repeats the message as long as that is the case.
 	Cleanup *plan.BlockedCleanup `json:"cleanup,omitempty"`
+	// Unanswered is how long a health check on the sender has been without a result. It is sent to every node.
+	Unanswered time.Duration `json:"unanswered,omitempty"`
 }
 
 // Report asks the leader to propose an encoded log entry. The sender repeats it until the state reflects the

@@ -202,13 +202,15 @@ func (o *owner) renewLease() {
 	if o.leader == "" || !(due || (o.lease.NeedsRenewalSince(newest) && o.lease.NumUnanswered() < maxFreshRenewals)) {
 		return
 	}
+	activities := o.activities()
 	o.emit(Send{o.leader, Message{Renew: &Renew{
 		Inc:      o.inc,
 		Renewal:  o.lease.BeginRenewal(o.now),
 		Applied:  o.st.Index,
 		Advances: o.stopProgress(),
-		Doings:   o.activities(),
+		Doings:   activities,
 	}}})
+	o.announceUnansweredChecks(activities)
 }
 
 // lastGrantedRenewal returns when the newest granted renewal was sent, and false if none has been granted.

@@ -113,6 +113,8 @@ func describeMessage(m core.Message) string {
 		return "reach"
 	case m.ClientCheck != nil:
 		return "client check"
+	case m.Unanswered > 0:
+		return "unanswered check"
 	case len(m.Cleans) > 0:
 		return fmt.Sprintf("cleans %d groups", len(m.Cleans))
 	}

@@ -103,8 +103,11 @@ type NodeFact struct {
 	// renew its lease.
 	Unmuted bool `json:"unmuted,omitempty"`
 	// Answers is true if the node has just answered a Raft message from the leader, whether or not its
-	// heartbeats arrive.
+	// heartbeats arrive. For the first half of Timing.Dead, a new leader presumes that of its peers.
 	Answers bool `json:"answers,omitempty"`
+	// UnansweredCheck is how long a health check on a silent node had been without a result when the node's
+	// heartbeats stopped. It affects only reasons.
+	UnansweredCheck time.Duration `json:"unanswered_check,omitempty"`
 	// Well is how long the node has been free of problems that would make a group leave it.
 	Well time.Duration `json:"well,omitempty"`
 	// Leaving is true if the node's daemon is shutting down cleanly.

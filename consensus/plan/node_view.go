@@ -110,11 +110,16 @@ func assessNodes(s state.State, f Facts) nodeViews {
 		}
 		if v.lost {
 			v.lostReason = withLeaderlessTime(v.lostReason, f, fact, t)
+			if fact.UnansweredCheck > 0 {
+				v.lostReason = v.lostReason.With("check_unanswered", formatDuration(fact.Age+fact.UnansweredCheck))
+			}
 		}
 		// Rule 20: a node that renews its lease is not lost, even if its heartbeats do not arrive. One missed
-		// renewal is tolerated, because it may have needed a new connection.
+		// renewal is tolerated, because it may have needed a new connection. An answer that a new leader merely
+		// presumes delays fencing, but does not make the node appear online.
+		answers := fact.Answers && f.Settled >= t.Dead/2
 		v.renewsLease = len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0 && !fact.Refused &&
-			(fact.Answers || !fact.NeverRenewed && fact.TickAge >= 0 && fact.TickAge < t.Dead+t.Renew)
+			(answers || !fact.NeverRenewed && fact.TickAge >= 0 && fact.TickAge < t.Dead+t.Renew)
 		out = append(out, v)
 	}
 	return out

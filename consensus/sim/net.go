@@ -137,7 +137,7 @@ func (p *process) send(a core.Send) {
 	}
 	from := p.m.name
 	arrive := func(q *process) { q.step(core.Received{From: from, Msg: a.Msg}) }
-	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil { // As in the next case, the delivery draws no random number.
+	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil || a.Msg.Unanswered > 0 { // As in the next case, the delivery draws no random number.
 		if w.canConnect(p.m, to) {
 			w.deliverTCP(p.m, to, w.net.delay, arrive)
 		}

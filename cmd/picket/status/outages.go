@@ -88,7 +88,11 @@ func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery
 			lost.Node = cmp.Or(eventArg(e, "node"), c.lastNode)
 			c.recordOutage(lastBlackout.backdateOutage(nodeLossOutage(&lost), c.startedAt))
 		case code == reason.MonitorFailed, code == reason.StartFailedHere, code == reason.StopFailed:
-			c.recordOutage(resourceFailureOutage(e, conf))
+			o := resourceFailureOutage(e, conf)
+			if code == reason.StartFailedHere && c.lastNode != "" && c.releasedAt.IsZero() && c.stopOrderedAt.IsZero() {
+				o.earliest = time.Time{} // The group had stopped, but no event tells when.
+			}
+			c.recordOutage(o)
 		case code == reason.LeaseLost:
 			// The owner records a local event immediately. The log entry follows only when quorum returns,
 			// perhaps just before the group runs again, and states how long ago the lease was lost, unless an
@@ -138,9 +142,11 @@ func nodeLossOutage(e *control.Event) outage {
 			o.earliest, o.latest = e.Time.Add(-downtime), e.Time.Add(-max(downtime-touchInterval, 0))
 		}
 	}
-	// The node may have stopped its groups for lack of a lease.
-	if ago, err := time.ParseDuration(eventArg(e, "leader_lost")); err == nil {
-		o.earliest = earlier(o.earliest, e.Time.Add(-ago))
+	// The node may have stopped its groups for lack of a lease, or a service may have hung before the node failed.
+	for _, key := range []string{"leader_lost", "check_unanswered"} {
+		if ago, err := time.ParseDuration(eventArg(e, key)); err == nil {
+			o.earliest = earlier(o.earliest, e.Time.Add(-ago))
+		}
 	}
 	return o
 }

@@ -52,6 +52,12 @@ func TestOutageLength(t *testing.T) {
 		"its daemon dies while there is no leader": {
 			[]*control.Event{at(100, "fence", "node1", reason.LostDaemon, "age", "3s", "leader_lost", "14s"), runs(102, "node2")},
 			"web failed over to node2: the picket daemon on node1 stopped; 2.0s to 16.0s"},
+		"it hangs before its node dies": {
+			[]*control.Event{at(100, "fence", "node1", reason.LostSilent, "age", "1s", "check_unanswered", "7s"), runs(102, "node2")},
+			"web failed over to node2: the heartbeats of node1 stopped; 3.0s to 9.0s"},
+		"a start fails after a stop that was never reported": {
+			[]*control.Event{at(100, "group", "web", reason.StartFailedHere, "node", "node1", "why", "status 5"), runs(102, "node2")},
+			"web failed over to node2: the start on node1 failed: status 5; 2.0s or more"},
 		"a check finds it": {[]*control.Event{check(100), runs(101, "node1")},
 			"web failed and recovered on node1: script:nginx: status 3 on node1; 1.0s to 11.0s"},
 		"the first check finds it": {[]*control.Event{check(4), runs(5, "node1")},

@@ -3,9 +3,9 @@
 
 const nodeFailures = new Set(["LOST_SILENT", "LOST_DAEMON", "LOST_LEASE", "NEW_BOOT", "OPERATOR_FENCE", "STOP_FAILED", "FAILED_FENCE"]);
 // These failures are recorded when they happen, or say how long ago they happened.
-const immediateFailures = new Set(["START_FAILED_HERE", "STOP_FAILED", "NO_CARRIER", "LEASE_LOST"]);
+const immediateFailures = new Set(["STOP_FAILED", "NO_CARRIER", "LEASE_LOST"]);
 // These failures began an unknown time before they were recorded.
-const detectedFailures = new Set(["MONITOR_FAILED", "NIC_UNHEARD", "NIC_GONE", "WATCHDOG_FAILED", "WOKE_LATE", "ADDRESSES_EXPIRED"]);
+const detectedFailures = new Set(["START_FAILED_HERE", "MONITOR_FAILED", "NIC_UNHEARD", "NIC_GONE", "WATCHDOG_FAILED", "WOKE_LATE", "ADDRESSES_EXPIRED"]);
 // A node stops a group for these reasons without an order from the leader.
 const localStops = new Set(["CLEAN_STOP", "CONFIG_CHANGED"]);
 const requestedStops = new Set(["GROUP_STOPPED", "GROUP_START_FALSE", "NEEDS_START_FALSE", "GROUP_REMOVED"]);
@@ -149,6 +149,7 @@ function noteNodeFailure(h, e, blackout) {
   const away = durationArg(e, "away");
   let earliest = e.at - Math.max(durationArg(e, "age"), durationArg(e, "leader_lost"));
   let latest = earliest;
+  earliest = Math.min(earliest, e.at - durationArg(e, "check_unanswered"));
   if (e.code === "LOST_DAEMON" || e.code === "LOST_LEASE") latest = e.at; // The machine can serve clients until it is fenced.
   if (e.code === "NEW_BOOT") [earliest, latest] = [away ? e.at - away : -Infinity, e.at - Math.max(away - aliveInterval, 0)];
   if (blackout && h.since < blackout.firstReturn && e.at - blackout.ended < blackoutWindow) earliest = Math.min(earliest, blackout.began);

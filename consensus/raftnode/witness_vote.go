@@ -204,14 +204,15 @@ func (n *Node) failIfDiverged(q *raft.AppendEntriesRequest) bool {
 }
 
 // failIfSnapshotDiverged is like failIfDiverged for a position in the leader's log whose entry this node may no
-// longer store. Terms never decrease along a log, so no entry in a snapshot has a higher term than its last one.
+// longer store. Terms never decrease along a log, so no entry in a snapshot has a higher term than its last one,
+// and no later entry has a lower term. The latter occurs if each node has overruled the other.
 func (n *Node) failIfSnapshotDiverged(p logPosition) bool {
 	end := n.trans.snapshotBoundary.Load()
-	if end == nil || p.index > end.index || p.term <= end.term {
-		return false
+	diverged := end != nil && (p.index <= end.index && p.term > end.term || p.index >= end.index && p.term < end.term)
+	if diverged {
+		n.failOverruled(min(p.index, end.index))
 	}
-	n.failOverruled(p.index)
-	return true
+	return diverged
 }
 
 func (n *Node) failOverruled(index uint64) {

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -208,5 +209,59 @@ func TestOverruledAfterCompaction(t *testing.T) {
 				a.mu.Unlock()
 			})
 		})
+	}
+}
+
+// TestOverruledInTurnAfterCompaction checks that an overruled node whose snapshot contains discarded entries
+// either ends with a fatal error or adopts the leader's state permanently. Raft orders snapshots by term, so a
+// restart would prefer the node's own snapshot to a later one with a lower term.
+func TestOverruledInTurnAfterCompaction(t *testing.T) {
+	const discarded = 10
+	for stays := range 2 {
+		for _, kept := range []int{3, discarded - 1, discarded, discarded + 1, 20} {
+			t.Run(fmt.Sprintf("node%d keeps %d entries", stays+1, kept), func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					c, a, b := newTwoNodeCluster(t)
+					c.tuneOptions = func(o *Options) { o.TrailingLogs = 1 }
+					c.stop(a)
+					c.stop(b)
+					overrule := func(m *member, entry string, count int) {
+						c.start(m)
+						m.node.SetWitnessVotes([]vote.Vote{someVote}, vote.MinOverruleTerm(m.node.Term(), m == a))
+						for range count {
+							c.propose(entry)
+						}
+						if err := m.node.Snapshot(wait.Context(t, 10*time.Second)); err != nil {
+							t.Fatal(err)
+						}
+					}
+					remaining, leaving := c.members[stays], c.members[1-stays]
+					overrule(leaving, "forgotten", discarded)
+					c.stop(leaving)
+					overrule(remaining, "kept", kept)
+					c.start(leaving)
+					wait.Until(t, 30*time.Second, "the overruled node ends or catches up", func() bool {
+						return len(leaving.fatals()) > 0 || leaving.fsm.digest() == remaining.fsm.digest()
+					})
+					if got := remaining.fsm.list(); slices.Contains(got, "forgotten") {
+						t.Fatalf("the remaining node has adopted the discarded entries: %q", got)
+					}
+					if fatals := leaving.fatals(); len(fatals) > 0 {
+						if !errors.Is(fatals[0], ErrDamaged) {
+							t.Fatal(fatals[0])
+						}
+						return
+					}
+					c.propose("both are back")
+					c.waitForAgreement(kept + 2)
+					c.stop(remaining)
+					c.stop(leaving)
+					c.start(leaving)
+					if got := leaving.fsm.list(); slices.Contains(got, "forgotten") {
+						t.Errorf("a restart has restored the discarded entries: %q", got)
+					}
+				})
+			})
+		}
 	}
 }

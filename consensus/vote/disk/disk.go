@@ -63,7 +63,8 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 	return s.withAdvice(s.updateVote(ctx, e, func(b voteBlock, n *vote.StoredState) error {
 		if _, known := b.votes[e]; !known && e <= b.forgotten {
 			return fmt.Errorf("the disk has already stored vote %s, which is not older than %s; "+
-				"if the cluster was restored from a snapshot and both nodes are running, %s", b.forgotten, e, s.wipeAdvice())
+				"if the cluster was restored from a snapshot or each node has overruled the other, wait until both nodes are running, then %s",
+				b.forgotten, e, s.wipeAdvice())
 		}
 		n.Offered = true
 		return nil
@@ -86,11 +87,15 @@ func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
 
 func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 	b, _, err := s.loadVoteBlock(ctx)
-	if b.votes[e].Claim.By != "" {
+	if c := b.votes[e].Claim; c.By != "" {
 		// The claim may still be only in the disk's write cache. A disk without a cache need not support the
 		// command.
 		if _, err := s.lun.send(ctx, []byte{synchronizeCache, 8: 1, 9: 0}, nil, 0); err != nil && !isUnsupported(err) {
 			return vote.Claim{}, s.withAdvice(err)
+		}
+		// The command also succeeds if the disk has lost its cache since the read.
+		if b, _, err = s.loadVoteBlock(ctx); err == nil && b.votes[e].Claim != c {
+			return vote.Claim{}, errors.New("the disk lost a claim before it was durable: check the logs of the storage system")
 		}
 	}
 	return b.votes[e].Claim, s.withAdvice(err)

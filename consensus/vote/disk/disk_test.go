@@ -209,3 +209,64 @@ func TestRefusedPathFailsOver(t *testing.T) {
 		wantError(t, s.withAdvice(err), "paths to it")
 	}
 }
+
+// cachingDisk is a disk that rejects the FUA bit and keeps the first block in a volatile cache until SYNCHRONIZE
+// CACHE. It loses that cache before the command that makes commandsUntilReset zero.
+type cachingDisk struct {
+	*fakeDisk
+	medium             []byte
+	commandsUntilReset int
+}
+
+func (c *cachingDisk) send(ctx context.Context, cdb, data []byte, n int) ([]byte, error) {
+	if c.commandsUntilReset--; c.commandsUntilReset == 0 {
+		copy(c.data, c.medium)
+	}
+	switch {
+	case cdb[0] == synchronizeCache:
+		copy(c.medium, c.data)
+		return nil, nil
+	case cdb[0] == compareAndWrite && cdb[1]&fua != 0:
+		return nil, reservation.CommandError{Status: 2, Key: 5, ASC: 0x24}
+	}
+	return c.fakeDisk.send(ctx, cdb, data, n)
+}
+
+// TestCacheLossDuringTake checks that exactly one node gets the vote, at whichever point of the first node's
+// attempt the disk loses its write cache.
+func TestCacheLossDuringTake(t *testing.T) {
+	for n, reached := 1, true; reached; n++ {
+		m := blankDisk()
+		if err := m.newStore("ab").Offer(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		c := &cachingDisk{m, slices.Clone(m.data[:minBlockSize]), n}
+		take := func(node ids.Node) bool {
+			got, _ := vote.ClaimIfFree(t.Context(), &store{cluster: "ab", lun: c}, 1, vote.Claim{By: node})
+			return got.IsHeldBy(node, 0)
+		}
+		first := take("node1")
+		reached = c.commandsUntilReset <= 0
+		if second := take("node2"); first == second {
+			t.Errorf("cache lost before command %d: node1 has the vote: %t; node2 has it: %t", n, first, second)
+		}
+	}
+}
+
+// TestEvictedVoteOfDiscardedLog checks the advice to a node whose term is below that of an evicted vote, because
+// each node has overruled the other, and that following the advice makes the disk usable.
+func TestEvictedVoteOfDiscardedLog(t *testing.T) {
+	m := blankDisk()
+	s := m.newStore("ab")
+	for n := range uint64(30) {
+		if err := s.Offer(t.Context(), vote.NewEpoch(vote.MinOverruleTerm(2, true), n+1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	next := vote.NewEpoch(vote.MinOverruleTerm(2, false), 1)
+	wantError(t, s.Offer(t.Context(), next), "overruled")
+	clear(m.data)
+	if err := s.Offer(t.Context(), next); err != nil {
+		t.Error(err)
+	}
+}

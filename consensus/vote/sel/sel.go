@@ -118,8 +118,15 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 }
 
 func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
-	if v, err := s.readVote(ctx, s.key(e)); err != nil || !v.isOffered() {
+	v, err := s.readVote(ctx, s.key(e))
+	if err != nil || v.withdrawn {
 		return err
+	}
+	if v.offer == nil && !s.overwrites {
+		// In a full log, the reader may have skipped the offer because a new event changed the IDs.
+		if free, err := s.log.FreeEntryCount(ctx); err != nil || free > 0 {
+			return err
+		}
 	}
 	return s.writeUnlessBackingOff(ctx, newBody(kindWithdrawal, s.key(e), 0))
 }

@@ -588,3 +588,29 @@ func TestZeroDoesNotHideEntries(t *testing.T) {
 		wantError(t, err, "firmware")
 	})
 }
+
+// TestLogChangeDuringWithdraw checks that a successful Withdraw ends the offer, even if new events in a full log
+// make the reader skip that offer.
+func TestLogChangeDuringWithdraw(t *testing.T) {
+	const capacity = 10
+	for _, name := range []string{"wrap", "reuse", "renumber"} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				b := startBMC(t, &bmcsim.Log{Capacity: capacity, WhenFull: whenFullModes[name]})
+				first, rebooted := b.open(node1), b.open(node2).(*store)
+				for n := 1; n <= capacity; n++ {
+					b.log.Clear()
+					b.log.AddFillerEvents(capacity - 3)
+					must(t, first.Offer(t.Context(), epoch))
+					b.log.AddFillerEvents(2)
+					rebooted.logReader = logReader{log: rebooted.log}
+					b.beforeCommand(n, func() { b.log.AddFillerEvents(2) })
+					must(t, rebooted.Withdraw(t.Context(), epoch))
+					if tryTake(t, first, claim1) {
+						t.Errorf("events before command %d: a withdrawn vote was granted", n)
+					}
+				}
+			})
+		})
+	}
+}

@@ -108,7 +108,7 @@ func (w *Witness) clusterStatus(name string, c *clusterEntry) Cluster {
 	if r.Last.By != "" {
 		out.Alone = &Taker{Node: r.Last.By, At: r.Last.At, Still: r.voteState(r.Last.Epoch).Offered}
 	}
-	switch newest := r.voteState(r.newestEpoch()); {
+	switch newest := r.currentVote(); {
 	case c.readErr != nil:
 		out.State = Damaged
 	case r.Cluster == "":

@@ -33,6 +33,8 @@ type record struct {
 	// Floor that is not in Votes can never be offered again.
 	Votes map[vote.Epoch]vote.Claim `json:"votes,omitempty"`
 	Floor vote.Epoch                `json:"floor,omitempty"`
+	// LastOffer is the vote that was offered most recently. It is used only for display.
+	LastOffer vote.Epoch `json:"last_offer,omitempty"`
 	// Last is the most recent claim. It is kept for display to administrators.
 	Last claimInfo `json:"last,omitzero"`
 }
@@ -91,12 +93,13 @@ func (r record) apply(peer caller, req witness.Request, now time.Time) (record, 
 			break
 		}
 		if req.Epoch <= r.Floor {
-			return r, fmt.Errorf("vote %s is obsolete, like all votes up to %s: if the cluster's Raft log was restored from a snapshot, %s", req.Epoch, r.Floor, reregisterHint)
+			return r, fmt.Errorf("vote %s is obsolete, like all votes up to %s: if the cluster's Raft log was restored from a snapshot or each node has overruled the other, %s", req.Epoch, r.Floor, reregisterHint)
 		}
 		if len(r.Votes) >= maxVotes {
 			r = r.withoutVote(slices.Min(slices.Collect(maps.Keys(r.Votes))))
 		}
 		r = r.withVote(req.Epoch, vote.Claim{})
+		r.LastOffer = req.Epoch
 	case witness.OpClaim:
 		if err := ids.CheckName("claiming node", string(req.Claim.By)); err != nil {
 			return r, err
@@ -153,6 +156,15 @@ func (r record) withoutVote(e vote.Epoch) record {
 func (r record) voteState(e vote.Epoch) vote.StoredState {
 	c, offered := r.Votes[e]
 	return vote.StoredState{Offered: offered, Claim: c}
+}
+
+// currentVote returns the state of the vote that the cluster is presumably using. After each node has overruled
+// the other, the highest epoch may belong to a discarded Raft log.
+func (r record) currentVote() vote.StoredState {
+	if last := r.voteState(r.LastOffer); last.Offered {
+		return last
+	}
+	return r.voteState(r.newestEpoch())
 }
 
 // newestEpoch returns the highest epoch among the offered votes, or 0 if there is none.

@@ -414,3 +414,27 @@ func TestRestoredHardLinkDoesNotFreeAVote(t *testing.T) {
 		t.Errorf("Take by node2 = %+v, %v; want node2 not to get the vote that node1 holds", n, err)
 	}
 }
+
+// TestOverruledInTurn checks the offers of a node whose term is below that of the node that it has overruled. They
+// are refused only once a vote of the higher term has been discarded, and registering the cluster again ends that.
+func TestOverruledInTurn(t *testing.T) {
+	s, ctx := newTestServer(t), t.Context()
+	p := s.addTestCluster("shop")
+	a, b := p.openStore("node1"), p.openStore("node2")
+	high, low := vote.NewEpoch(vote.MinOverruleTerm(2, true), 1), vote.NewEpoch(vote.MinOverruleTerm(2, false), 1)
+	must(t, errors.Join(a.Offer(ctx, epoch), a.Withdraw(ctx, epoch), a.Offer(ctx, high), a.Claim(ctx, high, node1Claim)))
+	for range 2 * maxVotes {
+		must(t, b.Offer(ctx, low))
+		low++
+	}
+	if got := s.List().Clusters[0].State; got != Ready {
+		t.Errorf("the cluster is listed as %s although its current vote is free", got)
+	}
+	must(t, a.Withdraw(ctx, high))
+	expectError(t, b.Offer(ctx, low), "overruled")
+
+	_, err := s.sendAdmin(AdminRequest{Remove: "shop", Force: true})
+	must(t, err)
+	p.address = s.addTestCluster("shop").address
+	must(t, p.openStore("node2").Offer(ctx, low))
+}

@@ -86,7 +86,7 @@ func (j *checker) checkPathMTU() {
 				fmt.Sprintf("raise the MTU of the routers and tunnels on the path to at least %d bytes", requiredMTU))
 		case p.MTU.BlackHole:
 			j.report(p.subject(), Warn,
-				fmt.Sprintf("the path to %s on %s silently drops packets that are longer than %d bytes, which is harmless to heartbeats and Raft but can stall other traffic, such as replication",
+				fmt.Sprintf("the path to %s on %s silently drops packets that are longer than %d bytes, which is harmless to the cluster itself but can stall other traffic, such as replication",
 					p.Peer, p.Interface, p.MTU.Bytes),
 				fmt.Sprintf("let the routers and firewalls on the path pass ICMP \"fragmentation needed\" and \"packet too big\" messages, or lower the MTU on both nodes, "+
 					"here with: ip link set %s mtu %d", p.Interface, p.MTU.Bytes))

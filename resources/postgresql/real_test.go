@@ -611,3 +611,28 @@ func TestLateMount(t *testing.T) {
 		t.Errorf("t has the rows %q, want 1", got)
 	}
 }
+
+// TestClientsDoNotKeepRecoveryBusy checks that a standby that has no WAL to replay counts as idle although a client keeps one
+// of its processes busy. Otherwise, a standby whose WAL the primary has removed would never be reinitialized.
+func TestClientsDoNotKeepRecoveryBusy(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	b, ctx := p.b, p.ctx()
+	c, err := b.db.connect(ctx)
+	p.must(err)
+	go func() { _, _ = execSQL(ctx, c, "do $$ begin loop end loop; end $$") }() // It ends with the server.
+	wait.Until(t, 30*time.Second, "only the client's process is busy", func() bool {
+		list := b.db.processes()
+		return anyBusy(list) && !isRecoveryBusy(list)
+	})
+	startup := int(parseInt(b.sql("select pid from pg_stat_activity where backend_type = 'startup'")))
+	list := b.db.processes()
+	for i := range list {
+		list[i].busy = list[i].pid == startup
+	}
+	if !isRecoveryBusy(list) {
+		t.Errorf("the startup process %d does not count as part of the recovery: %+v", startup, list)
+	}
+}

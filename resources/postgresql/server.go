@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -127,11 +128,15 @@ func parseExitCause(log string) (cause string) {
 }
 
 // serverProcess is a process of the server. child is set if its title marks it as a child of the postmaster,
-// and busy if it is running or in uninterruptible sleep.
+// and busy if it is running or in uninterruptible sleep. recovers is set for the startup process, which replays WAL,
+// and for the processes that it may have to wait for.
 type serverProcess struct {
-	pid, parent int
-	child, busy bool
+	pid, parent           int
+	child, busy, recovers bool
 }
+
+// recoveryTitle matches the titles of the processes that take part in recovery, with or without a cluster_name.
+var recoveryTitle = regexp.MustCompile(`^postgres: (?:.*: )?(?:startup|checkpointer|io worker)\b`)
 
 // processes is like scanProcesses but ignores errors. Callers must draw no conclusion about safety from an
 // empty list.
@@ -184,6 +189,7 @@ func (s *diskState) scanProcesses(root string) (list []serverProcess, scanErr er
 			list = append(list, serverProcess{
 				pid: int(parseInt(e.Name())), parent: int(parseInt(f[1])),
 				child: strings.HasPrefix(string(title), "postgres: "), busy: f[0] == "R" || f[0] == "D",
+				recovers: recoveryTitle.Match(title),
 			})
 		}
 	}
@@ -205,6 +211,15 @@ func postmasterPID(list []serverProcess) int {
 
 func anyBusy(list []serverProcess) bool {
 	return slices.ContainsFunc(list, func(p serverProcess) bool { return p.busy })
+}
+
+// isRecoveryBusy reports whether a server that accepts no connections is working on its recovery. Once that has begun, the
+// other processes do not count, because refusing clients and reconnecting to the primary can keep them busy forever.
+func isRecoveryBusy(list []serverProcess) bool {
+	if recovery := slices.DeleteFunc(slices.Clone(list), func(p serverProcess) bool { return !p.recovers }); len(recovery) > 0 {
+		list = recovery
+	}
+	return anyBusy(list)
 }
 
 // isRunningPrimary reports whether a primary is running, without querying the server.

@@ -117,7 +117,7 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	}
 	if st.isResponsive() {
 		d.startedAt, d.startErr, d.reinitialized = time.Time{}, nil, false
-	} else if d.lastBusyAt.IsZero() || anyBusy(d.processes()) {
+	} else if d.lastBusyAt.IsZero() || isRecoveryBusy(d.processes()) {
 		d.lastBusyAt = time.Now()
 	}
 	// A standby accepts no connections while it lacks WAL that only a primary can supply.

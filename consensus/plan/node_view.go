@@ -115,14 +115,23 @@ func assessNodes(s state.State, f Facts) nodeViews {
 			}
 		}
 		// Rule 20: a node that renews its lease is not lost, even if its heartbeats do not arrive. One missed
-		// renewal is tolerated, because it may have needed a new connection. An answer that a new leader merely
-		// presumes delays fencing, but does not make the node appear online.
-		answers := fact.Answers && f.Settled >= t.Dead/2
+		// renewal is tolerated, because it may have needed a new connection.
 		v.renewsLease = len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0 && !fact.Refused &&
-			(answers || !fact.NeverRenewed && fact.TickAge >= 0 && fact.TickAge < t.Dead+t.Renew)
+			(f.hasReallyAnswered(fact, t) || fact.hasRenewedWithin(t.Dead+t.Renew))
 		out = append(out, v)
 	}
 	return out
+}
+
+// hasReallyAnswered reports whether a node has just answered a Raft message. An answer that a new leader merely presumes
+// delays fencing, but is no sign of life for the status.
+func (f Facts) hasReallyAnswered(x NodeFact, t state.Timing) bool {
+	return x.Answers && f.Settled >= t.Dead/2
+}
+
+// hasRenewedWithin reports whether the node has renewed its lease less than d ago.
+func (f NodeFact) hasRenewedWithin(d time.Duration) bool {
+	return !f.NeverRenewed && f.TickAge >= 0 && f.TickAge < d
 }
 
 // markForFencing marks the nodes whose latest boot is the target of a FenceIntent in ops, so that the same plan

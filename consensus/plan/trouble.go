@@ -46,6 +46,8 @@ func (t Trouble) Impact() string {
 	how := [...]string{"at risk", "NOT RESPONDING", "DOWN"}[t.severity()]
 	if t.Silent && t.Code == reason.Releasing {
 		how = "BEING STOPPED"
+	} else if t.Silent && t.Code == reason.LeaseLost {
+		how = "PROBABLY DOWN"
 	}
 	return strings.TrimSpace(how + " " + t.Where)
 }
@@ -197,6 +199,9 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 		if t := unheardOwnerTrouble(s, f, g); t.Cause != "" {
 			return t
 		}
+		if t := expiredLeaseTrouble(s, f, g); t.Cause != "" {
+			return t
+		}
 		if r.Code == reason.ClientCheckExhausted || r.Code == reason.ClientCheckBlocked {
 			return Trouble{Silent: true, Cause: r.Text(), Action: r.Advice(), Code: r.Code}
 		}
@@ -225,12 +230,24 @@ func isInRestartGrace(s state.State, f Facts, owner ids.Incarnation) bool {
 // still shows the group as running or stopping.
 func unheardOwnerTrouble(s state.State, f Facts, g *state.Group) Trouble {
 	x, known := f.node(g.Owner.Node)
-	if dead := timingOf(s).Dead; known && g.Owner.Node != f.Self && !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= dead) &&
-		f.Uptime >= dead {
+	if t := timingOf(s); known && g.Owner.Node != f.Self && !x.Ever && !f.hasReallyAnswered(x, t) && !x.hasRenewedWithin(t.Dead) &&
+		f.Uptime >= t.Dead {
 		r := reason.New(reason.NodeLost, "node", string(g.Owner.Node), "why", neverHeardText)
 		return Trouble{Silent: true, Cause: r.Text(), Action: r.Advice(), Code: r.Code, Node: g.Owner.Node}
 	}
 	return Trouble{}
+}
+
+// expiredLeaseTrouble returns a trouble if the cluster has just been without a leader for longer than a lease lasts and
+// the group's owner has not renewed its lease since, and otherwise the zero Trouble. The Raft log shows the group as running
+// until the owner has reported its stop.
+func expiredLeaseTrouble(s state.State, f Facts, g *state.Group) Trouble {
+	x, _ := f.node(g.Owner.Node)
+	if t := timingOf(s); f.Leaderless < t.Lease || f.Settled >= t.Lease || x.hasRenewedWithin(t.Lease) {
+		return Trouble{}
+	}
+	cause := fmt.Sprintf("the lease of %s expired while the cluster had no leader, and the node has not reported since", g.Owner.Node)
+	return Trouble{Silent: true, Cause: cause, Code: reason.LeaseLost}
 }
 
 // describeAwaitedResource describes the resource that a start or stop is waiting for. A stop does not interrupt a start,

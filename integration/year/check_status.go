@@ -161,13 +161,25 @@ func (f *weekFacts) checkIncident(report reportFunc, sample statusSample, group 
 		}
 		ended := f.sinceStart(sample.to) - sample.AsOf.Sub(x.Time)
 		measured := x.MostMS > 0 || x.MostMS == 0 && x.DownMS > 0 // Other incidents, such as a killed process, state no downtime.
-		if x.Group != group || (ended-outage.to).Abs() > downtimeTolerance/2 || !measured {
+		if x.Group != group || (ended-outage.to).Abs() > downtimeTolerance/2 || !measured || f.endsAnotherOutage(group, outage, ended) {
 			continue
 		}
 		if upperBound := time.Duration(max(x.DownMS, x.MostMS)) * time.Millisecond; upperBound < outage.to-outage.from-downtimeTolerance {
 			report(f.sinceStart(sample.to), "%s was down for %s, and %s reported at most %s", group, (outage.to - outage.from).Round(timeResolution), sample.node, upperBound)
 		}
 	}
+}
+
+// endsAnotherOutage reports whether the client saw a new instance of the service at a time that is closer to the end of an
+// incident than the end of the given outage is. The incident then describes the switch to that instance.
+func (f *weekFacts) endsAnotherOutage(group string, outage span, ended time.Duration) bool {
+	all := f.responses[group]
+	for i := 1; i < len(all); i++ {
+		if all[i].Life != all[i-1].Life && (f.sinceStart(all[i].T)-ended).Abs() < (outage.to-ended).Abs() {
+			return true
+		}
+	}
+	return false
 }
 
 var confirmAdvice = regexp.MustCompile(`picket fence confirm (node\d)`)

@@ -75,3 +75,10 @@ func (n *Node) reportEvent(ev control.Event, r reason.Reason) {
 		n.log.Info(text)
 	}
 }
+
+// isBootAnnounced reports whether the Raft log records the current boot of this machine.
+func (n *Node) isBootAnnounced() bool {
+	s := n.cluster.State()
+	self := s.Node(n.self)
+	return self != nil && self.Up.Boot == n.host.Boot
+}

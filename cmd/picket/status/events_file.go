@@ -40,6 +40,9 @@ type EventsFile struct {
 	endsWithNewline bool      // whether the current file is known to end with a complete line
 	// Known is the highest Raft log index among the events that Load has read.
 	Known uint64
+	// HasJoined, if not nil, reports whether the node has rejoined the cluster since it booted. Until then, the file keeps
+	// its modification time, so that a second failure does not hide when the first one occurred.
+	HasJoined func() bool
 }
 
 // Load calls f for each saved event, oldest first. It skips lines that a power failure has truncated.
@@ -86,8 +89,8 @@ func (c *EventsFile) Run(ctx context.Context, events <-chan *control.Event) erro
 	defer touch.Stop()
 	for {
 		select {
-		case now := <-touch.C:
-			_ = os.Chtimes(filepath.Join(c.Dir, config.EventsFile), now, now) // The next write reports any error.
+		case <-touch.C:
+			c.touch()
 		case e := <-events:
 			c.writeAndLogFailure(append([]control.Event{*e}, drainEvents(events)...)...)
 		case <-ctx.Done():
@@ -123,6 +126,16 @@ func (c *EventsFile) writeAndLogFailure(list ...control.Event) {
 		c.Log.Warn("failed to save events; the cluster is not affected", "code", reason.StateFileNotSaved, "err", err)
 	}
 	c.lastWriteFailed = err != nil
+	c.touch()
+}
+
+// touch sets the modification time of the current file to the last time at which the node may have run a group.
+func (c *EventsFile) touch() {
+	at := time.Now()
+	if c.HasJoined != nil && !c.HasJoined() && !c.previousModTime.IsZero() {
+		at = c.previousModTime
+	}
+	_ = os.Chtimes(filepath.Join(c.Dir, config.EventsFile), at, at) // The next write reports any error.
 }
 
 // write appends events to the current file, in writes of at most maxEventLineSize bytes. It skips events that

@@ -98,3 +98,22 @@ func TestEventsFileDowntime(t *testing.T) {
 		}
 	}
 }
+
+// TestDowntimeSpansFailedBoot checks that a boot that ends before the node has rejoined counts as part of its downtime.
+func TestDowntimeSpansFailedBoot(t *testing.T) {
+	for joined, want := range map[bool]time.Duration{false: 2 * time.Hour, true: 0} {
+		dir, event := t.TempDir(), control.Event{Time: time.Now(), Text: "starting"}
+		_, c := loadEventsFile(t, dir)
+		c.writeAndLogFailure(event)
+		failedAt := time.Now().Add(-150 * time.Minute)
+		if err := os.Chtimes(filepath.Join(dir, config.EventsFile), failedAt, failedAt); err != nil {
+			t.Fatal(err)
+		}
+		_, c = loadEventsFile(t, dir)
+		c.HasJoined = func() bool { return joined }
+		c.writeAndLogFailure(event)
+		if _, c = loadEventsFile(t, dir); c.DaemonDowntime().Truncate(time.Hour) != want {
+			t.Errorf("joined %v: the downtime is %s, want about %s", joined, c.DaemonDowntime(), want)
+		}
+	}
+}

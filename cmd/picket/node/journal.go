@@ -76,8 +76,8 @@ func (n *Node) reportEvent(ev control.Event, r reason.Reason) {
 	}
 }
 
-// isBootAnnounced reports whether the Raft log records the current boot of this machine.
-func (n *Node) isBootAnnounced() bool {
+// IsBootAnnounced reports whether the Raft log records the current boot of this machine.
+func (n *Node) IsBootAnnounced() bool {
 	s := n.cluster.State()
 	self := s.Node(n.self)
 	return self != nil && self.Up.Boot == n.host.Boot

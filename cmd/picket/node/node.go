@@ -200,7 +200,7 @@ func New(o Options) (n *Node, err error) {
 	n.events.OfShadow = n.ca.Shadow
 	n.lifecycle = cluster.NewLifecycle(n.Fatal)
 	n.decisions = newDecisionLog(o.StateDir, n.self, Version, n.log)
-	n.eventsFile = &status.EventsFile{Dir: o.StateDir, Log: n.log, HasJoined: n.isBootAnnounced}
+	n.eventsFile = &status.EventsFile{Dir: o.StateDir, Log: n.log, Node: n}
 	n.eventsFile.Load(n.events.AppendHistory)
 	n.events.MergeIntoHistory() // Sort the history by time, because events that were missed at first are stored after later ones.
 	if o.Host != nil {

@@ -40,9 +40,9 @@ type EventsFile struct {
 	endsWithNewline bool      // whether the current file is known to end with a complete line
 	// Known is the highest Raft log index among the events that Load has read.
 	Known uint64
-	// HasJoined, if not nil, reports whether the node has rejoined the cluster since it booted. Until then, the file keeps
+	// Node, if not nil, reports whether it has rejoined the cluster since it booted. Until then, the file keeps
 	// its modification time, so that a second failure does not hide when the first one occurred.
-	HasJoined func() bool
+	Node interface{ IsBootAnnounced() bool }
 }
 
 // Load calls f for each saved event, oldest first. It skips lines that a power failure has truncated.
@@ -132,7 +132,7 @@ func (c *EventsFile) writeAndLogFailure(list ...control.Event) {
 // touch sets the modification time of the current file to the last time at which the node may have run a group.
 func (c *EventsFile) touch() {
 	at := time.Now()
-	if c.HasJoined != nil && !c.HasJoined() && !c.previousModTime.IsZero() {
+	if c.Node != nil && !c.Node.IsBootAnnounced() && !c.previousModTime.IsZero() {
 		at = c.previousModTime
 	}
 	_ = os.Chtimes(filepath.Join(c.Dir, config.EventsFile), at, at) // The next write reports any error.

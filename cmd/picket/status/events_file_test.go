@@ -99,6 +99,10 @@ func TestEventsFileDowntime(t *testing.T) {
 	}
 }
 
+type bootAnnounced bool
+
+func (b bootAnnounced) IsBootAnnounced() bool { return bool(b) }
+
 // TestDowntimeSpansFailedBoot checks that a boot that ends before the node has rejoined counts as part of its downtime.
 func TestDowntimeSpansFailedBoot(t *testing.T) {
 	for joined, want := range map[bool]time.Duration{false: 2 * time.Hour, true: 0} {
@@ -110,7 +114,7 @@ func TestDowntimeSpansFailedBoot(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, c = loadEventsFile(t, dir)
-		c.HasJoined = func() bool { return joined }
+		c.Node = bootAnnounced(joined)
 		c.writeAndLogFailure(event)
 		if _, c = loadEventsFile(t, dir); c.DaemonDowntime().Truncate(time.Hour) != want {
 			t.Errorf("joined %v: the downtime is %s, want about %s", joined, c.DaemonDowntime(), want)

@@ -277,7 +277,7 @@ func clientCheckExpiryOps(placements []placement) (ops []Op) {
 		if record.Entry == 0 || len(t.reaching) <= len(t.failing) || !p.releaseReason.IsZero() {
 			continue
 		}
-		onlyPreventsFailback := record.Moves == 0 && p.conf.Failback && record.On(p.group.Owner.Node) == nil
+		onlyPreventsFailback := record.Moves == 0 && p.conf.MovesBack() && record.On(p.group.Owner.Node) == nil
 		if !onlyPreventsFailback && slices.ContainsFunc(t.reaching, func(x ClientCheckFact) bool { return x.For >= state.ClientFailureRetention }) {
 			ops = append(ops, Op{fmt.Sprintf("expire/%d", record.Entry), state.Expire{Entry: record.Entry, Group: p.group.Name}})
 		}

@@ -29,7 +29,7 @@ type PassedCheck struct {
 // replicated resources do not need one, because every node reports on them continuously. The exception is a virtual
 // IP that is announced with BGP, because a node that has just booted may not have a BGP session yet.
 func NeedsFailbackInspection(g *state.GroupConfig) bool {
-	return g.Failback && slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
+	return g.MovesBack() && slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
 		return r.IP == nil && r.Copies == "" || r.AnnouncedWithBGP()
 	})
 }
@@ -43,7 +43,7 @@ func (p *placement) unmetFailbackCondition(owner ids.Node) string {
 // string.
 func (p *placement) missingFailbackEvidence(s *state.State, x *Inspection) string {
 	switch {
-	case x == nil || !p.conf.Failback:
+	case x == nil || !p.conf.MovesBack():
 	case len(p.connectivity.nics) > 0 && !p.connectivity.byNode[p.best.Node].carriersKnown:
 		return "that node has reported the state of its network interfaces"
 	case NeedsFailbackInspection(p.conf) && (x.Revision != s.Revision || !slices.Contains(x.Passed, PassedCheck{p.conf.Name, p.best})):

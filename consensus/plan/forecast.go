@@ -193,7 +193,7 @@ func (w *world) run() Forecast {
 			if w.assume.Goes != nil && !w.assume.Goes() {
 				break
 			}
-			if w.out.Settled = !w.stepPlanner() && !w.stepEnvironment(); w.out.Settled {
+			if w.out.Settled = !w.reportReads(false) && !w.stepPlanner() && !w.stepEnvironment() && !w.reportReads(true); w.out.Settled {
 				break
 			}
 		}

@@ -28,6 +28,8 @@ type placement struct {
 	verdicts       []Verdict
 	connectivity   *connectivityRanking
 	clients        clientTally
+	// readRank ranks the nodes of a read group, and lower is better. It is nil for any other group.
+	readRank map[ids.Node]int
 	// checksWaivedOn is a node that its cloned health checks do not exclude (see nodeLeftInVain).
 	checksWaivedOn ids.Node
 	// failbackPending is what must still be shown about the best node before the group may fail back to it.
@@ -62,6 +64,7 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 				p.clients = tallyClientCheck(&s, f, v, p.group)
 			}
 			r.fillAvoidedAndDisplaced(out, i)
+			p.rankReadNodes(&s, out)
 			p.chooseNode(s, f, v, reserved, r, out, i)
 			if p.checksWaivedOn = p.nodeLeftInVain(&s); p.checksWaivedOn != "" {
 				p.verdicts, p.needsDrainedNode = nil, false
@@ -80,7 +83,7 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 
 // candidateOrder returns the group's nodes in order of preference, ignoring connectivity. The target of an
 // operator's move comes first. The rest are ordered by the client check, recent failures, replica score,
-// degraded replicas, the need to displace another group, and finally their configured order.
+// degraded replicas, the need to displace another group, their rank for a read group, and finally their configured order.
 func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	// Nodes on which the group recently failed come last. For example, a service that lost its NIC must not be
 	// tried first on the node where the NIC is missing.
@@ -93,7 +96,8 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 		if d := failurePenalty(p.group, a) - failurePenalty(p.group, b); d != 0 {
 			return d
 		}
-		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), reachability, p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b), p.displacementPenalty(a)-p.displacementPenalty(b))
+		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), reachability, p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b), p.displacementPenalty(a)-p.displacementPenalty(b),
+			p.compareReadNodes(s, a, b))
 	})
 	order = moveToFront(order, p.moveTarget())
 	if i := slices.Index(order, s.Drain.Node); i >= 0 {
@@ -390,7 +394,8 @@ func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 			continue
 		}
 		switch p.releaseReason.Code {
-		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeDrained, reason.Failback, reason.NoRoom, reason.ClientCheckFailed:
+		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeDrained, reason.Failback, reason.NoRoom, reason.ClientCheckFailed,
+			reason.ReadMoves, reason.ReadUnfit, reason.ReadIsPrimary:
 			out[p.group.Name] = p.best.Node
 		}
 	}
@@ -449,6 +454,9 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 			return reason.Reason{}
 		}
 		return worse
+	}
+	if why := p.readMoveReason(x.node.Name); !why.IsZero() {
+		return why
 	}
 	if p.conf.Failback && p.isPreferred(p.best.Node, x.node.Name) && p.unmetFailbackCondition(x.node.Name) == "" {
 		return reason.New(reason.Failback, "node", string(p.best.Node))

@@ -22,6 +22,9 @@ func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
 	if why := p.stoppedCloneReason(s); !why.IsZero() {
 		return why
 	}
+	if why := p.readExclusion(s, n); !why.IsZero() {
+		return why
+	}
 	owns := p.group.Owner.Node == n
 	if r, b := s.OutOfSyncResource(p.conf, n); b != nil && (!owns || s.Replica(r).Version != 0) {
 		return b.Reason(p.group.Name, r)
@@ -88,13 +91,16 @@ func ReplicaReason(r *state.ResourceConfig, c state.Copy) reason.Reason {
 
 // replicaReleaseReason returns the reason why the owner must release the group because of its own replica, or
 // the zero Reason. The owner must always release it if the external leader that the group follows is elsewhere,
-// or if clones that it needs are being stopped. For any other replica problem, it releases the group only if
-// another node can take over.
+// if clones that it needs are being stopped, or if it no longer qualifies for a read group. For any other replica
+// problem, it releases the group only if another node can take over.
 func (p *placement) replicaReleaseReason(s *state.State) reason.Reason {
 	if why := p.stoppedCloneReason(s); !why.IsZero() {
 		return why
 	}
 	owner := p.group.Owner.Node
+	if why := p.readExclusion(s, owner); !why.IsZero() {
+		return why
+	}
 	for r := range s.Config.RequiredReplicas(p.conf) {
 		if c := s.LatestReplicaReport(r.ID, owner); r.Copies == state.Followed && c != nil && c.Is != state.CopyReady {
 			return ReplicaReason(r, *c)
@@ -145,6 +151,9 @@ func (p *placement) countDegradedReplicas(s *state.State, n ids.Node) (count int
 // decide the owner, so must the replicas on all eligible nodes. A new group also waits for the clones on the
 // nodes that it prefers, because all clones are started at the same time.
 func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
+	if why := p.readWaitReason(); !why.IsZero() {
+		return why
+	}
 	for _, verdict := range p.verdicts {
 		if verdict.Is == "chosen" || p.group.LastEpoch != 0 {
 			break
@@ -179,6 +188,9 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 	}
 	if why := p.stoppedCloneReason(s); !why.IsZero() {
 		return "stopped", why
+	}
+	if v := findVerdict(reason.ReadSourceStopped); v != nil {
+		return "stopped", v.Reason
 	}
 	if v := findVerdict(reason.LeadsNot); v != nil {
 		// The node on which the group failed may be the leader.

@@ -92,6 +92,9 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 		if p.conf != nil && !p.conf.Failback && !p.best.IsZero() && p.best.Node != g.Owner.Node && p.releaseReason.IsZero() {
 			why = reason.New(reason.Stays, "node", owner)
 		}
+		if r := p.readStatus(&s); !r.IsZero() {
+			why = r
+		}
 		if r := p.failedTrialReason(); !r.IsZero() {
 			why = r
 		}

@@ -186,7 +186,8 @@ func (p *placement) currentStopObstacle(s *state.State, v nodeViews, views []Gro
 	if p.conf == nil || !owned && !slices.Contains(p.conf.Nodes, q.Node) || slices.Contains(q.AllowDown, g.Name) {
 		return reason.Reason{}
 	}
-	if root := lastAwaitedGroup(views, view); g.Stopped || s.Group(root.Name).Stopped || root.Reason.Code == reason.BesideStopped {
+	if root := lastAwaitedGroup(views, view); g.Stopped || s.Group(root.Name).Stopped || root.Reason.Code == reason.BesideStopped ||
+		root.Reason.Code == reason.ReadSourceStopped {
 		return reason.Reason{}
 	}
 	switch {
@@ -237,7 +238,7 @@ func (p *placement) predictedStopObstacle(s *state.State, forecast *Forecast, q 
 	case has(reason.LeadsNot):
 		return unsafeGroupReason(q.Node, g.Name, "it follows a leader that is on "+string(q.Node)).
 			With("do", "use the service's own tools to switch its leader to another node; to let the service fail over instead, add: --allow-down "+string(g.Name))
-	case has(reason.CopyBehind, reason.CopyBusy, reason.CopyFailed, reason.CopyUnheard):
+	case has(reason.CopyBehind, reason.CopyBusy, reason.CopyFailed, reason.CopyUnheard, reason.ReadUnfit):
 		return reason.New(reason.UnsafeReplica, "node", string(q.Node), "group", string(g.Name), "why", describeExclusions(others))
 	}
 	return unsafeGroupReason(q.Node, g.Name, describeExclusions(others))

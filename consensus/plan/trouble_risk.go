@@ -11,7 +11,7 @@ import (
 // failoverRiskTrouble returns the trouble for a running group that would not survive the failure of its owner.
 // It returns the zero Trouble if the group would survive, or if it could not even in a healthy cluster.
 func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, survivals []Survival) Trouble {
-	if c := s.Config.Group(g.Name); len(c.Nodes) < 2 {
+	if c := s.Config.Group(g.Name); len(c.Nodes) < 2 || hasSingleReadNode(&s, c) {
 		return Trouble{}
 	}
 	i := slices.IndexFunc(survivals, func(x Survival) bool { return x.Node == g.Owner.Node })

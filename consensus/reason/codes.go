@@ -374,6 +374,14 @@ const (
 	LeadsNot         Code = "LEADS_NOT"
 	NobodyLeads      Code = "NOBODY_LEADS"
 
+	// Read groups.
+	ReadOnReplica     Code = "READ_ON_REPLICA"
+	ReadOnPrimary     Code = "READ_ON_PRIMARY"
+	ReadUnfit         Code = "READ_UNFIT"
+	ReadIsPrimary     Code = "READ_IS_PRIMARY"
+	ReadMoves         Code = "READ_MOVES"
+	ReadSourceStopped Code = "READ_SOURCE_STOPPED"
+
 	// The drain lock (rule 26).
 	NodeDrained    Code = "NODE_DRAINED"
 	NodeDraining   Code = "NODE_DRAINING"

@@ -45,6 +45,7 @@ func Apply(s State, index uint64, e Entry) (State, Result) {
 	c.pruneFailures()
 	if ReplacesConfig(e.Cmd) || len(next.Replicas) > 0 {
 		c.reconcileReplicas()
+		c.dropVoidReadReports()
 	}
 	return next, r
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -28,6 +29,9 @@ func checkReplicationConfig(c *Config) error {
 			if count++; count > MaxReplicas {
 				return fmt.Errorf("more than %d resources are replicated or cloned", MaxReplicas)
 			}
+		}
+		if problem, _ := c.CheckReplicaOf(g); problem != "" {
+			return errors.New(problem)
 		}
 		for _, name := range g.Beside {
 			cloned := func(r ResourceConfig) bool { return r.Copies == Cloned }

@@ -162,7 +162,7 @@ func (c applyContext) expireClientFailures(entry uint64) bool {
 	}
 	g := c.mutableGroup(c.s.Groups[i].Name)
 	f, gc := &g.ClientFailures, c.s.Config.Group(g.Name)
-	f.retain(func(n ids.Node) bool { return gc != nil && gc.Failback && n != g.Owner.Node })
+	f.retain(func(n ids.Node) bool { return gc != nil && gc.MovesBack() && n != g.Owner.Node })
 	for j := range f.Nodes {
 		f.Nodes[j].Expired = true
 	}

@@ -66,6 +66,9 @@ func (cmd Move) apply(c applyContext) Result {
 		if r, b := c.s.OutOfSyncResource(gc, cmd.To); b != nil {
 			return deny("it may lack acknowledged writes of " + string(r) + "; for details, run: picket why " + string(cmd.Group))
 		}
+		if why := c.s.whyReadGroupCannotMove(gc, cmd); why != "" {
+			return deny(why)
+		}
 		for r := range c.s.Config.RequiredReplicas(gc) {
 			if x := c.s.LatestReplicaReport(r.ID, cmd.To); r.Copies == Followed && (x == nil || x.Is != CopyReady) {
 				return deny("the group follows " + string(r.ID) + "; make that node the leader of that service, and the group moves automatically")

@@ -81,6 +81,7 @@ var commands = [...]commandKind{
 	55: kindOf[ConfigWait](9),
 	56: kindOf[ConfigRollback](9),
 	57: kindOf[NodeDrain](9),
+	58: kindOf[ReadReport](9),
 }
 
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.

@@ -138,6 +138,8 @@ type GroupConfig struct {
 	Connectivity string `json:"connectivity,omitempty"`
 	// ClientCheck, if set, has the other nodes probe the group's service address (format 9).
 	ClientCheck *ClientCheck `json:"client_check,omitempty"`
+	// ReplicaOf, if set, places the group on a healthy replica of another group (format 9).
+	ReplicaOf *ReplicaOf `json:"replica_of,omitempty"`
 }
 
 // MaxConnectionDrain is the largest GroupConfig.ConnectionDrain.

@@ -76,7 +76,7 @@ func (c applyContext) pruneFailures() {
 	for i := range c.s.Groups {
 		expired := func(f Failure) bool {
 			g, gc := &c.s.Groups[i], c.s.Config.Group(c.s.Groups[i].Name)
-			stays := f.Start && !(c.formatEnabled(7) && g.Phase == PhaseStarted && gc != nil && !gc.Failback)
+			stays := f.Start && !(c.formatEnabled(7) && g.Phase == PhaseStarted && gc != nil && !gc.MovesBack())
 			if stays || c.formatEnabled(8) {
 				return !stays && len(f.Recent) == 0
 			}

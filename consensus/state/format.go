@@ -62,6 +62,7 @@ import (
 //   - The names of removed nodes are recorded.
 //   - A virtual IP can be announced with BGP, or not at all.
 //   - A group can drain its connections before a planned stop.
+//   - A group can follow a replica of another group, and nodes report whether their replicas qualify.
 //   - A resource can be a built-in health check.
 //   - A group can have a client check, and the moves that it causes are recorded.
 const Format = 9
@@ -228,6 +229,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		}
 		if c.Groups[i].ClientCheck != nil {
 			needs(9, "client_check")
+		}
+		if c.Groups[i].ReplicaOf != nil {
+			needs(9, "replica_of")
 		}
 		if c.Groups[i].Stopped {
 			needs(8, "'start: false'")

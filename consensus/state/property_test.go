@@ -67,6 +67,7 @@ func sampleConfig(t *rapid.T, n int) state.Config {
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 /a@/dev/vdc\ngroup web n2,n1 ip1,/b@/dev/vdb\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 disk1,ip3^\ngroup web n2,n1 ip1^,ip2^,svc^\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 data1,ip3\ngroup web n2,n1 clone1,ip1\n",
+		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 data1,ip3\ngroup web n2,n1 ip1 replicaof=db fallback\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2,n3 ip3\ngroup web n2,n1 data1,data2,leader1\n",
 	}[n]
 	c, err := scenario.ParseConfig(text)
@@ -187,6 +188,8 @@ func (g generator) replicaCommand() state.Command {
 	r, n := g.s.Replicas[g.intN(len(g.s.Replicas))], pick(g, "n1", "n2", g.node())
 	gr, by := g.s.Group(g.s.GroupOf(r.Resource)), scenario.ParseIncarnation(g.s, string(n))
 	switch kind := g.intN(6); {
+	case g.s.Config.Group("web") != nil && g.s.Config.Group("web").ReplicaOf != nil && g.oneIn(2):
+		return state.NewReadReport(g.s.Config.Group("web"), by, pick(g, state.ReadFit, state.ReadLagging, state.ReadUndecided, "x"))
 	case kind == 0 && g.oneIn(4):
 		return state.WitnessSet{Address: g.text(), Operator: "root"}
 	case kind == 0 && g.oneIn(3):

@@ -234,6 +234,8 @@ type Group struct {
 	Failures []Failure `json:"failures,omitempty"`
 	// Left lists the group's unexpired evictions, sorted by node (format 8).
 	Left []Eviction `json:"left,omitempty"`
+	// Reads holds each node's latest report for a read group, sorted by node (format 9).
+	Reads []ReadReport `json:"reads,omitempty"`
 	// ClientFailures records the moves that the group's client check has caused. StartedAt is the log index of
 	// the latest Started in this epoch, and is set only for a group with a client check. Both require format 9.
 	ClientFailures ClientFailures `json:"client_failures,omitzero"`

@@ -78,6 +78,9 @@ func specimens() []specimen {
 		groupSpecimen("nodes: [node1, node2]", "failback: true", "start: true", "parallel: false", "start_timeout: 30s", "stop_timeout: 30s",
 			"restarts: 3 in 10m", "on_stop_fail: block", "connection_drain: 5s", "connectivity: ignore", "proof: expiry"),
 		groupSpecimen("nodes: [node1, node2]", "with: [db]", "after: [db]", "beside: [dns]"),
+		clusterSpecimen(specimenNodes+"groups:\n  db: {nodes: [node1, node2], resources: [{postgresql: 17/main}]}\n"+
+			"  reads:\n    nodes: [node1, node2]\n    resources: [{systemd: pool}]\n", 4,
+			"replica_of:", "  group: db", "  max_lag: 16MB", "  fallback: primary", "  spread: true"),
 		groupSpecimen("nodes: [node2]", "apart: [db]"),
 		resourceSpecimen("- ip: 192.168.60.201/24", "  interface: eth0", "  dad: probe", "  probe_wait: 40ms", "  refresh: 10s"),
 		resourceSpecimen("- ip: 192.0.2.80/32", "  interface: lo", "  announce: none"),

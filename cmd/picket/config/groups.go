@@ -23,9 +23,10 @@ const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 
 var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
-		"parallel", "restarts", "on_stop_fail", "connection_drain", "proof", "start", "beside", "checks", "client_check"},
+		"parallel", "restarts", "on_stop_fail", "connection_drain", "proof", "start", "beside", "checks", "client_check", "replica_of"},
 	planned: []string{"failure_limit", "managed"},
-	hints:   map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint},
+	hints: map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint,
+		"max_lag": replicaOfHint, "spread": replicaOfHint},
 }
 
 func (r *clusterReader) readGroups(f field) {
@@ -61,6 +62,10 @@ func (r *clusterReader) readGroup(f field) {
 	var checks field
 	errsBefore := len(r.errs) + r.omittedErrs
 	for _, k := range r.readMapping(f.val, subject, "a mapping with the keys 'nodes' and 'resources'") {
+		if value, _ := scalarText(k.val); k.name == "fallback" && (value == "primary" || value == "none") { // Not a misspelled "failback".
+			r.fail(k.key, replicaOfHint, "unknown key 'fallback' in %s", subject)
+			continue
+		}
 		if !r.checkKey(k, subject, groupKeys) {
 			continue
 		}
@@ -98,6 +103,8 @@ func (r *clusterReader) readGroup(f field) {
 			checks = k
 		case "client_check":
 			g.ClientCheck, r.astNodes["client_check/"+f.name] = r.readClientCheck(subject, k), k.key
+		case "replica_of":
+			g.ReplicaOf = r.readReplicaOf(f.name, k)
 		case "with", "apart", "after", "beside":
 			r.readConstraint(&g, k)
 		}

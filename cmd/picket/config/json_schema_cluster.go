@@ -60,6 +60,7 @@ func groupJSONSchema() *jsonSchema {
 		"resources":     jsonEntries("The resources, which start in the listed order and stop in reverse order.", resourceJSONSchema(), 1, MaxResources),
 		"checks":        jsonEntries("The HTTP, TCP and command checks that test the group's service.", checkJSONSchema(), 0, MaxChecks),
 		"client_check":  clientCheckJSONSchema(),
+		"replica_of":    replicaOfJSONSchema(),
 		"start":         jsonBool("false keeps the group stopped, together with the groups that depend on it.", true),
 		"failback":      jsonBool("true moves the group back to a more preferred node automatically.", false),
 		"parallel":      jsonBool("true starts and stops the resources concurrently.", false),

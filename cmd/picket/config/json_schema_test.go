@@ -45,7 +45,7 @@ func TestJSONSchemaKeys(t *testing.T) {
 		append(slices.Collect(maps.Keys(timing)), "profile"), slices.Collect(maps.Keys(heartbeat)), paramsSchema.anyKey.keys,
 		resourceKindNames, append(slices.Clone(deviceKindNames), "watchdog"), {"watchdog"}, watchdogKeys.known,
 		slices.Collect(maps.Keys(alertKinds)), mailKeys.known, webhookKeys.known,
-		nodeFileKeys.known, linkKeys.known, bootstrapFileKeys.known,
+		nodeFileKeys.known, linkKeys.known, bootstrapFileKeys.known, replicaOfKeys.known,
 	}
 	for _, k := range kinds.All {
 		parsers = append(parsers, slices.Concat([]string{k.Name}, k.Keys, commonResourceKeys))

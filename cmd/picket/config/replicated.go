@@ -75,6 +75,7 @@ func (r *clusterReader) checkReplicatedResources() {
 		}
 		r.checkPromotedFirst(g)
 		r.checkBesideConstraints(g)
+		r.checkReplicaOf(g)
 		extendMonitorTimeoutsForDRBD(g)
 	}
 }

@@ -39,6 +39,12 @@ func (n *Node) createHealthEndpoint() {
 	})
 }
 
+// watchReplicaHealth starts the tasks that follow the lag of the local replicas, for the health endpoint and for read groups.
+func (n *Node) watchReplicaHealth() {
+	n.lifecycle.Go("replica lag polls", func(ctx context.Context) error { return n.resourceReplicas.RunLagPolls(ctx, n.conf.Health.IsValid()) })
+	n.lifecycle.Go("read group reports", n.resourceReplicas.RunReadReports)
+}
+
 // serveHealth answers the health checks of load balancers if the node configuration enables that.
 func (n *Node) serveHealth() {
 	inherited := n.opt.HealthSocket
@@ -48,7 +54,6 @@ func (n *Node) serveHealth() {
 		}
 		return
 	}
-	n.lifecycle.Go("replica lag polls", n.resourceReplicas.RunLagPolls)
 	listen := func() (net.Listener, error) {
 		if f := inherited; f != nil {
 			inherited = nil

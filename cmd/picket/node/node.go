@@ -280,6 +280,7 @@ func (n *Node) Start() (err error) {
 	if err := n.servePeerRPCs(); err != nil {
 		return err
 	}
+	n.watchReplicaHealth()
 	n.serveHealth()
 	n.startBackgroundTasks(events)
 	n.serveMetrics()

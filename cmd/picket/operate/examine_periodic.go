@@ -42,7 +42,7 @@ func (r *Examiner) Run(ctx context.Context) error {
 		s := r.State()
 		scope, _ := inspectionScopeOf(&s)
 		pause := recheckInterval / 4
-		if !r.Shadow && slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return g.Failback }) {
+		if !r.Shadow && slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return g.MovesBack() }) {
 			pause = time.Second
 		}
 		if r.Leader() != r.Self() || r.Shadow || len(s.Config.Groups) == 0 {

@@ -48,6 +48,7 @@ func (r *Replicas) Health(id ids.Resource) health.Replica {
 		Ready:         m.isServing(),
 		Primary:       m.lastStatus.Primary,
 		CheckedUntil:  m.checkedUntil,
+		Down:          m.isDown(),
 		Withdrawn:     r.isWithdrawn(&s, s.GroupOf(id)),
 		Lag:           m.lag.Bytes + m.lastStatus.Unapplied,
 		Synchronous:   m.lag.Synchronous,
@@ -58,6 +59,12 @@ func (r *Replicas) Health(id ids.Resource) health.Replica {
 // isServing reports whether the latest check found the replica fit for clients, and nothing has been done to it since.
 func (m localReplica) isServing() bool {
 	return m.checkedUntil != 0 && m.lastStatus.Is == state.CopyReady && !m.lastStatus.RefusesClients
+}
+
+// isDown reports whether the latest check found the replica unable to answer clients. A busy replica may only be reconnecting.
+func (m localReplica) isDown() bool {
+	is := m.lastStatus.Is
+	return m.lastStatus.RefusesClients || is == state.CopyFailed || is == state.CopyLost || is == state.CopyStopped
 }
 
 func (r *Replicas) isWithdrawn(s *state.State, group ids.Group) bool {
@@ -109,11 +116,14 @@ func (r *Replicas) handleLag(_ context.Context, c cluster.Call) ([]byte, error) 
 	return nil, fmt.Errorf("%s does not know the lag of %s", r.opts.Cluster.Self(), c.From)
 }
 
-// RunLagPolls keeps asking the primaries how far this node's replicas lag, until ctx is done. Only the health endpoint
-// needs the result.
-func (r *Replicas) RunLagPolls(ctx context.Context) error {
+// RunLagPolls keeps asking the primaries how far this node's replicas lag, until ctx is done. Unless the node has a
+// health endpoint, it asks only while it has read groups.
+func (r *Replicas) RunLagPolls(ctx context.Context, hasEndpoint bool) error {
 	began := r.opts.Clock()
 	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
+		if !hasEndpoint && r.awaitState(ctx, r.hasReadGroups) != nil {
+			return lagPollInterval
+		}
 		var wg sync.WaitGroup
 		for _, rec := range r.allReconcilers() {
 			wg.Go(func() { rec.pollLag(ctx) })

@@ -183,6 +183,7 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 //	node NAME [DEVICE[@LEVEL]]... [trusted] [watchdog | watchdog=D] [max=N]
 //	group NAME NODE,NODE RESOURCE,RESOURCE [stopped] [failback] [noping] [start=D] [stop=D] [with=G,G] [apart=G,G] [after=G,G]
 //	      [restarts=N/D] [onfail=WORD[,WORD]...] [onstopfail=WORD] [beside=G,G] [clientcheck=ADDRESS]
+//	      [replicaof=G [maxlag=NUMBER] [fallback] [spread]]
 //	timing PROFILE [drain=D] [lease=D] [tw=D]
 //	quarantine [fences=N in=D]
 //	single
@@ -210,6 +211,10 @@ func ParseConfig(text string) (state.Config, error) {
 			}
 			g.With, g.Apart, g.After = parseGroupList(l, "with"), parseGroupList(l, "apart"), parseGroupList(l, "after")
 			g.Beside = parseGroupList(l, "beside")
+			if source := l.Args["replicaof"]; source != "" {
+				g.ReplicaOf = &state.ReplicaOf{Group: ids.Group(source), MaxLag: int64(l.Uint("maxlag", 16<<20)),
+					Fallback: l.HasWord("fallback"), Spread: l.HasWord("spread")}
+			}
 			if l.HasWord("noping") {
 				g.Connectivity = state.ConnectivityIgnore
 			}

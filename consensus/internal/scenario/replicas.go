@@ -18,6 +18,7 @@ var replicationModes = map[string]state.ReplicationMode{"data": state.Promoted, 
 //	copy R N STATE [primary] [origin=X] [score=NUMBER] [offset=NUMBER] [after=EPOCH] [cause=TEXT] [boot=B]
 //	include R N [v=VERSION] [by=INC] [e=EPOCH]
 //	exclude R N [bytes=NUMBER] [cause=TEXT] [by=INC] [e=EPOCH]
+//	reads G N [STATE] [maxlag=NUMBER] [boot=B]
 //	accept G N [loss=NUMBER]
 //	attribute N|- NAME [VALUE] by=INC [boot=B]
 func parseReplicaCommand(s state.State, l *Line) state.Command {
@@ -45,6 +46,13 @@ func parseReplicaCommand(s state.State, l *Line) state.Command {
 		if x := s.Replica(r); x != nil && l.Word(0) == "include" {
 			c.Complete, c.Version = true, l.Uint("v", x.Version)
 		}
+		return c
+	case "reads":
+		c := state.ReadReport{Group: ids.Group(l.Word(1)), Node: n}
+		if gc := s.Config.Group(c.Group); gc != nil && gc.ReplicaOf != nil {
+			c = state.NewReadReport(gc, ParseIncarnation(s, l.Word(2)), state.ReadState(l.Word(3)))
+		}
+		c.Boot, c.MaxLag = cmp.Or(ids.Boot(l.Args["boot"]), c.Boot), int64(l.Uint("maxlag", uint64(c.MaxLag)))
 		return c
 	case "accept":
 		return state.ReplicaAccept{Group: ids.Group(l.Word(1)), Node: n, Loss: l.Uint("loss", 0), Operator: "op"}

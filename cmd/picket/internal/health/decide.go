@@ -16,6 +16,8 @@ type Replica struct {
 	// a primary. That result is outdated from CheckedUntil on.
 	Ready, Primary bool
 	CheckedUntil   time.Duration
+	// Down is true if the latest check found that the replica cannot answer clients at all.
+	Down bool
 	// Withdrawn is true if the replica is about to be stopped, or its node is not to serve clients.
 	Withdrawn bool
 	// Lag is the number of bytes that the replica has yet to receive or apply, and Synchronous is true if commits wait
@@ -132,26 +134,18 @@ func (f facts) hasRunningReplicas(conf *state.GroupConfig) bool {
 			return false
 		}
 		x := f.replica(r.ID)
-		return !x.Ready || x.Withdrawn || f.now >= x.CheckedUntil
+		return !x.isWorking(f.now) || x.Withdrawn
 	})
 }
 
 // isReplica reports whether the group has a promotable resource, and each of them is a replica of the kind that c asks for.
 func (f facts) isReplica(conf *state.GroupConfig, c check) bool {
-	needsReport := c.maxLag != noLagLimit || c.roles&roleReplica != roleReplica
-	found := false
-	for _, r := range conf.Resources {
-		if !isPromotable(r) {
-			continue
-		}
-		x, is := f.replica(r.ID), roleAsync
-		if x.Synchronous {
-			is = roleSync
-		}
-		if x.Primary || needsReport && (f.now >= x.ReportedUntil || c.roles&is == 0 || c.maxLag != noLagLimit && x.Lag > c.maxLag) {
+	hasOtherRole := func(r state.ResourceConfig) bool {
+		if !isPromotable(r) || c.roles&roleReplica == roleReplica {
 			return false
 		}
-		found = true
+		x := f.replica(r.ID)
+		return f.now >= x.ReportedUntil || x.Synchronous != (c.roles&roleSync != 0)
 	}
-	return found
+	return judgeReplica(f.now, conf, f.replica, c.maxLag) == state.ReadFit && !slices.ContainsFunc(conf.Resources, hasOtherRole)
 }

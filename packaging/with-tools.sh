@@ -8,7 +8,8 @@
 # This requires root, apt and overlayfs. Without them the script lists the missing packages and runs COMMAND anyway;
 # the tests that need a missing package then skip.
 #
-# The set "all" also includes moto, which Debian does not package (see install-moto.sh).
+# Two tools do not come from Debian. The sets "test" and "all" include a recent PostgreSQL in /usr/pgsql-VERSION (see
+# install-postgresql.sh), and "all" also includes moto (see install-moto.sh).
 #
 # The layers are kept in $PICKET_TOOLS_DIR, by default ~/.cache/picket-tools. Deleting that directory removes them.
 set -u
@@ -110,6 +111,9 @@ case ${1:-} in
 --enter)
 	mapfile -t mounts < <(findmnt --list --noheadings --output TARGET)
 	overlay "$2" "${mounts[@]}" "$(dirname "$(dirname "$self")")" "${HOME:-}" "${TMPDIR:-/tmp}" "${GOCACHE:-}" "${GOPATH:-}" || exit
+	if [[ ${2##*/} == @(test|all) ]] && prefix=$("$(dirname "$self")/install-postgresql.sh" "$cache"); then
+		[ -e "/usr/pgsql-${prefix##*-}" ] || mount --no-mtab --bind -o ro,X-mount.mkdir "$prefix" "/usr/pgsql-${prefix##*-}"
+	fi
 	shift 2
 	exec "$@"
 	;;

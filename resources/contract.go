@@ -196,4 +196,7 @@ type Obstacle struct {
 	// Failing is set if the resource is a check that the node must pass before the group starts, and that it does not
 	// pass at the moment. The group then avoids the node, but a configuration is not refused for this reason.
 	Failing bool
+	// Invalid is set if the node rejects a value of the resource's configuration. A configuration that introduces the
+	// value is refused, even if other nodes accept it.
+	Invalid bool
 }

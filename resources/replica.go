@@ -35,7 +35,7 @@ type Replica interface {
 // Answerer is implemented by a Replica that accepts requests from the programs that it runs (see
 // Cluster.Command) or from its replicas on other nodes (see Cluster.PicketQuiet).
 type Answerer interface {
-	// Answer handles one request. from is the requesting node, or empty for a local program, which prints out
+	// Answer handles one request. from is the requesting node, or empty for a program, which prints out
 	// and exits with code. Answer may be called at any time, even during the replica's own Start.
 	Answer(ctx context.Context, from ids.Node, args []string) (out string, code int, err error)
 }
@@ -68,6 +68,9 @@ type ReplicaStatus struct {
 	Unapplied int64
 	// RefusesClients is set if the replica does not accept clients although it may be ready for a promotion.
 	RefusesClients bool
+	// Conditions lists further problems for the status and for alerts, with at most one for each code. Unlike Why, they are
+	// not written to the Raft log and do not affect the placement of the group. Each has the argument "group".
+	Conditions []reason.Reason
 }
 
 // ReplicaProgress is the part of a ReplicaStatus that changes too often to be written to the Raft log. Other

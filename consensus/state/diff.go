@@ -94,6 +94,8 @@ func flattenResource(r ResourceConfig) map[string]any {
 	inner, _ := out[kind].(map[string]any)
 	delete(out, kind)
 	if r.Other != nil {
+		settings, _ := inner["settings"].(map[string]any)
+		maps.Copy(out, settings)
 		inner, _ = inner["options"].(map[string]any)
 	}
 	check, _ := out["check"].(map[string]any)

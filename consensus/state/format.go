@@ -64,6 +64,7 @@ import (
 //   - A group can drain its connections before a planned stop.
 //   - A group can follow a replica of another group, and nodes report whether their replicas qualify.
 //   - A resource can be a built-in health check.
+//   - A replicated resource can have settings that change without a restart.
 //   - A group can have a client check, and the moves that it causes are recorded.
 const Format = 9
 
@@ -207,6 +208,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		for _, r := range c.Groups[i].Resources {
 			if r.Other != nil {
 				needs(7, r.Other.Kind)
+			}
+			if r.Other != nil && (r.Other.Format != 0 || r.Settings() != "") {
+				needs(max(9, r.Other.Format), "a newer key of "+string(r.ID))
 			}
 			if r.Twice || r.IP != nil && r.IP.Lifetime != 0 {
 				needs(7, "proof: expiry")

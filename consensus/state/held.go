@@ -95,8 +95,8 @@ func SameParameters(a, b ResourceConfig) bool {
 }
 
 // DefiningFields returns r with only the fields that define the object on the machine. It clears the health check
-// settings, the timeouts, OnFail and Twice. A built-in check keeps OnFailIgnore, because it starts without passing, and
-// must therefore go on trial when its failures begin to count.
+// settings, the timeouts, OnFail, Twice and Other.Settings. A built-in check keeps OnFailIgnore, because it starts without
+// passing, and must therefore go on trial when its failures begin to count.
 func (r ResourceConfig) DefiningFields() ResourceConfig {
 	r.Monitor = 0
 	r.MonitorTimeout = 0
@@ -108,7 +108,19 @@ func (r ResourceConfig) DefiningFields() ResourceConfig {
 	}
 	r.Check = nil
 	r.Twice = false
+	if r.Settings() != "" {
+		other := *r.Other
+		other.Settings, r.Other = nil, &other
+	}
 	return r
+}
+
+// Settings returns the encoded Other.Settings of r, or "" if it has none.
+func (r ResourceConfig) Settings() string {
+	if r.Other == nil {
+		return ""
+	}
+	return string(r.Other.Settings)
 }
 
 // aliasHeldToConfig makes g.Held share the slice gc.Resources if the two are equal, as they do after a grant.

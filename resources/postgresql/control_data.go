@@ -2,13 +2,17 @@ package postgresql
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/picket-ha/picket/resources/process"
 )
 
 // controlData holds the output of pg_controldata.
@@ -36,12 +40,14 @@ func (s *diskState) refreshControlData(ctx context.Context) error {
 		if bytes.Equal([]byte(raw), s.control.raw) {
 			return nil
 		}
-		out, err := s.runAsPostgres(ctx, s.id, s.programPath("pg_controldata"), s.dataDir)
-		if err != nil {
+		job := process.Job{Resource: s.id, Action: "pg_controldata"}
+		out, err := s.runProgram(ctx, job, asPostgres(s.programPath("pg_controldata"), s.dataDir)...)
+		if err = cmp.Or(err, exitError(job, out)); err != nil {
 			return err
 		}
-		if !strings.Contains(out, "WARNING") {
-			s.control = parseControl(out)
+		// The warning is on standard output up to version 16, and on standard error in later versions.
+		if !strings.Contains(out.Stdout, "WARNING") && !strings.Contains(out.Stderr, "pg_controldata: warning:") {
+			s.control = parseControl(out.Stdout)
 			s.control.raw = []byte(raw)
 			return nil
 		}
@@ -52,12 +58,18 @@ func (s *diskState) refreshControlData(ctx context.Context) error {
 	}
 }
 
-func parseControl(out string) controlData {
+// parseFields parses lines of the form "name: value".
+func parseFields(out string) map[string]string {
 	f := map[string]string{}
 	for line := range strings.Lines(out) {
 		name, value, _ := strings.Cut(line, ":")
 		f[name] = strings.TrimSpace(value)
 	}
+	return f
+}
+
+func parseControl(out string) controlData {
+	f := parseFields(out)
 	return controlData{
 		system:              f["Database system identifier"],
 		state:               f["Database cluster state"],
@@ -76,6 +88,28 @@ func parseControl(out string) controlData {
 		},
 	}
 }
+
+// lacksCheckpointWAL reports whether the checkpoint record at which recovery would begin cannot be read. The server's own
+// message about that may be in any language.
+func (s *diskState) lacksCheckpointWAL(ctx context.Context) bool {
+	position, timeline := s.control.checkpoint, s.control.timeline
+	if label, _ := readFileIn(s.dataDir, "backup_label"); label != "" {
+		f := parseFields(label)
+		position, timeline = parseLSN(f["CHECKPOINT LOCATION"]), cmp.Or(parseInt(f["START TIMELINE"]), timeline)
+	}
+	// The record may be in the file of any later timeline, because a new timeline begins with a copy of the last file.
+	newest, _ := s.readTimelineHistory()
+	for _, t := range slices.Compact([]int64{timeline, newest}) {
+		out, err := s.runProgram(ctx, process.Job{Resource: s.id, Action: "pg_waldump"}, asPostgres(s.programPath("pg_waldump"), "--limit=1",
+			"--path="+s.dataDir+"/pg_wal", fmt.Sprint("--timeline=", t), "--start="+formatLSN(position))...)
+		if err != nil || out.Code != 1 || !strings.Contains(out.Stderr, "pg_waldump: ") || strings.Contains(out.Stderr, "Permission denied") {
+			return false
+		}
+	}
+	return true
+}
+
+func formatLSN(position int64) string { return fmt.Sprintf("%X/%X", position>>32, uint32(position)) }
 
 func parseLSN(s string) int64 {
 	var high, low int64

@@ -3,7 +3,6 @@ package postgresql
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -28,6 +26,11 @@ type Database struct {
 	reloaded    bool      // configure has signalled any running server at least once
 	lastProbeAt time.Time // when Monitor last opened a new connection
 	warnings    string    // the last result of replicaWarnings
+	monitors    monitors
+	// snapshot is a copy of the diskState at the last Tend or Halt, for use by Answer.
+	snapshot atomic.Pointer[diskState]
+	// restartInEpoch is the epoch in which an operator has requested a restart of the standby, or 0.
+	restartInEpoch atomic.Uint64
 
 	// The following fields are used on a primary.
 	trackers            map[ids.Node]*standbyTracker
@@ -58,6 +61,7 @@ func failedStatus(err error) resources.ReplicaStatus {
 
 // Tend maintains the in-sync set on the primary, and keeps a standby running on the other nodes.
 func (d *Database) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
+	defer d.publishSnapshot()
 	if c, working := d.pollResync(v); working {
 		return c
 	}
@@ -80,6 +84,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 		}
 	}
 	st := d.queryStatus(ctx)
+	d.applyDeclared(ctx, v, st)
 	c := readyStatus()
 	switch {
 	case !st.primary:
@@ -92,7 +97,8 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	}
 	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
 	size, free := diskSpace(d.dataDir)
-	if d.warnings = replicaWarnings(d.warnings, st, size, free); c.Is == state.CopyReady {
+	c.Conditions = d.pollConditions(v, st)
+	if d.warnings = replicaWarnings(d.warnings, st, size, free, d.monitors.configuration.result.own.MissingLocales); c.Is == state.CopyReady {
 		c.Why = d.warnings
 	}
 	return c
@@ -116,7 +122,7 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 		c.Primary = d.isRunningPrimary()
 	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(otherNodes(v), isBusy)) > 0:
 		return busyStatus("the replica has no data yet")
-	case d.dataDir == "" && !v.Passive:
+	case d.lacksCluster() && !v.Passive:
 		if err := d.createPostgresCluster(ctx, "5432"); err != nil {
 			return failedStatus(err)
 		}
@@ -180,6 +186,8 @@ type serverStatus struct {
 	// primary, and paused if someone has paused its replay. received and replayed are WAL positions.
 	drained, streaming, hasSlots, paused bool
 	received, replayed                   int64
+	// refusal is set if an unresponsive server refuses every session for a reason that waiting does not remove.
+	refusal error
 }
 
 func (st serverStatus) isRunning() bool    { return st.server != serverDown }
@@ -199,7 +207,7 @@ func (d *Database) queryStatus(ctx context.Context) serverStatus {
 		if postmasterPID(d.processes()) != 0 {
 			server = serverUnresponsive
 		}
-		return serverStatus{server: server, primary: d.isRunningPrimary()}
+		return serverStatus{server: server, primary: d.isRunningPrimary(), refusal: lastingRefusal(err)}
 	}
 	f := r[0]
 	return serverStatus{
@@ -209,24 +217,10 @@ func (d *Database) queryStatus(ctx context.Context) serverStatus {
 	}
 }
 
-// configure writes the configuration files for a role, and makes a running server reload them.
-func (d *Database) configure(v resources.View, r roleConfig) error {
-	changed, err := d.writeConfig(v, r)
-	if changed || !d.reloaded {
-		if pid := postmasterPID(d.processes()); pid != 0 {
-			_ = unix.Kill(pid, unix.SIGHUP) // A server that has just exited reads the files when it next starts.
-		}
-		d.reloaded = true
-	}
-	if err != nil {
-		return fmt.Errorf("cannot write the PostgreSQL configuration: %w", err)
-	}
-	return nil
-}
-
 // Halt stops the standby. It leaves a database running that picket has not taken over.
 func (d *Database) Halt(ctx context.Context) error {
 	_ = d.Close()
+	defer d.publishSnapshot()
 	unknown := errors.Is(d.load(ctx), errRecordUnreadable)
 	if d.node.Shadow || !unknown && (d.rec.System == "" || d.control.system != "" && !d.isManaged()) {
 		return nil
@@ -237,6 +231,7 @@ func (d *Database) Halt(ctx context.Context) error {
 // Close stops all background work and closes the connection. The server keeps running.
 func (d *Database) Close() error {
 	d.resetPrimaryState()
+	d.monitors.stop()
 	d.infoTask.stop()
 	d.resync.stop()
 	if d.history != nil {
@@ -245,45 +240,4 @@ func (d *Database) Close() error {
 	d.standbyState = standbyState{}
 	d.disconnect()
 	return nil
-}
-
-// task is a function that runs in the background. value and err are valid once isDone reports true.
-type task[T any] struct {
-	cancel context.CancelFunc
-	done   chan struct{}
-	value  T
-	err    error
-}
-
-// startTask runs work in a new goroutine, and triggers Tend when it returns.
-func startTask[T any](c resources.Cluster, work func(context.Context) (T, error)) *task[T] {
-	ctx, cancel := context.WithCancel(context.Background())
-	t := &task[T]{cancel: cancel, done: make(chan struct{})}
-	go func() {
-		defer c.Wake()
-		defer close(t.done)
-		defer cancel()
-		t.value, t.err = work(ctx)
-	}()
-	return t
-}
-
-func (t *task[T]) isDone() bool {
-	select {
-	case <-t.done:
-		return true
-	default:
-		return false
-	}
-}
-
-// stop cancels the task and waits briefly for its programs to exit. It does nothing if t is nil.
-func (t *task[T]) stop() {
-	if t != nil {
-		t.cancel()
-		select {
-		case <-t.done:
-		case <-time.After(idleTimeout):
-		}
-	}
 }

@@ -3,6 +3,9 @@ package postgresql
 import (
 	"context"
 	"fmt"
+	"maps"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/resources"
@@ -11,12 +14,24 @@ import (
 // Examine reports what is missing on this node. If nothing is missing, it warns of the effects of taking over a
 // database that is already running.
 func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
-	if !exists(d.programPath("postgres")) || !exists(ctlCluster) {
-		text := fmt.Sprintf("PostgreSQL %d is not installed in the Debian layout: run 'apt install postgresql-%[1]d'", d.Version)
+	if !exists(d.programPath("postgres")) || d.debian && !exists(ctlCluster) {
+		text := fmt.Sprintf("PostgreSQL %d is not installed in %s: install the package postgresql-%[1]d (Debian) or "+
+			"postgresql%[1]d-server (Red Hat), or set bin_dir", d.Version, d.binDir)
 		return &resources.Obstacle{Text: text, Sure: true, Absent: true, Uninstalled: true}
+	}
+	if text := d.versionMismatch(ctx); text != "" {
+		return &resources.Obstacle{Text: text, Sure: true}
 	}
 	if err := d.load(ctx); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: ctx.Err() == nil}
+	}
+	if !maps.Equal(d.declared.Parameters, d.applied.Parameters) {
+		if problem, _ := d.validateParameters(ctx, d.declared.Parameters); problem != "" { // The node checks again before it uses them.
+			return &resources.Obstacle{Text: "PostgreSQL rejects the parameters: " + problem, Works: true, Invalid: true}
+		}
+	}
+	if path := d.unmanagedRulesFile(); path != "" {
+		return &resources.Obstacle{Text: fmt.Sprintf("picket cannot add its access rules to %s: move the file to %s", path, d.configDir)}
 	}
 	if !d.isRunningPrimary() || d.hasNoUserData() || d.rec.System != "" {
 		return nil
@@ -30,6 +45,24 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 		return nil
 	}
 	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true}
+}
+
+var programVersion = regexp.MustCompile(`\(PostgreSQL\) ([0-9]+)`)
+
+// versionMismatch describes programs or data of another major version than the configured one, or returns "".
+func (d *Database) versionMismatch(ctx context.Context) string {
+	if !d.debian {
+		out, _ := d.runAsPostgres(ctx, d.id+"/check", d.programPath("postgres"), "--version") // A start reports a failure.
+		if m := programVersion.FindStringSubmatch(out); m != nil && parseInt(m[1]) != int64(d.Version) {
+			return fmt.Sprintf("%s has PostgreSQL %s instead of %d: correct the version, or set bin_dir", d.binDir, m[1], d.Version)
+		}
+	}
+	d.readSettings()
+	text, _ := readFileIn(d.dataDir, "PG_VERSION")
+	if version := parseInt(strings.TrimSpace(text)); version != 0 && version != int64(d.Version) {
+		return fmt.Sprintf("%s contains data of PostgreSQL %d instead of %d: correct the version, or set data_dir", d.dataDir, version, d.Version)
+	}
+	return ""
 }
 
 // adoptionSideEffects lists the effects that taking over the running primary would have.
@@ -57,6 +90,11 @@ func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err
 	note(r[0][1] == "t" && d.MaxLoss == 0, "picket will set synchronous_commit to on, unless you configure max_loss")
 	note(r[0][2] == "t" && d.MaxLoss == 0, `a role or database lowers synchronous_commit (see \drds in psql), `+
 		"so its commits may be lost in a failover")
+	required := requiredSettings(d.localSettings, nil, d.MaxLoss, 0)
+	overrides := slices.DeleteFunc(d.findOverrides(required), func(o Override) bool { return o.Name == "synchronous_commit" })
+	note(len(overrides) > 0, "picket will override "+joinOverrides(overrides))
+	note(!d.debian && exists("/etc/systemd/system/multi-user.target.wants/"+d.unit),
+		"picket starts the server from now on, so run on each node: systemctl disable "+d.unit)
 	return notes, nil
 }
 

@@ -9,11 +9,14 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
+
+const maxFileSize = 16 << 20
 
 // readFileIn returns the contents of a file under dir, or "" if the file does not exist. It follows no symbolic
 // link that leads out of dir.
@@ -26,8 +29,52 @@ func readFileIn(dir, name string) (string, error) {
 		return "", fmt.Errorf("in %s: %w", dir, err)
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, 16<<20))
+	b, err := io.ReadAll(io.LimitReader(f, maxFileSize))
 	return string(b), err
+}
+
+// readServerFile returns the contents of a configuration file. The user postgres can include any path, so it refuses a
+// file that this user could not read.
+func readServerFile(path string) (string, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	var st unix.Stat_t
+	if err := unix.Fstat(int(f.Fd()), &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return "", cmp.Or(err, fs.ErrInvalid)
+	}
+	if st.Mode&0o004 == 0 {
+		u, err := user.Lookup("postgres")
+		if err != nil {
+			return "", err
+		}
+		if parseInt(u.Uid) != int64(st.Uid) {
+			if groups, _ := u.GroupIds(); st.Mode&0o040 == 0 || !slices.Contains(groups, fmt.Sprint(st.Gid)) {
+				return "", fs.ErrPermission
+			}
+		}
+	}
+	b, err := io.ReadAll(io.LimitReader(f, maxFileSize))
+	return string(b), err
+}
+
+// makePostgresDir creates a directory that the user postgres owns. It leaves a directory alone that already has content.
+func makePostgresDir(dir string, mode os.FileMode) error {
+	if entries, _ := os.ReadDir(dir); slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" }) {
+		return nil
+	}
+	return cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, mode), chownToPostgres(dir))
+}
+
+// appendFileIn is like writeFileIn, but appends text to a private file.
+func appendFileIn(dir, name, text string) error {
+	old, err := readFileIn(dir, name)
+	if err == nil {
+		_, err = writeFileIn(dir, name, old+text, 0o600)
+	}
+	return err
 }
 
 // chownToPostgres makes the user postgres the owner of a file.
@@ -45,6 +92,13 @@ func writeFileIn(dir, name, text string, mode os.FileMode) (bool, error) {
 	path := filepath.Join(dir, name)
 	if old, err := readFileIn(dir, name); err != nil || old == text && exists(path) {
 		return false, err
+	}
+	if info, err := os.Stat(path); err == nil {
+		mode &= info.Mode().Perm() | 0o600 // The user may have restricted the file.
+	}
+	realDir, _ := filepath.EvalSymlinks(dir)
+	if real, err := filepath.EvalSymlinks(path); err == nil && realDir != "" && isInside(real, realDir) {
+		path = real // A symbolic link stays one.
 	}
 	next := path + ".picket"
 	err := atomicfile.Write(next, []byte(text), mode)

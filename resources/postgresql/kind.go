@@ -1,6 +1,5 @@
-// Package postgresql implements the postgresql resource type for Debian's PostgreSQL packages. It runs the
-// primary on the group's owner, and streaming standbys on the group's other nodes. DESIGN.md explains why no
-// acknowledged write is lost.
+// Package postgresql implements the postgresql resource type. It runs the primary on the group's owner, and
+// streaming standbys on the group's other nodes. DESIGN.md explains why no acknowledged write is lost.
 package postgresql
 
 import (
@@ -31,20 +30,26 @@ type options struct {
 	Version int    `json:"version"`
 	Name    string `json:"name"`
 	MaxLoss int64  `json:"max_loss,omitempty"`
+	// The directories are detected if they are empty (see detectLayout). They require log format 9.
+	DataDir   string `json:"data_dir,omitempty"`
+	ConfigDir string `json:"config_dir,omitempty"`
+	BinDir    string `json:"bin_dir,omitempty"`
 }
 
 // Kind describes the postgresql resource type.
 var Kind = kind.Kind{
 	Name:     kindName,
-	Keys:     []string{"max_loss"},
+	Keys:     []string{"max_loss", "data_dir", "config_dir", "bin_dir", "parameters", "pg_hba", "may_differ"},
 	Read:     parseConfigEntry,
+	CheckAll: checkSharedDirectories,
 	Running:  isPrimaryRunning,
 	Programs: true,
 	Adjusts:  true,
 	Caveat:   maxLossCaveat,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		p, err := newInstanceConfig(c, on)
-		return &Database{diskState: diskState{instanceConfig: p}, cluster: on.Cluster, trackers: map[ids.Node]*standbyTracker{}}, err
+		declared, _ := decodeDeclared(c) // applyDeclared reports an error, which must not keep the server from being managed.
+		return &Database{diskState: diskState{instanceConfig: p, declared: declared}, cluster: on.Cluster, trackers: map[ids.Node]*standbyTracker{}}, err
 	},
 }
 
@@ -55,35 +60,84 @@ var (
 
 // parseConfigEntry implements kind.Kind.Read.
 func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
-	const example = "the version and cluster name as shown by pg_lsclusters, such as 15/main"
 	var o options
+	var declared declaredSettings
+	var parameters clusterfile.Field
 	for f := range e.Own {
-		if f.Name == "max_loss" {
+		switch f.Name {
+		case kindName:
+			res.ID = readClusterName(e, f, &o)
+		case "max_loss":
 			s, ok := e.Text(f, "max_loss", "0, or a size such as 16MB")
 			if o.MaxLoss = parseBytes(s); ok && o.MaxLoss < 0 {
 				e.Fail(f.Pos(), "write 0, or a size such as 512kB, 16MB or 1GB", "max_loss is '%s', which is not a valid size",
 					clusterfile.TruncateAndSanitize(s))
 			}
-			continue
-		}
-		s, ok := e.Text(f, kindName, example)
-		m := clusterName.FindStringSubmatch(s)
-		if m == nil {
-			if ok {
-				e.Fail(f.Pos(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.TruncateAndSanitize(s))
-			}
-			continue
-		}
-		o.Version, _ = strconv.Atoi(m[1])
-		o.Name, res.ID = m[2], ids.Resource(kindName+":"+s)
-		if o.Version < minVersion {
-			e.Fail(f.Pos(), "upgrade it with pg_upgradecluster", "PostgreSQL %d is too old (picket requires version %d or later)",
-				o.Version, minVersion)
+		case "data_dir":
+			o.DataDir = readDirectory(e, f)
+		case "config_dir":
+			o.ConfigDir = readDirectory(e, f)
+		case "bin_dir":
+			o.BinDir = readDirectory(e, f)
+		case "parameters":
+			parameters = f // Which values are allowed depends on max_loss.
+		case "pg_hba":
+			declared.HBA = readHBARules(e, f)
+		case "may_differ":
+			declared.MayDiffer = readParameterNames(e, f)
 		}
 	}
-	res.Other, res.Copies = state.NewOther(kindName, o), state.Promoted
+	if parameters.Val != nil {
+		declared.Parameters = readParameters(e, parameters, o.MaxLoss)
+	}
+	res.Other, res.Copies = encodeConfig(o, declared), state.Promoted
 	if res.Monitor == 0 {
 		res.Monitor = defaultInterval
+	}
+}
+
+// encodeConfig returns the form in which the Raft log stores a resource's keys.
+func encodeConfig(o options, declared declaredSettings) *state.Other {
+	other := state.NewOther(kindName, o)
+	if o != (options{Version: o.Version, Name: o.Name, MaxLoss: o.MaxLoss}) {
+		other.Format = 9
+	}
+	if encoded := state.NewOther(kindName, declared).Options; string(encoded) != "{}" {
+		other.Settings = encoded
+	}
+	return other
+}
+
+// readClusterName reads VERSION/NAME into o, and returns the ID of the resource.
+func readClusterName(e *clusterfile.Entry, f clusterfile.Field, o *options) ids.Resource {
+	const example = "the major version and the name of the cluster, such as 17/main"
+	s, ok := e.Text(f, kindName, example)
+	m := clusterName.FindStringSubmatch(s)
+	if m == nil {
+		if ok {
+			e.Fail(f.Pos(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.TruncateAndSanitize(s))
+		}
+		return ""
+	}
+	o.Version, _ = strconv.Atoi(m[1])
+	if o.Name = m[2]; o.Version < minVersion {
+		e.Fail(f.Pos(), "upgrade it with pg_upgrade", "PostgreSQL %d is too old (picket requires version %d or later)", o.Version, minVersion)
+	}
+	return ids.Resource(kindName + ":" + s)
+}
+
+// checkSharedDirectories rejects two resources with the same data or configuration directory.
+func checkSharedDirectories(f clusterfile.File, all []kind.Member) {
+	users := map[string]ids.Resource{}
+	for _, m := range all {
+		var o options
+		_ = m.Conf.Other.DecodeOptions(&o) // parseConfigEntry has just encoded them.
+		for _, dir := range []string{o.DataDir, o.ConfigDir} {
+			if other := users[dir]; dir != "" && other != "" && other != m.Conf.ID {
+				f.Fail(m.At, "give each PostgreSQL cluster its own directory", "%s and %s both use %s", other, m.Conf.ID, dir)
+			}
+			users[dir] = m.Conf.ID
+		}
 	}
 }
 
@@ -113,10 +167,23 @@ func Unit(c state.ResourceConfig) string {
 	if c.Kind() != kindName || c.Other.DecodeOptions(&o) != nil {
 		return ""
 	}
-	return o.unit()
+	return o.debianUnit()
 }
 
-func (o options) unit() string { return fmt.Sprintf("postgresql@%d-%s.service", o.Version, o.Name) }
+// Units is like Unit, but returns the units of all distributions.
+func Units(c state.ResourceConfig) []string {
+	var o options
+	if c.Kind() != kindName || c.Other.DecodeOptions(&o) != nil {
+		return nil
+	}
+	return []string{o.debianUnit(), o.pgdgUnit(), "postgresql.service"}
+}
+
+func (o options) pgdgUnit() string { return fmt.Sprintf("postgresql-%d.service", o.Version) }
+
+func (o options) debianUnit() string {
+	return fmt.Sprintf("postgresql@%d-%s.service", o.Version, o.Name)
+}
 
 // isPrimaryRunning reports whether a primary is running on this node that picket manages or that contains data.
 func isPrimaryRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {

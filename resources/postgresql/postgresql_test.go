@@ -1,6 +1,7 @@
 package postgresql
 
 import (
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -59,7 +60,7 @@ func TestReplicaWarnings(t *testing.T) {
 		{warnReplayBacklog, serverStatus{received: gib, replayed: 600 * mib}, gib, gib, ""},
 		{"", serverStatus{received: 2 * gib, paused: true}, gib, 0, warnDiskFull + "; " + warnReplayPaused},
 	} {
-		if got := replicaWarnings(c.before, c.st, c.size, c.free); got != c.want || len(got) > state.MaxReason {
+		if got := replicaWarnings(c.before, c.st, c.size, c.free, nil); got != c.want || len(got) > state.MaxReason {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
@@ -68,7 +69,9 @@ func TestReplicaWarnings(t *testing.T) {
 func TestRequiredSettings(t *testing.T) {
 	own := settings{}.addFromText("max_connections = 300 # mine\r\n#wal_level = minimal\r\n  Synchronous_Commit 'local'\r\nlisten_addresses = '10.0.0.0'\r\nmax_slot_wal_keep_size = 5GB\n")
 	primary := settings{"max_connections": "200", "max_worker_processes": "16", "shared_preload_libraries": "it's"}
-	got := settings{}.addFromText(requiredSettings(own, primary, settings{"max_prepared_transactions": "5"}, 0, 100<<30).format())
+	got := settings{}.addFromText(requiredSettings(own, primary, 0, 100<<30).format())
+	disk := diskState{localSettings: own, rec: replicaRecord{Settings: primary}, control: controlData{limits: settings{"max_prepared_transactions": "5"}}}
+	maps.Copy(got, disk.limitOptions(disk.standbyLimits()))
 	for name, want := range (settings{
 		"max_connections": "", "max_worker_processes": "16", "max_prepared_transactions": "5", "shared_preload_libraries": "it's",
 		"synchronous_commit": "on", "listen_addresses": "*", "max_slot_wal_keep_size": "", "wal_level": "",
@@ -77,7 +80,7 @@ func TestRequiredSettings(t *testing.T) {
 			t.Errorf("setting %s = %q, want %q", name, got[name], want)
 		}
 	}
-	if s := requiredSettings(settings{}, nil, nil, 1, 100<<30); s["max_slot_wal_keep_size"] != "10240MB" || s["synchronous_commit"] != "" {
+	if s := requiredSettings(settings{}, nil, 1, 100<<30); s["max_slot_wal_keep_size"] != "10240MB" || s["synchronous_commit"] != "" {
 		t.Errorf("requiredSettings with max_loss = %v, want max_slot_wal_keep_size 10240MB and no synchronous_commit", s)
 	}
 }
@@ -85,8 +88,8 @@ func TestRequiredSettings(t *testing.T) {
 func TestMergeRules(t *testing.T) {
 	primary := parseRules("local all picket peer # picket\nlocal  all all peer\r\nhost \"a#b\" all \\\n 10.0.0.0/8 md5 # shop\nhost all @admins ::/0 md5\n")
 	const want = "own # picket\nlocal all all peer\nhost \"a#b\" all 10.0.0.0/8 md5 # picket: as on the primary\n"
-	got := mergeRules("old # picket\nlocal all all peer\ngone # picket: as on the primary", []string{"own"}, primary)
-	if got != want || mergeRules(got, []string{"own"}, primary) != want || mergeRules(got, []string{"own"}, nil) != want {
+	got := mergeRules("old # picket\nlocal all all peer\ngone # picket: as on the primary", []string{"own"}, nil, primary)
+	if got != want || mergeRules(got, []string{"own"}, nil, primary) != want || mergeRules(got, []string{"own"}, nil, nil) != want {
 		t.Errorf("%q", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"time"
 
@@ -24,6 +25,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		return err
 	}
 	v := d.cluster.View()
+	d.applyDeclared(ctx, v, serverStatus{})
 	if d.needsInitialAdoption(v) {
 		if err := d.adoptExistingDatabase(ctx, v); err != nil {
 			return err
@@ -53,7 +55,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if disk := d.diskState; d.Version < 16 && d.control.minRecoveryTimeline > d.control.timeline {
 		d.promotionCheckpoint = startTask(d.cluster, func(ctx context.Context) (int64, error) { return disk.checkpointAndSelect(ctx, "0") })
 	}
-	if err := d.updateRecord(func(r *replicaRecord) { r.Epoch, r.Promoted = epoch, true }); err != nil {
+	if err := d.updateRecord(func(r *replicaRecord) { r.Epoch, r.PrimaryEpoch, r.Promoted, r.DataDir = epoch, epoch, true, d.dataDir }); err != nil {
 		return err
 	}
 	d.tendPrimary(ctx, d.cluster.View()) // The next Tend reports any problem.
@@ -136,7 +138,10 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 		return err
 	}
 	var err error
-	if st.isResponsive() {
+	lowered := d.loweredLimits(ctx, v)
+	if lowered != nil && d.startWithLoweredLimits(ctx, lowered) == nil {
+		d.node.Log.Info("restarting the database with lower limits", "code", reason.DatabaseRestarted, "resource", d.id, "settings", lowered)
+	} else if lowered == nil && st.isResponsive() {
 		err = d.awaitSyncStandbyConfig(ctx, names)
 		// The slots retain the WAL from before the promotion. tendPrimary creates any that are missing.
 		_, _ = d.reconcileSlots(ctx, otherNodes(v))
@@ -157,8 +162,22 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	if err != nil {
 		return err
 	}
+	// A server exits during its promotion if the WAL needs higher limits than it was started with. pg_control has those by then.
+	before := d.control.limits
+	err = d.requestPromotion(ctx)
+	if err != nil && ctx.Err() == nil && d.refreshControlData(ctx) == nil && (lowered != nil || st.paused || !maps.Equal(before, d.control.limits)) {
+		// The server may already have chosen its timeline, and would not choose the same one again.
+		if now, _ := d.readTimelineHistory(); now == newest && d.createStandbySignal() == nil && d.startServer(ctx) == nil {
+			err = d.requestPromotion(ctx)
+		}
+	}
+	return err
+}
+
+// requestPromotion tells the server to end its recovery, and waits until it is a primary.
+func (d *Database) requestPromotion(ctx context.Context) error {
 	requested := false
-	_, err = d.awaitStatus(ctx, func(st serverStatus) bool {
+	_, err := d.awaitStatus(ctx, func(st serverStatus) bool {
 		var err error
 		switch {
 		case requested:
@@ -183,7 +202,7 @@ func (d *Database) awaitSyncStandbyConfig(ctx context.Context, names []ids.Node)
 		return err == nil && formatStandbyNames(active) == formatStandbyNames(names)
 	}) {
 		return fmt.Errorf("the server has not applied %s/%s: run 'select * from pg_file_settings' and look for an error or for a "+
-			"later file that overrides it", d.configDir, confFile)
+			"later file that overrides it", d.picketDir, confFile)
 	}
 	return nil
 }
@@ -278,7 +297,8 @@ func (d *Database) checkPrimary(ctx context.Context) error {
 		}
 	}
 	switch {
-	case err == nil && r[0][0] == "t":
+	// After startWithLoweredLimits, a server that has crashed into recovery accepts no connections (cannot_connect_now).
+	case err == nil && r[0][0] == "t", sqlState(err) == "57P03" && d.control.state == "in archive recovery":
 		return cmp.Or(d.primaryExitErr, errors.New("the server crashed or was restarted and is now read-only"))
 	case err == nil:
 		return nil

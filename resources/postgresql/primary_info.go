@@ -54,9 +54,9 @@ const (
 	requestSize        = "size"
 )
 
-// Answer handles requests from the other nodes of the group. Only the primary on the owner answers them, except
-// for requestReceived, which is addressed to standbys.
-func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
+// answerReplicationRequest handles the requests between a primary and its standbys. Only the primary on the owner
+// answers them, except for requestReceived, which is addressed to standbys.
+func (d *Database) answerReplicationRequest(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	s, v := d.primarySnapshot.Load(), d.cluster.View()
 	switch {
 	case from == "" || v.Node(from).Name == "":
@@ -80,23 +80,23 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 		Connected: s.senders[from].connected, Rules: map[string][]string{},
 	}
 	o.Timeline, o.Ends = s.readTimelineHistory()
-	mine, err := readFileIn(s.configDir, confFile)
-	if err == nil {
-		o.Password, err = s.readPassword()
-	}
-	if err == nil {
+	var err error
+	if o.Password, err = s.readPassword(); err == nil {
 		_, o.Port, err = s.socketDirAndPort()
 	}
-	all := maps.Clone(s.localSettings).addFromText(mine)
+	// A standby keeps what it inherits, so it must not inherit a parameter that can be removed from the cluster configuration.
+	own := s.files.values()
+	maps.Copy(own, requiredSettings(own, s.rec.Settings, s.MaxLoss, 0))
 	o.Settings = settings{}
-	for _, name := range slices.Concat(slices.Collect(maps.Keys(limitDefaults)), inheritedSettings) {
-		o.Settings[name] = all[name]
-		if parseInt(s.control.limits[name]) > parseInt(all[name]) {
-			o.Settings[name] = s.control.limits[name]
-		}
+	for _, name := range inheritedSettings {
+		o.Settings[name] = own[name]
+	}
+	o.Settings["port"] = o.Port
+	for name, value := range s.standbyLimits() {
+		o.Settings[name] = strconv.FormatInt(value, 10)
 	}
 	for name := range ownAccessRules(v) {
-		text, e := readFileIn(s.configDir, name)
+		text, e := readFileIn(s.accessRulesFile(name))
 		o.Rules[name], err = append([]string{}, parseRules(text)...), cmp.Or(err, e)
 	}
 	if err != nil {

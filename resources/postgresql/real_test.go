@@ -3,249 +3,19 @@
 package postgresql
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net/netip"
 	"os"
-	osexec "os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources"
-	"github.com/picket-ha/picket/resources/kind"
-	"github.com/picket-ha/picket/resources/process"
 )
-
-func TestMain(m *testing.M) {
-	if process.IsKeeper(os.Args) {
-		os.Exit(process.RunKeeper())
-	}
-	os.Exit(m.Run())
-}
-
-// testPair consists of two real servers, on the IPv4 and IPv6 loopback addresses, and a fake Raft log. The test
-// calls Tend itself, so it controls what happens between two steps.
-type testPair struct {
-	*testing.T
-	a, b    *testNode
-	version int
-
-	mu     sync.Mutex
-	view   resources.View
-	events []string
-	// failIncludes makes every Include fail as if its outcome were unknown, and emits an event for the attempt.
-	// failExcludes makes every Exclude fail.
-	failIncludes, failExcludes bool
-}
-
-// testNode is a node of a testPair. It also serves as the node's resources.Cluster.
-type testNode struct {
-	resources.Cluster
-	p    *testPair
-	name ids.Node
-	db   *Database
-}
-
-func (m *testNode) View() resources.View {
-	m.p.mu.Lock()
-	defer m.p.mu.Unlock()
-	v := m.p.view
-	v.Self, v.Nodes = m.name, slices.Clone(v.Nodes)
-	return v
-}
-
-func (p *testPair) updatePeer(n ids.Node, do func(*resources.Peer)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	do(&p.view.Nodes[slices.IndexFunc(p.view.Nodes, func(o resources.Peer) bool { return o.Name == n })])
-}
-
-func (m *testNode) Exclude(_ context.Context, n ids.Node, why string, _ int64) error {
-	if m.p.failExcludes {
-		return errors.New("no majority")
-	}
-	m.p.Logf("%s is out: %s", n, why)
-	m.p.updatePeer(n, func(p *resources.Peer) { p.Complete, p.Behind.Since = false, 5 })
-	return nil
-}
-
-func (m *testNode) Include(_ context.Context, n ids.Node, _ resources.View) error {
-	if m.p.failIncludes {
-		m.Tell(reason.New(reason.CopyComplete, "node", string(n), "resource", "perhaps"))
-		return errors.New("no answer")
-	}
-	m.p.updatePeer(n, func(p *resources.Peer) { p.Complete = true })
-	return nil
-}
-
-func (m *testNode) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
-	out, _, err := map[ids.Node]*testNode{"a": m.p.a, "b": m.p.b}[to].db.Answer(ctx, m.name, args)
-	return out, err
-}
-
-func (m *testNode) Wake() {}
-
-func (m *testNode) Tell(why reason.Reason) {
-	m.p.mu.Lock()
-	defer m.p.mu.Unlock()
-	m.p.Log(why.Text())
-	m.p.events = append(m.p.events, why.Text())
-}
-
-// sawEvent reports whether an event contains the given text. If so, it discards that event and all earlier
-// ones.
-func (p *testPair) sawEvent(words string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.events, func(s string) bool { return strings.Contains(s, words) })
-	p.events = p.events[i+1:]
-	return i >= 0
-}
-
-func (p *testPair) must(err error) {
-	p.Helper()
-	if err != nil {
-		p.Fatal(err)
-	}
-}
-
-func (p *testPair) sh(script string) {
-	p.Helper()
-	if out, err := osexec.Command("sh", "-ec", fmt.Sprintf("export LC_ALL=C.UTF-8 V=%d; %s", p.version, script)).CombinedOutput(); err != nil {
-		p.Fatalf("%s: %v\n%s", script, err, out)
-	}
-}
-
-func (p *testPair) ctx() context.Context { return wait.Context(p, time.Minute) }
-
-// newPair reruns the test in separate namespaces and sets up a pair there. It returns nil in the parent
-// process.
-func newPair(t *testing.T) *testPair {
-	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_rewind")
-	if len(programs) == 0 || os.Getuid() != 0 {
-		t.Skip("needs root, and Debian's postgresql; make test provides it")
-	}
-	if !testns.ReexecTest(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
-		return nil
-	}
-	p := &testPair{T: t, view: resources.View{Format: state.Format}, version: int(parseInt(strings.Split(programs[0], "/")[4]))}
-	p.sh(`ip link set lo up; mount -t tmpfs none /run; mount -t tmpfs none /dev/shm
-		for d in /etc /var/lib /var/log; do mount -t tmpfs -o uid=postgres,gid=postgres,mode=755 none $d/postgresql; done
-		pg_createcluster -p 5432 -s /run/postgresql/a $V a; pg_createcluster -p 5433 -s /run/postgresql/b $V b
-		cd /etc/postgresql/$V; pg_conftool $V b set port 5432
-		echo "listen_addresses = '0.0.0.0'" >>a/postgresql.conf; echo "listen_addresses = '::'" >>b/postgresql.conf`)
-	supervisor, err := process.NewSupervisor(process.Options{Dir: t.TempDir(), Space: fmt.Sprint(os.Getpid()), NoCgroup: true})
-	p.must(err)
-	add := func(name, addr string) *testNode {
-		m := &testNode{p: p, name: ids.Node(name)}
-		conf := state.ResourceConfig{ID: ids.Resource("postgresql:" + name), Other: state.NewOther(kindName, options{Version: p.version, Name: name})}
-		r, err := Kind.New(conf, kind.Node{
-			Log: slog.Default(), StateDir: t.TempDir(), Cluster: m,
-			Programs: func() (*process.Supervisor, error) { return supervisor, nil },
-		})
-		p.must(err)
-		m.db = r.(*Database)
-		p.view.Nodes = append(p.view.Nodes, resources.Peer{Name: m.name, Up: true, Addrs: []netip.Addr{netip.MustParseAddr(addr)}, Behind: state.OutOfSyncNode{Since: 1}})
-		t.Cleanup(func() {
-			p.must(errors.Join(m.db.Close(), m.db.stopServer(p.ctx())))
-			if b, _ := os.ReadFile(fmt.Sprintf("/var/log/postgresql/postgresql-%d-%s.log", p.version, name)); t.Failed() {
-				t.Logf("%s: %+v\n%s", name, m.View().Node(m.name), b[max(0, len(b)-3000):])
-			}
-		})
-		return m
-	}
-	p.a, p.b = add("a", "127.0.0.1"), add("b", "::1")
-	return p
-}
-
-func (m *testNode) tend() resources.ReplicaStatus {
-	c := m.db.Tend(m.p.ctx(), m.View())
-	m.p.updatePeer(m.name, func(p *resources.Peer) {
-		p.Copy = state.Copy{Is: c.Is, Why: c.Why, Primary: c.Primary, Origin: c.Origin}
-	})
-	return c
-}
-
-// tendUntil calls Tend on the nodes that are up until ok returns true.
-func (p *testPair) tendUntil(what string, ok func() bool) {
-	p.Helper()
-	wait.Until(p, 90*time.Second, what, func() bool {
-		<-time.After(replayPollDelay)
-		for _, m := range []*testNode{p.a, p.b} {
-			if m.View().Node(m.name).Up {
-				m.tend()
-			}
-		}
-		return ok()
-	})
-}
-
-// awaitInSync tends both nodes until both are in the in-sync set and the standby is streaming.
-func (p *testPair) awaitInSync() {
-	p.Helper()
-	p.tendUntil("both have all", func() bool {
-		v := p.a.View()
-		owner := map[ids.Node]*testNode{"a": p.a, "b": p.b}[v.Owner]
-		streams := "select count(*) from pg_stat_replication where state = 'streaming'"
-		if owner.db.MaxLoss == 0 {
-			streams += " and sync_state = 'sync'"
-		}
-		return v.Nodes[0].Complete && v.Nodes[1].Complete && owner.sql(streams) == "1"
-	})
-}
-
-func (m *testNode) sql(sql string) string {
-	m.p.Helper()
-	rows, err := m.db.query(m.p.ctx(), sql)
-	m.p.must(err)
-	return strings.Join(slices.Concat(rows...), " ")
-}
-
-// promote assigns the group to the node and starts it there.
-func (m *testNode) promote() {
-	m.p.Helper()
-	m.p.mu.Lock()
-	m.p.view.Epoch += 10
-	if !m.p.view.Founded {
-		m.p.view.Version = uint64(m.p.view.Epoch)
-	}
-	m.p.view.Owner, m.p.view.Founded = m.name, true
-	m.p.mu.Unlock()
-	began := time.Now()
-	m.p.must(m.db.Start(m.p.ctx(), m.View().Epoch, false))
-	m.p.Logf("%s is promoted in %s", m.name, time.Since(began))
-	m.p.must(m.db.Monitor(m.p.ctx()))
-}
-
-// crash kills the server, marks the node as down and leaves the group without an owner.
-func (m *testNode) crash() {
-	wait.Until(m.p, time.Minute, "the server ends", func() bool {
-		list := m.db.processes()
-		for _, x := range list {
-			_ = unix.Kill(x.pid, unix.SIGKILL)
-		}
-		return len(list) == 0
-	})
-	m.p.must(m.db.Close())
-	m.p.updatePeer(m.name, func(p *resources.Peer) { p.Up, p.Copy, m.p.view.Owner = false, state.Copy{}, "" })
-}
-
-func (m *testNode) boot() { m.p.updatePeer(m.name, func(p *resources.Peer) { p.Up = true }) }
-
-const localCommit = "set local synchronous_commit = local; "
 
 // TestPairLifecycle checks takeover, switchover, crash recovery and resynchronization, with failures at moments
 // that a cluster of real daemons cannot be made to hit.
@@ -259,7 +29,7 @@ func TestPairLifecycle(t *testing.T) {
 		t.Fatal("of two empty database clusters, only the first must have an origin")
 	}
 	p.sh(`pg_conftool $V a set wal_level minimal; pg_conftool $V a set max_wal_senders 0; pg_conftool $V a set max_connections 130`)
-	p.must(errors.Join(a.db.load(p.ctx()), a.db.startServer(p.ctx())))
+	p.must(errors.Join(a.db.load(p.ctx()), a.db.startServerWith(p.ctx(), nil)))
 	_, err := a.db.awaitStatus(p.ctx(), serverStatus.isResponsive)
 	p.must(err)
 	a.sql("create table public.t as select 1 as n")
@@ -371,7 +141,7 @@ func TestPairLifecycle(t *testing.T) {
 	t.Log("after an interrupted rewind, the server cannot start and is reinitialized, in place if pg_wal is a symbolic link")
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`cd /var/lib/postgresql/$V; mv b/pg_wal wal; ln -s $PWD/wal b/pg_wal`)
-	_, err = writeFileIn(b.db.configDir, unfinishedFile, unfinishedText, 0o644)
+	_, err = writeFileIn(b.db.picketDir, unfinishedFile, unfinishedText, 0o644)
 	p.must(err)
 	if b.db.startServer(p.ctx()) == nil || b.tend().Is != state.CopyLost {
 		t.Fatal("after an interrupted rewind, the server started or the replica is not reported as CopyLost")
@@ -406,26 +176,6 @@ func TestPairLifecycle(t *testing.T) {
 		t.Fatal("server processes are still running after Stop")
 	}
 	b.crash()
-}
-
-// newRunningPair returns a pair in which a is the primary, with one row in the table t, and b is in the in-sync
-// set.
-func newRunningPair(t *testing.T, maxLoss int64) *testPair {
-	p := newPair(t)
-	if p == nil {
-		return nil
-	}
-	p.a.db.MaxLoss, p.b.db.MaxLoss = maxLoss, maxLoss
-	p.b.tend()
-	p.a.tend()
-	p.must(errors.Join(p.a.db.load(p.ctx()), p.a.db.startServer(p.ctx())))
-	_, err := p.a.db.awaitStatus(p.ctx(), serverStatus.isResponsive)
-	p.must(err)
-	p.a.sql("create table public.t as select 1 as n")
-	p.updatePeer("a", func(p *resources.Peer) { p.Complete = true })
-	p.a.promote()
-	p.awaitInSync()
-	return p
 }
 
 // TestRestoredPrimary checks that the standby is reinitialized after the primary is restored from a backup. A

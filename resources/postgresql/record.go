@@ -24,6 +24,11 @@ type replicaRecord struct {
 	Accepted uint64 `json:"accepted"`
 	// Epoch is the epoch of the primary that this replica last followed, or in which it was the primary itself.
 	Epoch ids.Epoch `json:"epoch"`
+	// PrimaryEpoch is the last epoch in which this replica was the primary.
+	PrimaryEpoch ids.Epoch `json:"primary_epoch,omitempty"`
+	// DataDir is the directory in which the server was last started, so that it is still found after the
+	// configuration has named another one.
+	DataDir string `json:"data_dir,omitempty"`
 	// Made maps each timeline to the epoch that created it.
 	Made map[int64]ids.Epoch `json:"made"`
 	// Promoted is set if the server may be a primary, or may be about to become one.

@@ -58,7 +58,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 	}
 	if d.hasForeignData(o) && v.Accepted < me.Behind.Since {
 		return failedStatus(fmt.Errorf("%s contains other data, which picket does not overwrite; to move it aside, run: "+
-			"pg_ctlcluster %d %s stop; mv %[1]s %[1]s.old", d.dataDir, d.Version, d.Name))
+			"%s; mv %[1]s %[1]s.old", d.dataDir, d.stopAdvice()))
 	}
 	if err := d.applyPrimaryInfo(v, o); err != nil {
 		return failedStatus(err)
@@ -192,13 +192,22 @@ func (m *resyncJob) guardDataOverwrite(change func() error) error {
 	if v := m.cluster.View(); v.Epoch != m.view.Epoch || v.Node(v.Self).Complete || !v.Node(v.Owner).Complete {
 		return errors.New("the primary has changed")
 	}
-	if _, err := writeFileIn(m.configDir, unfinishedFile, unfinishedText, 0o644); err != nil {
+	if err := m.saveLocalFiles(); err != nil {
 		return err
+	}
+	if _, err := writeFileIn(m.picketDir, unfinishedFile, unfinishedText, 0o644); err != nil {
+		return err
+	}
+	if _, included := m.files.positions[filepath.Dir(filepath.Join(m.picketDir, unfinishedFile))]; !included {
+		// The server reads only confFile, which is written again after the resync.
+		if _, err := writeFileIn(m.picketDir, confFile, unfinishedText, 0o640); err != nil {
+			return err
+		}
 	}
 	if err := change(); err != nil {
 		return err
 	}
-	if err := m.createStandbySignal(); err != nil {
+	if err := cmp.Or(m.restoreLocalFiles(), m.createStandbySignal()); err != nil {
 		return err
 	}
 	o := m.primary
@@ -207,13 +216,16 @@ func (m *resyncJob) guardDataOverwrite(change func() error) error {
 	}); err != nil {
 		return err
 	}
-	return removeFileIn(m.configDir, unfinishedFile)
+	if err := removeFileIn(m.picketDir, unfinishedFile); err != nil {
+		return err
+	}
+	return os.RemoveAll(filepath.Join(m.picketDir, savedFilesName))
 }
 
 func (m *resyncJob) rewind(ctx context.Context) error {
 	return m.guardDataOverwrite(func() error {
 		_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
-			"--source-server", m.primary.connString(m.configDir, resyncOptions, "dbname=postgres"))
+			"--source-server", m.primary.connString(m.picketDir, resyncOptions, "dbname=postgres"))
 		return err
 	})
 }
@@ -326,7 +338,7 @@ func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more
 		}
 	}()
 	_, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir,
-		"--dbname", m.primary.connString(m.configDir, resyncOptions),
+		"--dbname", m.primary.connString(m.picketDir, resyncOptions),
 		"--slot", slotName(m.view.Self), "--checkpoint=fast", "--no-password", "--no-manifest"}, more...)...)
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,7 +21,6 @@ import (
 )
 
 const (
-	ctlCluster = "/usr/bin/pg_ctlcluster"
 	// pollInterval is the delay between two tests in pollUntil.
 	pollInterval = 10 * time.Millisecond
 	// idleTimeout is how long a stopping server may be idle before it receives a stronger signal. It also
@@ -42,26 +40,39 @@ func pollUntil(ctx context.Context, done func() bool) bool {
 	return true
 }
 
-// runJob runs a program and returns its standard output. A nonzero exit code is an error. Jobs with the same
-// j.Resource run one at a time.
-func (p instanceConfig) runJob(ctx context.Context, j process.Job, argv ...string) (string, error) {
+// runProgram runs a program, with messages in English. Jobs with the same j.Resource run one at a time.
+func (p instanceConfig) runProgram(ctx context.Context, j process.Job, argv ...string) (process.Outcome, error) {
 	programs, err := p.node.Programs()
 	if err != nil {
-		return "", err
+		return process.Outcome{}, err
 	}
 	j.Path, j.Args = argv[0], argv[1:]
-	j.Env = []string{"PATH=" + process.SearchPath, "LC_ALL=C.UTF-8", "PGPASSFILE=" + filepath.Join(p.configDir, passwordFile)}
-	out, err := programs.Run(ctx, j)
-	if err == nil && out.Code != 0 {
-		err = fmt.Errorf("%s failed: %s", j.Action, cmp.Or(out.Summary(), "exit code "+strconv.Itoa(out.Code)))
+	j.Env = append(j.Env, "PATH="+process.SearchPath, "LC_ALL=C.UTF-8", "PGPASSFILE="+filepath.Join(p.picketDir, passwordFile))
+	return programs.Run(ctx, j)
+}
+
+// exitError returns an error if a program has exited with a nonzero code.
+func exitError(j process.Job, out process.Outcome) error {
+	if out.Code == 0 {
+		return nil
 	}
-	return out.Stdout, err
+	return fmt.Errorf("%s failed: %s", j.Action, cmp.Or(out.Summary(), "exit code "+strconv.Itoa(out.Code)))
+}
+
+// runJob is like runProgram, but returns only the standard output. A nonzero exit code is an error.
+func (p instanceConfig) runJob(ctx context.Context, j process.Job, argv ...string) (string, error) {
+	out, err := p.runProgram(ctx, j, argv...)
+	return out.Stdout, cmp.Or(err, exitError(j, out))
+}
+
+// asPostgres returns a command line that runs argv as the user postgres.
+func asPostgres(argv ...string) []string {
+	return append([]string{"/usr/bin/setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--"}, argv...)
 }
 
 // runAsPostgres is like runJob, but runs the program as the user postgres. lane becomes the job's Resource.
 func (p instanceConfig) runAsPostgres(ctx context.Context, lane ids.Resource, argv ...string) (string, error) {
-	as := []string{"/usr/bin/setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--"}
-	return p.runJob(ctx, process.Job{Resource: lane, Action: filepath.Base(argv[0])}, append(as, argv...)...)
+	return p.runJob(ctx, process.Job{Resource: lane, Action: filepath.Base(argv[0])}, asPostgres(argv...)...)
 }
 
 // awaitPidFileScript is a shell script that runs its arguments in the background. It exits when that process
@@ -72,59 +83,25 @@ const awaitPidFileScript = `"$@" & while kill -0 $! 2>/dev/null; do grep -qsx $!
 // startServer stops any remaining server processes and starts the server. It does not wait until the server
 // accepts connections.
 func (s *diskState) startServer(ctx context.Context) error {
-	if err := s.stopServer(ctx); err != nil {
+	return s.startServerWith(ctx, s.limitOptions(s.standbyLimits()))
+}
+
+// startServerWith is like startServer, with the given settings on the command line.
+func (s *diskState) startServerWith(ctx context.Context, overrides settings) error {
+	if err := cmp.Or(s.stopServer(ctx), s.makePicketDir()); err != nil {
 		return err
 	}
 	pidFile := filepath.Join(s.dataDir, "postmaster.pid")
 	_ = os.Remove(pidFile) // After a reboot, the PID in the file may belong to another process.
-	_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_ctlcluster", Service: true}, "/bin/sh", "-c", awaitPidFileScript, pidFile,
-		ctlCluster, "--foreground", "--stdlog", strconv.Itoa(s.Version), s.Name, "start")
+	if s.rec.System != "" {
+		_ = s.updateRecord(func(r *replicaRecord) { r.DataDir = s.dataDir }) // A full disk must not prevent the start.
+	}
+	_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "start", Service: true},
+		append([]string{"/bin/sh", "-c", awaitPidFileScript, pidFile}, s.serverCommand(overrides)...)...)
 	if err != nil {
 		return fmt.Errorf("%w; %w", err, s.notRunningError())
 	}
 	return nil
-}
-
-// notRunningError returns an error that says that the server is not running, with the cause from its log file if
-// there is one.
-func (p instanceConfig) notRunningError() error {
-	dir, name := "/var/log/postgresql", fmt.Sprintf("postgresql-%d-%s.log", p.Version, p.Name)
-	var tail []byte
-	if f, err := os.OpenInRoot(dir, name); err == nil {
-		defer f.Close()
-		_, _ = f.Seek(-4096, io.SeekEnd) // If the file is shorter, the seek fails and the whole file is read.
-		tail, _ = io.ReadAll(f)
-	}
-	cause := parseExitCause(string(tail))
-	if cause != "" {
-		cause = ": " + process.SanitizeLine(cause)
-	}
-	return fmt.Errorf("the server is not running%s (see %s/%s)", cause, dir, name)
-}
-
-// parseExitCause returns the cause of the server's exit from the end of its log, or "" if it finds none. A
-// message about a terminated session counts only if there is no other cause, and a message about a refused
-// session never counts. Debian's log_line_prefix includes user@database in the lines of sessions.
-func parseExitCause(log string) (cause string) {
-	for line := range strings.Lines(log) {
-		if _, text, ok := strings.Cut(line, "LOG:  "); ok {
-			switch text = strings.TrimSpace(text); {
-			case strings.HasPrefix(text, "starting PostgreSQL"), strings.HasPrefix(text, "database system is ready"):
-				cause = ""
-			case strings.HasPrefix(text, "received ") && strings.HasSuffix(text, " shutdown request"):
-				cause = "it " + text
-			}
-		}
-		for _, level := range []string{"FATAL: ", "PANIC: "} {
-			prefix, text, ok := strings.Cut(line, level)
-			ended := strings.Contains(text, "terminating ")
-			refused := strings.Contains(text, "the database system is") || level == "FATAL: " && !ended && strings.Contains(prefix, "@")
-			if ok && !refused && (cause == "" || !ended) {
-				cause = strings.TrimSpace(text)
-			}
-		}
-	}
-	return cause
 }
 
 // serverProcess is a process of the server. child is set if its title marks it as a child of the postmaster,
@@ -175,9 +152,10 @@ func (s *diskState) scanProcesses(root string) (list []serverProcess, scanErr er
 		title, err := os.ReadFile(dir + "/cmdline")
 		note(err)
 		cwd, _ := os.Readlink(dir + "/cwd")
-		matches := s.dataDir != "" && strings.TrimSuffix(cwd, " (deleted)") == s.dataDir ||
+		cwd = strings.TrimSuffix(cwd, " (deleted)")
+		matches := cwd != "" && (cwd == s.dataDir || cwd == s.rec.DataDir) ||
 			strings.Contains(string(title), "config_file="+s.configDir+"/") ||
-			strings.HasPrefix(string(title), fmt.Sprintf("postgres: %d/%s: ", s.Version, s.Name))
+			s.debian && strings.HasPrefix(string(title), fmt.Sprintf("postgres: %d/%s: ", s.Version, s.Name))
 		if !matches {
 			continue
 		}
@@ -267,15 +245,8 @@ func (s *diskState) stopServer(ctx context.Context) error {
 		return err
 	}
 	// The server ran in a systemd unit, whose pending ExecStop would hit the next server.
-	if strings.Contains(string(cgroup), "/"+s.unit()) {
-		_, _ = s.runJob(ctx, process.Job{Resource: s.id, Action: "systemctl"}, "/bin/systemctl", "stop", s.unit())
+	if strings.Contains(string(cgroup), "/"+s.unit) {
+		_, _ = s.runJob(ctx, process.Job{Resource: s.id, Action: "systemctl"}, "/bin/systemctl", "stop", s.unit)
 	}
 	return nil
-}
-
-// createPostgresCluster creates the PostgreSQL cluster on a node that has none.
-func (s *diskState) createPostgresCluster(ctx context.Context, port string) error {
-	_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_createcluster"},
-		"/usr/bin/pg_createcluster", "--start-conf=manual", "--port="+port, strconv.Itoa(s.Version), s.Name)
-	return errors.Join(err, s.load(ctx))
 }

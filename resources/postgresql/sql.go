@@ -24,8 +24,6 @@ const sessionOptions = "-c search_path=pg_catalog -c statement_timeout=0 -c defa
 // queryTimeout limits a query that only reads the server's state.
 const queryTimeout = 3 * time.Second
 
-func (s *diskState) port() string { return cmp.Or(s.localSettings["port"], "5432") }
-
 // socketDirAndPort returns the socket directory and port from postmaster.pid. The configuration files may have changed
 // since the server started.
 func (s *diskState) socketDirAndPort() (dir, port string, err error) {
@@ -51,6 +49,18 @@ func sqlState(err error) string {
 		return e.Code
 	}
 	return ""
+}
+
+// lastingRefusal describes a connection error that is caused by the node's installation, such as a missing locale or
+// library. It returns nil for any other error.
+func lastingRefusal(err error) error {
+	_, connecting := errors.AsType[*pgconn.ConnectError](err)
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	// The codes are internal_error, invalid_parameter_value and undefined_file.
+	if !connecting || !ok || e.Code != "XX000" && e.Code != "22023" && e.Code != "58P01" {
+		return nil
+	}
+	return fmt.Errorf("the server refuses connections: %s", strings.Trim(e.Message+". "+e.Detail+" "+e.Hint, ". "))
 }
 
 // execSQL runs one or more statements and returns the rows of the last one. A NULL value is returned as "".
@@ -94,7 +104,7 @@ func (d *Database) disconnect() {
 	}
 }
 
-// psql runs SQL through psql as the user postgres, whom Debian's default configuration admits. The confined
+// psql runs SQL through psql as the user postgres, whom the default configuration admits. The confined
 // daemon cannot become that user itself.
 func (s *diskState) psql(ctx context.Context, sql string) (rows [][]string, err error) {
 	dir, port, err := s.socketDirAndPort()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +39,7 @@ type standbyState struct {
 
 	startedAt      time.Time // zero once the server has responded after its start
 	startErr       error
+	lacksWAL       bool      // the result of lacksCheckpointWAL after the last failed start
 	lastBusyAt     time.Time // when the unresponsive server was last seen busy
 	lastProgressAt time.Time // when there was last a reason to expect WAL
 	lastReplayed   int64
@@ -107,7 +107,13 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	if err := d.configureStandby(v, o); err != nil {
 		return failedStatus(err)
 	}
-	if !st.isRunning() || (st.isResponsive() && fresh && d.needsRestart(ctx)) {
+	if st.isResponsive() {
+		d.startedAt = time.Time{} // A restart that follows is not the retry of a failed start.
+	}
+	moved := d.rec.DataDir != "" && d.rec.DataDir != d.dataDir
+	// A running server does not notice that a missing locale has been installed.
+	retry := st.refusal != nil && time.Since(d.startedAt) > 2*startRetryDelay
+	if !st.isRunning() || moved || retry || st.isResponsive() && d.needsRestart(ctx, v, st, fresh) {
 		if d.rec.Promoted && v.Owner == v.Self {
 			d.primaryExitErr = cmp.Or(d.primaryExitErr, d.notRunningError())
 		}
@@ -116,13 +122,16 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 		}
 	}
 	if st.isResponsive() {
-		d.startedAt, d.startErr, d.reinitialized = time.Time{}, nil, false
+		d.startedAt, d.startErr, d.reinitialized, d.lacksWAL = time.Time{}, nil, false, false
 	} else if d.lastBusyAt.IsZero() || isRecoveryBusy(d.processes()) {
 		d.lastBusyAt = time.Now()
 	}
 	// A standby accepts no connections while it lacks WAL that only a primary can supply.
 	recoveryStalled := st.server == serverUnresponsive && time.Since(d.lastBusyAt) > stalledRecoveryAfter
 	switch {
+	case st.refusal != nil:
+		d.startErr = nil
+		return failedStatus(st.refusal)
 	case !st.isResponsive() && !recoveryStalled && d.startErr != nil:
 		return d.handleStandbyStartFailure(v, o)
 	case !st.isResponsive() && !recoveryStalled:
@@ -147,7 +156,7 @@ func (d *Database) handleStandbyStartFailure(v resources.View, o *primaryInfo) r
 	switch {
 	case o == nil || o.host == "" || v.Node(v.Self).Complete:
 		return failedStatus(d.startErr)
-	case strings.Contains(d.startErr.Error(), "checkpoint record") && !d.reinitialized:
+	case d.lacksWAL && !d.reinitialized:
 		c := d.startResync(v, o, "the server does not start because the WAL of its last checkpoint is missing or damaged", 0)
 		d.reinitialized = d.resync != nil
 		return c
@@ -159,9 +168,9 @@ func (d *Database) handleStandbyStartFailure(v resources.View, o *primaryInfo) r
 // applyPrimaryInfo saves the password and settings that a standby needs from its primary. It fails if the two
 // use different ports, unless this node is in the in-sync set.
 func (d *Database) applyPrimaryInfo(v resources.View, o *primaryInfo) error {
-	if o.Port != d.port() && !v.Node(v.Self).Complete {
-		return fmt.Errorf("the standby uses port %s, but the primary uses port %s: run 'pg_conftool %d %s set port %[2]s'",
-			d.port(), o.Port, d.Version, d.Name)
+	if port := cmp.Or(d.localSettings["port"], o.Settings["port"], "5432"); o.Port != port && !v.Node(v.Self).Complete {
+		return fmt.Errorf("the standby uses port %s, but the primary uses port %s: set port = %[2]s in %s",
+			port, o.Port, cmp.Or(d.files.last("port").file, d.configDir+"/postgresql.conf"))
 	}
 	return errors.Join(d.writePassword(o.Password), d.updateRecord(func(r *replicaRecord) {
 		if r.Settings = o.Settings; r.Epoch == o.Epoch {
@@ -183,23 +192,12 @@ func (d *Database) configureStandby(v resources.View, o *primaryInfo) error {
 	switch {
 	case v.Owner == "" || v.Owner == v.Self || d.rec.Epoch != v.Epoch:
 	case o != nil && o.host != "":
-		r.upstream = o.connString(d.configDir, standbyOptions, "application_name="+string(v.Self))
+		r.upstream = o.connString(d.picketDir, standbyOptions, "application_name="+string(v.Self))
 	default:
-		text, _ := readFileIn(d.configDir, confFile)
+		text, _ := readFileIn(d.picketDir, confFile)
 		r.upstream = settings{}.addFromText(text)["primary_conninfo"]
 	}
 	return cmp.Or(d.createStandbySignal(), d.configure(v, r))
-}
-
-// needsRestart reports whether a changed setting that the standby needs takes effect only after a restart.
-func (d *Database) needsRestart(ctx context.Context) bool {
-	rows, _ := d.query(ctx, "select name from pg_settings where pending_restart")
-	for _, r := range rows {
-		if _, is := limitDefaults[r[0]]; is || r[0] == "listen_addresses" || r[0] == "port" {
-			return true
-		}
-	}
-	return false
 }
 
 // restartStandby starts or restarts the standby, and waits up to a second for it to respond. After a failed
@@ -209,6 +207,7 @@ func (d *Database) restartStandby(ctx context.Context) serverStatus {
 		if d.startErr = cmp.Or(d.startErr, d.notRunningError()); time.Since(d.startedAt) < startRetryDelay {
 			return serverStatus{}
 		}
+		d.lacksWAL = d.lacksCheckpointWAL(ctx)
 	}
 	d.disconnect()
 	d.startedAt = time.Now()

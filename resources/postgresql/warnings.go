@@ -25,7 +25,7 @@ var warnReplayBacklog = "the standby has more than " + state.FormatBytes(maxRepl
 // replicaWarnings returns the warnings for a working replica, or "" if there are none. size and free describe
 // the file system of the data directory. A warning that appears in previous is cleared only when its value is
 // better than the threshold by a factor of two, so that a value near the threshold does not flood the Raft log.
-func replicaWarnings(previous string, st serverStatus, size, free int64) string {
+func replicaWarnings(previous string, st serverStatus, size, free int64, missingLocales []string) string {
 	hysteresis := func(why string) int64 {
 		if strings.Contains(previous, why) {
 			return 2
@@ -41,6 +41,10 @@ func replicaWarnings(previous string, st serverStatus, size, free int64) string 
 		all = append(all, warnReplayPaused)
 	case (st.received-st.replayed)*hysteresis(warnReplayBacklog) > maxReplayBacklog:
 		all = append(all, warnReplayBacklog)
+	}
+	if len(missingLocales) > 0 {
+		all = append(all, "clients cannot connect to some databases, because this node lacks the locale "+strings.Join(missingLocales, ", ")+
+			"; install it and restart the server")
 	}
 	return strings.Join(all, "; ")
 }

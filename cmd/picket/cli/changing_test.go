@@ -36,6 +36,7 @@ var readingCommands = []string{
 	"picket import keepalived",
 	"picket import pacemaker",
 	"picket metrics",
+	"picket postgresql status",
 	"picket shadow",
 	"picket simulate",
 	"picket status",
@@ -58,6 +59,7 @@ var programCommands = []string{"picket daemon", "picket witness serve", "picket 
 
 // commandGroups lists the commands that only hold subcommands.
 var commandGroups = []string{
+	"picket postgresql",
 	"picket", "picket ca", "picket config", "picket debug", "picket group", "picket import", "picket key", "picket node",
 	"picket token", "picket upgrade", "picket wait",
 }

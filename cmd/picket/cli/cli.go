@@ -231,7 +231,7 @@ To troubleshoot a problem, run these commands in order:
 	root.AddCommand(r.statusCommand(), r.whyCommand(), r.eventsCommand(), r.alertsCommand(), r.explainCommand(), r.shadowCommand(), r.metricsCommand(), r.doctorCommand(), r.supportCommand(), r.waitCommand())
 	root.AddCommand(r.applyCommand(), r.configCommand(), r.simulateCommand(), r.reloadCommand(), r.debugCommand(), r.webCommand(), r.replicaCommand(), r.drbdCommand(), r.switchoverCommand())
 	root.AddCommand(r.initCommand(), r.joinCommand(), r.bootstrapCommand(), r.daemonCommand(), r.importCommand(), r.witnessCommand(), r.versionCommand())
-	root.AddCommand(r.verbCommands("")...)
+	root.AddCommand(append(r.verbCommands(""), r.postgresqlCommand())...)
 	root.AddCommand(
 		parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a resource group", r.verbCommands("group")...),
 		parentCommand("node", "act", "Drain a node, set it to standby, maintenance or online, or remove it",

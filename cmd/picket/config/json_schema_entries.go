@@ -7,6 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/ip"
+	"github.com/picket-ha/picket/resources/postgresql"
 )
 
 const (
@@ -86,6 +87,13 @@ func resourceJSONSchema() *jsonSchema {
 				"a version and a name as pg_lsclusters shows them, such as 15/main"),
 			"max_loss": jsonType("integer").described("The amount of WAL that a failover is allowed to lose. With 0, replication is synchronous.").
 				orText(jsonPattern("", `^[0-9]+ ?([kKMG]i?)?B?$`, "0, or a size such as 16MB")).withDefault(0),
+			"data_dir":   jsonPath("The data directory, if it is not the distribution's default."),
+			"config_dir": jsonPath("The directory that contains postgresql.conf, if it is not the distribution's default."),
+			"bin_dir":    jsonPath("The directory that contains the programs postgres and pg_ctl, if it is not the distribution's default."),
+			"parameters": jsonMap("PostgreSQL parameters for all nodes.", jsonPattern("", `^[A-Za-z_][\w.]*$`, "the name of a parameter"),
+				jsonType("string", "number", "boolean"), postgresql.MaxDeclared).orEmpty(),
+			"pg_hba":     jsonTexts("Rules that precede those in each node's pg_hba.conf.", 0, postgresql.MaxDeclared),
+			"may_differ": jsonTexts("The parameters and extensions that may differ between nodes without a warning.", 0, postgresql.MaxDeclared),
 		}),
 		"follow": resource(jsonProperties{
 			"follow": jsonPattern("A URL or a script that succeeds only on the node where the group should run.", httpURLSyntax+`|^/`,

@@ -147,7 +147,7 @@ func (r *clusterReader) crossCheckResourceKinds() {
 		}
 	}
 	for _, m := range all[postgresql.Kind.Name] {
-		for _, unit := range []string{postgresql.Unit(*m.Conf), "postgresql.service"} {
+		for _, unit := range postgresql.Units(*m.Conf) {
 			if at := r.astNodes["id/systemd:"+unit]; at != nil {
 				r.fail(at, "remove this entry, because picket starts the server itself", "%s would start and stop the server of %s", unit, m.Conf.ID)
 			}

@@ -16,13 +16,15 @@ import (
 func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface announce bgp_socket dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
-		drbd postgresql max_loss program rcd severity groups link to from server tls format
+		drbd postgresql max_loss data_dir config_dir bin_dir may_differ program rcd severity groups link to from server tls format
 		tcp method status expect_regex redirects server_name cert_file interval rise fall
 		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)
 	examples := map[string][]string{
 		"ipmitool":         {"-I lanplus -H h -U a -f /canary", "-I lanplus -H h -U a -P canary", "-I lanplus -H h -k canary"},
 		"libvirt":          {"qemu+ssh://h/system?keyfile=/canary", "qemu+ssh://a:canary@h/system"},
 		"params":           {"{password_file: /canary}", "{identity_file: /canary}", "{a: {file: /canary}}", "{community: canary}", "{o: 'cred=/canary,ro'}"},
+		"parameters":       {"{archive_command: 'push --password=canary %p'}", "{app.secret: canary}"},
+		"pg_hba":           {"['host all all all ldap ldapbindpasswd=canary']", "['host all all all radius radiussecrets=canary']"},
 		"options":          {"password=canary", "ro,credentials=/canary"},
 		"args":             {"[--token, canary]", "[--password-file, /canary]"},
 		"follow":           {"https://a:canary@h/primary"},

@@ -28,7 +28,16 @@ func (n *Node) registerConditionSources() {
 		n.pendingTimingConditions,
 		n.listenerFailures.conditions,
 		n.trust.Votes.Conditions,
+		n.replicaConditions,
 	)
+}
+
+// replicaConditions reports the problems that this node's replicas have found.
+func (n *Node) replicaConditions() (out []plan.Condition) {
+	for _, why := range n.resourceReplicas.Conditions() {
+		out = append(out, plan.Condition{Subject: why.Get("group"), Reason: why})
+	}
+	return out
 }
 
 // foreignResourceConditions reports resources that something other than picket has started: duplicates of resources

@@ -153,7 +153,7 @@ func enabledGroup(c state.Config, g ids.Group) *state.GroupConfig {
 // exactly the resource r.
 func hadResource(g *state.GroupConfig, n ids.Node, r state.ResourceConfig) bool {
 	return g != nil && slices.Contains(g.Nodes, n) &&
-		slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) })
+		slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) && o.Settings() == r.Settings() })
 }
 
 // queryNodes sends the requests to their nodes concurrently. A node that is not online, does not respond in

@@ -35,6 +35,9 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 		for i, r := range g.Resources {
 			for _, f := range e.resourceFindings(&c.Config, g, i) {
 				line := f.summary(c.DiagAtResource(r.ID), g.Name)
+				if f.obstacle.Invalid && slices.ContainsFunc(f.nodes, func(n ids.Node) bool { return !hadResource(old.Group(g.Name), n, r) }) {
+					v.refusals = append(v.refusals, line)
+				}
 				if f.providedBy != "" || enabledGroup(c.Config, g.Name) == nil {
 					v.notes = append(v.notes, line)
 					continue

@@ -47,6 +47,8 @@ type Options struct {
 	// AskCopy passes the arguments of a helper program to this node's replica of a resource, and returns the
 	// output and the exit code for that program.
 	AskCopy func(context.Context, ids.Resource, []string) (out string, code int, err error)
+	// AskReplicaOn passes an operator's request to the replica of a resource on any node, and returns the response.
+	AskReplicaOn func(context.Context, ids.Node, ids.Resource, []string) (string, error)
 	// Agent reads the metadata of a resource's OCF agent on this machine.
 	Agent func(context.Context, state.ResourceConfig) (ocf.Metadata, error)
 	// CheckDevice checks a fence device from this node now, and also reports the result to the planner.

@@ -149,6 +149,8 @@ type queryMessage struct {
 	Index    uint64       `json:"index"`
 	Args     []string     `json:"args,omitempty"`
 	Out      []byte       `json:"out,omitempty"`
+	// Operator is set if the query comes from an operator's command instead of the sender's replica.
+	Operator bool `json:"operator,omitempty"`
 }
 
 // decodeQueryAndAwaitIndex decodes a queryMessage and waits until this node has applied the sender's index.
@@ -161,18 +163,39 @@ func (r *Replicas) decodeQueryAndAwaitIndex(ctx context.Context, body []byte) (m
 
 // Ask sends a query to the replica on another node, and returns its response.
 func (rec *reconciler) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
-	body, err := json.Marshal(queryMessage{Index: rec.opts.Cluster.State().Index, Resource: rec.id, Args: args})
+	return rec.sendQuery(ctx, to, queryMessage{Resource: rec.id, Args: args})
+}
+
+// AskAsOperator sends an operator's query to the replica on any node, and returns its response. This node needs no replica.
+func (r *Replicas) AskAsOperator(ctx context.Context, to ids.Node, id ids.Resource, args []string) (string, error) {
+	switch s := r.opts.Cluster.State(); {
+	case s.Node(to) == nil:
+		return "", fmt.Errorf("%s is not a member of the cluster", to)
+	case !s.Node(to).SupportsFormat(9): // It would take the query for one from a replica.
+		return "", fmt.Errorf("%s runs an older version of picket", to)
+	case to == r.opts.Cluster.Self():
+		out, _, err := r.AnswerLocalQuery(ctx, id, args)
+		return out, err
+	case slices.Contains(r.opts.Silent(), to):
+		return "", fmt.Errorf("%s is unreachable", to)
+	}
+	return r.sendQuery(ctx, to, queryMessage{Resource: id, Args: args, Operator: true})
+}
+
+func (r *Replicas) sendQuery(ctx context.Context, to ids.Node, query queryMessage) (string, error) {
+	query.Index = r.opts.Cluster.State().Index
+	body, err := json.Marshal(query)
 	if err != nil {
 		return "", err
 	}
-	out, err := rec.opts.Cluster.CallIdempotent(ctx, to, rpcQuery, body)
+	out, err := r.opts.Cluster.CallIdempotent(ctx, to, rpcQuery, body)
 	if remote := (*mesh.RemoteError)(nil); errors.As(err, &remote) {
 		err = fmt.Errorf("%s reports: %s", to, remote.Msg)
 	}
 	if err != nil {
 		return "", err
 	}
-	m, err := rec.decodeQueryAndAwaitIndex(ctx, out)
+	m, err := r.decodeQueryAndAwaitIndex(ctx, out)
 	return string(m.Out), err
 }
 

@@ -5,10 +5,12 @@
 package replicas
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -207,11 +209,25 @@ func (r *Replicas) handleQuery(ctx context.Context, c cluster.Call) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	out, _, err := r.queryReplica(ctx, m.Resource, c.From, m.Args)
+	from := c.From
+	if m.Operator {
+		from = ""
+	}
+	out, _, err := r.queryReplica(ctx, m.Resource, from, m.Args)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(queryMessage{Index: r.opts.Cluster.State().Index, Out: []byte(out)})
+}
+
+// Conditions returns the conditions that this node's replicas reported at their latest check.
+func (r *Replicas) Conditions() (out []reason.Reason) {
+	all := r.allReconcilers()
+	slices.SortFunc(all, func(a, b *reconciler) int { return cmp.Compare(a.id, b.id) })
+	for _, rec := range all {
+		out = append(out, rec.snapshot().lastStatus.Conditions...)
+	}
+	return out
 }
 
 // localProgress returns the last known progress of each replica on this node.

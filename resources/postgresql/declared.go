@@ -1,0 +1,196 @@
+package postgresql
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/process"
+)
+
+// declaredSettings holds the keys of the cluster configuration that can change while the resource runs. The Raft log
+// stores them in state.Other.Settings.
+type declaredSettings struct {
+	Parameters settings `json:"parameters,omitempty"`
+	HBA        []string `json:"pg_hba,omitempty"`
+	// MayDiffer lists the parameters and extensions that cause no warning if they differ between nodes.
+	MayDiffer []string `json:"may_differ,omitempty"`
+}
+
+func decodeDeclared(c state.ResourceConfig) (d declaredSettings, err error) {
+	if len(c.Other.Settings) == 0 {
+		return d, nil
+	}
+	return decodeJSON[declaredSettings](c.Other.Settings)
+}
+
+// appliedSettings holds the declared settings that this node's PostgreSQL has last accepted. Each node checks them
+// itself, because it may have been down when they were applied, or they were applied with --force.
+type appliedSettings struct {
+	Parameters settings `json:"parameters,omitempty"`
+	HBA        []string `json:"pg_hba,omitempty"`
+	// Reported holds a digest of each overridden setting for which an event has been emitted.
+	Reported settings `json:"reported,omitempty"`
+}
+
+func (p instanceConfig) appliedFile() string {
+	return strings.TrimSuffix(p.recordFile(), ".json") + ".settings"
+}
+
+// updateApplied is like updateRecord for the appliedSettings. change must replace maps and slices instead of modifying them.
+func (s *diskState) updateApplied(change func(*appliedSettings)) error {
+	a := s.applied
+	change(&a)
+	b, err := json.Marshal(a)
+	if err == nil {
+		err = atomicfile.Write(s.appliedFile(), b, 0o600)
+	}
+	if err == nil {
+		s.applied = a
+		s.readSettings()
+	}
+	return err
+}
+
+// rejection is the reason why this node does not use some of the declared settings.
+type rejection struct {
+	settings string // the encoded declaredSettings
+	at       time.Time
+	err      error
+}
+
+// rejectionRetryDelay is how often rejected settings are tried again, because the node may have been repaired.
+const rejectionRetryDelay = 10 * time.Second
+
+// applyDeclared makes the declared settings the applied ones if PostgreSQL accepts them. The next call of configure puts
+// them into effect.
+func (d *Database) applyDeclared(ctx context.Context, v resources.View, st serverStatus) {
+	if v.Config.Other == nil || v.Passive {
+		return
+	}
+	encoded := string(v.Config.Other.Settings)
+	if r := d.rejected; r.err != nil && r.settings == encoded && time.Since(r.at) < rejectionRetryDelay {
+		return
+	}
+	declared, err := decodeDeclared(v.Config)
+	if err == nil {
+		d.declared = declared
+		err = cmp.Or(d.applyParameters(ctx), d.applyHBA(ctx, v, st))
+	}
+	if ctx.Err() == nil {
+		d.rejected = rejection{encoded, time.Now(), err}
+	}
+}
+
+func (d *Database) applyParameters(ctx context.Context) error {
+	if maps.Equal(d.declared.Parameters, d.applied.Parameters) {
+		return nil
+	}
+	problem, err := d.validateParameters(ctx, d.declared.Parameters)
+	if err != nil || problem != "" {
+		return cmp.Or(err, errors.New(problem))
+	}
+	return d.updateApplied(func(a *appliedSettings) { a.Parameters = d.declared.Parameters })
+}
+
+// applyHBA lets the running server parse the declared rules before it is told to load them. A server does not start with
+// an invalid rule, so rules that it rejects are taken out again.
+func (d *Database) applyHBA(ctx context.Context, v resources.View, st serverStatus) error {
+	if slices.Equal(d.declared.HBA, d.applied.HBA) || !st.isResponsive() {
+		return nil
+	}
+	w, first := configWriter{Database: d}, len(ownAccessRules(v)[hbaFile])
+	w.writeAccessRules(v, nil, d.declared.HBA)
+	rows, err := d.query(ctx, fmt.Sprintf(`select min(concat('rule ', line_number - %d, ' of pg_hba is invalid: ', error)) from pg_hba_file_rules
+		where type is null and line_number - %[1]d between 1 and %d`, first, len(d.declared.HBA)))
+	if err = cmp.Or(w.err, err); err == nil && rows[0][0] != "" {
+		err = errors.New(rows[0][0])
+	}
+	if err == nil {
+		err = d.updateApplied(func(a *appliedSettings) { a.HBA = d.declared.HBA })
+		d.reloaded = false
+	}
+	w.writeAccessRules(v, nil, d.applied.HBA)
+	return cmp.Or(err, w.err)
+}
+
+// validationMessage matches a line in which the server rejects a parameter.
+var validationMessage = regexp.MustCompile(`(?m)(?:LOG|HINT|DETAIL):  (.*?)(?: in file ".*)?$`)
+
+// validateParameters returns the reason why this node's server would not start with the given parameters, or "" if it
+// finds none. err is set if the check itself failed. It does not touch the server or its files.
+func (s *diskState) validateParameters(ctx context.Context, parameters settings) (problem string, err error) {
+	if len(parameters) == 0 {
+		return "", nil
+	}
+	dir, err := os.MkdirTemp("", "picket-postgresql-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir)
+	if _, err := writeFileIn(dir, "postgresql.conf", parameters.format(), 0o600); cmp.Or(err, os.Chmod(dir, 0o755)) != nil {
+		return "", fmt.Errorf("cannot write to %s", dir)
+	}
+	// The command line keeps the messages in English and visible, whatever the parameters say.
+	out, err := s.runProgram(ctx, process.Job{Resource: s.id + "/check", Action: "postgres"}, asPostgres(s.programPath("postgres"),
+		"-C", "port", "-D", dir, "-c", "lc_messages=C", "-c", "log_min_messages=warning", "-c", "log_destination=stderr")...)
+	if err != nil {
+		return "", err
+	}
+	if out.Code != 0 {
+		var messages []string
+		for _, m := range validationMessage.FindAllStringSubmatch(out.Stderr, 4) {
+			messages = append(messages, strings.TrimSuffix(m[1], "."))
+		}
+		return process.SanitizeLine(cmp.Or(strings.Join(messages, "; "), out.Summary())), nil
+	}
+	all := s.files.values()
+	maps.Copy(all, parameters)
+	return s.startupProblem(all), nil
+}
+
+// startupProblem checks what the server itself checks only when it starts. It returns "" if it finds no problem.
+func (s *diskState) startupProblem(all settings) string {
+	reserved := parseInt(cmp.Or(all["superuser_reserved_connections"], "3")) + parseInt(all["reserved_connections"])
+	if n := parseInt(all["max_connections"]); n > 0 && n <= reserved {
+		return fmt.Sprintf("max_connections must be greater than the %d reserved connections", reserved)
+	}
+	for _, name := range []string{"shared_preload_libraries", "session_preload_libraries"} {
+		for library := range strings.SplitSeq(all[name], ",") {
+			if library = strings.Trim(library, ` "`); library != "" && all["dynamic_library_path"] == "" && s.lacksLibrary(library) {
+				return fmt.Sprintf("%s names the library %s, which is not installed", name, library)
+			}
+		}
+	}
+	if canonicalValue(all["ssl"]) == "on" && s.control.system != "" {
+		for _, file := range []string{cmp.Or(all["ssl_cert_file"], "server.crt"), cmp.Or(all["ssl_key_file"], "server.key"), all["ssl_ca_file"]} {
+			if path := resolvePath(s.dataDir, file); !exists(path) {
+				return "ssl is on, but " + path + " does not exist"
+			}
+		}
+	}
+	return ""
+}
+
+// lacksLibrary reports whether a loadable module is certainly not installed.
+func (l layout) lacksLibrary(name string) bool {
+	for _, dir := range []string{"../lib", "../lib/postgresql", "../lib64/pgsql", "../lib64"} {
+		if dir = filepath.Join(l.binDir, dir); exists(dir + "/plpgsql.so") {
+			path := resolvePath(dir, strings.TrimPrefix(name, "$libdir/"))
+			return !exists(path) && !exists(path+".so")
+		}
+	}
+	return false
+}

@@ -1,0 +1,141 @@
+package postgresql
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/picket-ha/picket/resources/process"
+)
+
+const ctlCluster = "/usr/bin/pg_ctlcluster"
+
+// layout describes where a node keeps the programs and files of a PostgreSQL cluster.
+type layout struct {
+	// debian is set if Debian's postgresql-common creates and starts the cluster.
+	debian bool
+	binDir string
+	// configDir contains postgresql.conf. It may be the data directory.
+	configDir string
+	// defaultDataDir is the data directory, unless postgresql.conf sets data_directory.
+	defaultDataDir string
+	// picketDir contains picket's own files. It is never inside the data directory, so that they are neither copied
+	// into backups nor replaced by a resynchronization.
+	picketDir string
+	// unit is the systemd unit with which the distribution would run the cluster.
+	unit string
+}
+
+// detectLayout returns the layout for the given options. An existing cluster decides; without one, the installed
+// packages do. root is the root of the file system.
+func detectLayout(o options, root string) layout {
+	has := func(path string) bool { return exists(filepath.Join(root, path)) }
+	debianBin, pgdgBin := fmt.Sprintf("/usr/lib/postgresql/%d/bin", o.Version), fmt.Sprintf("/usr/pgsql-%d/bin", o.Version)
+	debianConfig := fmt.Sprintf("/etc/postgresql/%d/%s", o.Version, o.Name)
+
+	l := layout{binDir: o.BinDir, configDir: o.ConfigDir, defaultDataDir: o.DataDir, unit: o.pgdgUnit()}
+	for _, dir := range []string{debianBin, pgdgBin, "/usr/bin"} {
+		if l.binDir == "" && has(dir+"/postgres") {
+			l.binDir = dir
+		}
+	}
+	l.binDir = cmp.Or(l.binDir, debianBin)
+	redHatBase := fmt.Sprintf("/var/lib/pgsql/%d/", o.Version)
+	if l.binDir == "/usr/bin" { // Red Hat's own packages install only one version.
+		redHatBase, l.unit = "/var/lib/pgsql/", "postgresql.service"
+	}
+	redHatData := redHatBase + o.Name
+	if o.Name == "main" && !has(redHatData) && !has(redHatData+".picket") { // Each distribution has its name for the default cluster.
+		redHatData = redHatBase + "data"
+	}
+	isDebianData := o.DataDir == "" ||
+		filepath.Clean(readConfigFiles(filepath.Join(root, debianConfig, "postgresql.conf")).values()["data_directory"]) == o.DataDir
+	switch {
+	case l.configDir != "":
+	case isDebianData && has(debianConfig+"/postgresql.conf"):
+		l.configDir = debianConfig
+	case o.DataDir != "":
+		l.configDir = o.DataDir
+	case l.binDir != debianBin || has(redHatData) || has(redHatData+".picket"):
+		l.configDir, l.defaultDataDir = redHatData, redHatData
+	default:
+		l.configDir = debianConfig
+	}
+	if l.configDir == debianConfig {
+		l.debian, l.unit = isDebianData && l.binDir == debianBin, o.debianUnit()
+	}
+	if l.picketDir = l.configDir; l.defaultDataDir != "" && isInside(l.configDir, l.defaultDataDir) {
+		l.picketDir = l.defaultDataDir + ".picket"
+	}
+	return l
+}
+
+// isInside reports whether path is dir or lies below it.
+func isInside(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
+
+func (l layout) programPath(name string) string { return filepath.Join(l.binDir, name) }
+
+// stderrLog returns the file that receives the server's standard error.
+func (p instanceConfig) stderrLog() string {
+	if p.debian {
+		return fmt.Sprintf("/var/log/postgresql/postgresql-%d-%s.log", p.Version, p.Name)
+	}
+	return filepath.Join(p.picketDir, "server.log")
+}
+
+// serverCommand returns the command line that becomes the postmaster, with the given settings as options. Their values
+// must not need quoting, because pg_ctlcluster passes them through a shell.
+func (s *diskState) serverCommand(overrides settings) []string {
+	var flags []string
+	for _, name := range overrides.names() {
+		flags = append(flags, "-c", name+"="+overrides[name])
+	}
+	if s.debian {
+		argv := []string{ctlCluster, "--foreground", "--stdlog"}
+		if len(flags) > 0 {
+			argv = append(argv, "-o", strings.Join(flags, " "))
+		}
+		return append(argv, strconv.Itoa(s.Version), s.Name, "start")
+	}
+	return append(asPostgres("/bin/sh", "-c", `umask 077; exec "$@" </dev/null >>"$0" 2>&1`, s.stderrLog(), s.programPath("postgres"),
+		"-D", s.configDir, "-c", "config_file="+s.configDir+"/postgresql.conf", "-c", "data_directory="+s.dataDir), flags...)
+}
+
+// stopAdvice returns the command with which an operator stops a server that picket does not manage.
+func (s *diskState) stopAdvice() string {
+	if s.debian {
+		return fmt.Sprintf("pg_ctlcluster %d %s stop", s.Version, s.Name)
+	}
+	return fmt.Sprintf("runuser -u postgres -- %s -D %s stop", s.programPath("pg_ctl"), s.dataDir)
+}
+
+// lacksCluster reports whether the node has no PostgreSQL cluster of this name, not even an empty one.
+func (s *diskState) lacksCluster() bool {
+	return s.dataDir == "" || !s.debian && s.control.system == "" && s.hasNoUserData()
+}
+
+// rotatedLogSettings gives a cluster that picket creates a week of logs, because nothing rotates stderrLog.
+const rotatedLogSettings = "logging_collector = on\nlog_filename = 'postgresql-%a.log'\nlog_truncate_on_rotation = on\n"
+
+// createPostgresCluster creates an empty PostgreSQL cluster on a node that has none.
+func (s *diskState) createPostgresCluster(ctx context.Context, port string) error {
+	if s.debian {
+		_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_createcluster"},
+			"/usr/bin/pg_createcluster", "--start-conf=manual", "--port="+port, strconv.Itoa(s.Version), s.Name)
+		return errors.Join(err, s.load(ctx))
+	}
+	if err := makePostgresDir(s.dataDir, 0o700); err != nil {
+		return err
+	}
+	_ = os.Remove(filepath.Join(s.dataDir, "lost+found")) // initdb requires an empty directory, and reports one that is not.
+	_, err := s.runAsPostgres(ctx, s.id, s.programPath("initdb"), "--pgdata", s.dataDir, "--auth-local=peer", "--auth-host=scram-sha-256")
+	if err == nil {
+		err = appendFileIn(s.dataDir, "postgresql.conf", rotatedLogSettings)
+	}
+	return errors.Join(err, s.load(ctx))
+}

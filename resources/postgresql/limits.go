@@ -1,0 +1,149 @@
+package postgresql
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/resources"
+)
+
+// limits maps the parameters of limitDefaults to values.
+type limits map[string]int64
+
+// limitDefaults lists the parameters that must be at least as high on a standby as on its primary, with their
+// default values.
+var limitDefaults = limits{
+	"max_connections":           100,
+	"max_locks_per_transaction": 64,
+	"max_prepared_transactions": 0,
+	"max_replication_slots":     10,
+	"max_wal_senders":           10,
+	"max_worker_processes":      8,
+}
+
+const (
+	// requestLimits asks a node for its wantedLimits.
+	requestLimits = "limits"
+	// limitsTimeout limits that request, which delays a restart of the primary.
+	limitsTimeout = time.Second
+)
+
+// minimumLimit returns the lowest value of a limit that picket runs a server with.
+func minimumLimit(name string) int64 {
+	if name == "max_wal_senders" || name == "max_replication_slots" {
+		return limitDefaults[name]
+	}
+	return 0
+}
+
+// configuredLimit returns the value that the configuration files give a limit.
+func (s *diskState) configuredLimit(name string) int64 {
+	if n, err := strconv.ParseInt(s.localSettings[name], 0, 64); err == nil {
+		return n
+	}
+	return limitDefaults[name]
+}
+
+// wantedLimits returns the limits that this node would use if it were alone.
+func (s *diskState) wantedLimits() limits {
+	l := limits{}
+	for name := range limitDefaults {
+		l[name] = max(s.configuredLimit(name), minimumLimit(name))
+	}
+	// A server does not start with more slots or prepared transactions on disk than it has room for.
+	for name, dir := range map[string]string{"max_replication_slots": "pg_replslot", "max_prepared_transactions": "pg_twophase"} {
+		entries, _ := os.ReadDir(filepath.Join(s.dataDir, dir))
+		l[name] = max(l[name], int64(len(entries)))
+	}
+	return l
+}
+
+// standbyLimits returns the limits with which the server can start as a hot standby and follow its primary.
+func (s *diskState) standbyLimits() limits {
+	l := s.wantedLimits()
+	for name := range l {
+		l[name] = max(l[name], parseInt(s.rec.Settings[name]), parseInt(s.control.limits[name]))
+	}
+	return l
+}
+
+// limitOptions returns the command-line settings that give a server the limits l. The command line takes precedence over
+// every file, so the user's own lines can stay where they are, and take effect as soon as that is possible.
+func (s *diskState) limitOptions(l limits) settings {
+	options := settings{}
+	for name, value := range l {
+		if value != s.configuredLimit(name) {
+			options[name] = strconv.FormatInt(value, 10)
+		}
+	}
+	return options
+}
+
+// lowerLimits returns l with each limit lowered to the highest value that any node wants. wanted has an element for each
+// node, which is nil if the node did not respond. Only the limits in declared are known to be the same on such a node.
+func lowerLimits(l limits, wanted []limits, declared []string) limits {
+	out := maps.Clone(l)
+	for name := range l {
+		var highest int64
+		for _, w := range wanted {
+			if w == nil && !slices.Contains(declared, name) {
+				highest = l[name]
+			}
+			highest = max(highest, w[name])
+		}
+		out[name] = min(l[name], highest)
+	}
+	return out
+}
+
+// loweredLimits returns the limits for a promotion if any are lower than a hot standby's, and otherwise nil. Only the
+// previous primary lowers its limits, because the additional restart would delay a failover.
+func (d *Database) loweredLimits(ctx context.Context, v resources.View) limits {
+	current, wanted := d.standbyLimits(), []limits{d.wantedLimits()}
+	if d.rec.PrimaryEpoch == 0 || d.rec.PrimaryEpoch != d.rec.Epoch || maps.Equal(current, wanted[0]) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, limitsTimeout)
+	defer cancel()
+	wanted = append(wanted, askOtherNodes[limits](ctx, d.cluster, v, requestLimits)...)
+	if l := lowerLimits(current, wanted, d.applied.Parameters.names()); !maps.Equal(l, current) {
+		return l
+	}
+	return nil
+}
+
+// startWithLoweredLimits starts the server for an immediate promotion. It is still a standby, but PostgreSQL compares the
+// limits with those in pg_control only if hot_standby is on (CheckRequiredParameterValues in xlog.c).
+func (d *Database) startWithLoweredLimits(ctx context.Context, l limits) error {
+	d.disconnect()
+	options := settings{}
+	for name, value := range l {
+		options[name] = strconv.FormatInt(value, 10)
+	}
+	if err := cmp.Or(d.createStandbySignal(), d.updateRecord(func(r *replicaRecord) {
+		r.Settings = settings{}
+		maps.Copy(r.Settings, d.rec.Settings)
+		maps.Copy(r.Settings, options)
+	})); err != nil {
+		return err
+	}
+	options["hot_standby"] = "off"
+	return d.startServerWith(ctx, options)
+}
+
+// hasInsufficientLimits reports whether the standby has replayed a limit that is higher than its own. It then pauses its
+// replay until it is restarted.
+func (d *Database) hasInsufficientLimits(ctx context.Context, st serverStatus) bool {
+	if !st.paused || d.refreshControlData(ctx) != nil {
+		return false
+	}
+	rows, _ := d.query(ctx, "select name, setting from pg_settings where name in ('"+strings.Join(d.control.limits.names(), "', '")+"')")
+	return slices.ContainsFunc(rows, func(r []string) bool { return parseInt(r[1]) < parseInt(d.control.limits[r[0]]) })
+}

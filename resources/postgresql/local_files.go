@@ -1,0 +1,103 @@
+package postgresql
+
+import (
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// pg_rewind and pg_basebackup replace every file in the data directory with the primary's, including the node's own
+// configuration and certificates. Those are therefore saved beforehand and put back afterward.
+
+// savedFilesName, in picketDir, holds the saved files while unfinishedFile exists.
+const savedFilesName = "picket-saved-files.json"
+
+// savedFile is a regular file, or a symbolic link if Target is set.
+type savedFile struct {
+	Content []byte `json:"content,omitempty"`
+	Target  string `json:"target,omitempty"`
+}
+
+// localFiles lists the node's configuration files that are inside the data directory, relative to it.
+func (s *diskState) localFiles() (names []string) {
+	for _, pattern := range []string{"*.conf", "*.crt", "*.key", "*.pem", "*.crl"} {
+		found, _ := fs.Glob(os.DirFS(s.dataDir), pattern) // The patterns are valid.
+		names = append(names, found...)
+	}
+	paths := slices.Clone(s.files.paths)
+	for _, name := range []string{"hba_file", "ident_file", "ssl_cert_file", "ssl_key_file", "ssl_ca_file", "ssl_crl_file", "krb_server_keyfile"} {
+		paths = append(paths, resolvePath(s.dataDir, s.localSettings[name]))
+	}
+	for _, path := range paths {
+		dir, _ := filepath.EvalSymlinks(filepath.Dir(path))
+		if name, ok := strings.CutPrefix(filepath.Join(dir, filepath.Base(path)), s.dataDir+"/"); ok && exists(path) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// saveLocalFiles saves the files of localFiles, unless an interrupted resynchronization has already done so.
+func (s *diskState) saveLocalFiles() error {
+	if err := s.makePicketDir(); err != nil || s.hasUnfinishedResync() {
+		return err
+	}
+	s.readSettings()
+	files := map[string]savedFile{}
+	for _, name := range s.localFiles() {
+		if target, err := os.Readlink(filepath.Join(s.dataDir, name)); err == nil {
+			files[name] = savedFile{Target: target}
+			continue
+		}
+		text, err := readFileIn(s.dataDir, name)
+		if err != nil {
+			return err
+		}
+		// A node on which ALTER SYSTEM was never used is better served by the primary's settings.
+		if name != autoConfFile || len(settings{}.addFromText(text)) > 0 {
+			files[name] = savedFile{Content: []byte(text)}
+		}
+	}
+	b, err := json.Marshal(files)
+	if err == nil {
+		_, err = writeFileIn(s.picketDir, savedFilesName, string(b), 0o600)
+	}
+	return err
+}
+
+// restoreLocalFiles puts the saved files back into the data directory.
+func (s *diskState) restoreLocalFiles() error {
+	text, err := readFileIn(s.picketDir, savedFilesName)
+	if err != nil || text == "" {
+		return err
+	}
+	files, err := decodeJSON[map[string]savedFile]([]byte(text))
+	if err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(s.dataDir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	for name, f := range files {
+		if err := root.RemoveAll(name); err != nil { // This also refuses a name that leads out of the directory.
+			return err
+		}
+		if err = makePostgresDir(filepath.Dir(filepath.Join(s.dataDir, name)), 0o700); err != nil {
+			return err
+		}
+		if f.Target != "" {
+			err = root.Symlink(f.Target, name)
+		} else {
+			_, err = writeFileIn(s.dataDir, name, string(f.Content), 0o600)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
 )
 
 const (
@@ -21,6 +22,9 @@ const (
 	lagPollTimeout  = time.Second
 	// minCheckLifetime is the shortest time for which the result of a replica's check remains valid.
 	minCheckLifetime = 3 * time.Second
+	// maxLagAge is how long a primary repeats its latest measurement if it cannot take another. A health check that hangs
+	// keeps the reconciler from the replica, and the healthy standbys must not drop out each time.
+	maxLagAge = 30 * time.Second
 )
 
 // checkLifetime returns how long the result of a check describes the replica. It allows for two checks that are late.
@@ -33,6 +37,22 @@ type lagReport struct {
 	// ValidFor is how long the report may be used. The requester counts it from when it sent the request, so that a delayed
 	// response does not last longer.
 	ValidFor time.Duration `json:"valid_for"`
+}
+
+// lagMeasurement is what a primary knew about the other replicas at a check that began at the time at.
+type lagMeasurement struct {
+	at          time.Duration
+	epoch       ids.Epoch
+	bytes       map[ids.Node]int64
+	synchronous bool
+}
+
+// recordCheck stores the result of a check. It keeps the previous measurement if the check could not take one.
+func (m *localReplica) recordCheck(status resources.ReplicaStatus, epoch ids.Epoch, began, until time.Duration) {
+	m.lastStatus, m.checkedUntil = status, until
+	if status.Primary && (status.Lag != nil || status.Is == state.CopyReady) {
+		m.measured = lagMeasurement{began, epoch, status.Lag, status.Synchronous}
+	}
 }
 
 // Health describes this node's replica of a resource for the health endpoint. It never waits for the replica.
@@ -104,13 +124,15 @@ func (r *Replicas) handleLag(_ context.Context, c cluster.Call) ([]byte, error) 
 	r.mu.Lock()
 	rec := r.reconcilers[id]
 	r.mu.Unlock()
-	if rec != nil {
+	if g := s.Group(s.GroupOf(id)); rec != nil && g != nil {
 		m := rec.snapshot()
-		until := min(m.checkBeganAt+checkLifetime(m.conf), r.opts.Serving().Group(s.GroupOf(id)).Until)
-		bytes, known := m.lastStatus.Lag[c.From]
-		if left := until - r.opts.Clock(); known && left > 0 && m.lastStatus.Primary {
+		until := min(m.measured.at+max(maxLagAge, checkLifetime(m.conf)), r.opts.Serving().Group(g.Name).Until)
+		bytes, known := m.measured.bytes[c.From]
+		// Nothing is written while the primary restarts, unless an operator has promoted another replica by hand.
+		applies := m.measured.epoch == g.Epoch && (m.lastStatus.Primary || !s.IsUnmanaged(g))
+		if left := until - r.opts.Clock(); known && left > 0 && applies {
 			x := s.Replica(id)
-			return json.Marshal(lagReport{bytes, m.lastStatus.Synchronous && x != nil && slices.Contains(x.Complete, c.From), left})
+			return json.Marshal(lagReport{bytes, m.measured.synchronous && x != nil && slices.Contains(x.Complete, c.From), left})
 		}
 	}
 	return nil, fmt.Errorf("%s does not know the lag of %s", r.opts.Cluster.Self(), c.From)

@@ -63,6 +63,24 @@ func TestLagReportEndsWithTheLease(t *testing.T) {
 	})
 }
 
+// TestLagReportOutlastsAHungCheck checks that a primary whose checks hang keeps reporting the lag, but not forever.
+func TestLagReportOutlastsAHungCheck(t *testing.T) {
+	runScenario(t, func(w *testEnv) {
+		if err := w.grant("n1").Start(w.t.Context(), 1, false); err != nil {
+			w.t.Fatal(err)
+		}
+		synctest.Wait()
+		w.replicas.opts.Serving = func() *core.Serving { return &core.Serving{Groups: []core.ServedGroup{{Name: "db", Until: time.Hour}}} }
+		w.replica.locked(func() { w.replica.hangs = true })
+		for second := range 40 {
+			if _, err := w.replicas.handleLag(w.t.Context(), cluster.Call{From: "n2", Body: []byte(testResource)}); (err == nil) != (second < 30) {
+				w.t.Fatalf("after %d seconds, the error is %v", second, err)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
 // TestLagReportCountsFromTheRequest checks that neither a slow response nor a failed request extends a report.
 func TestLagReportCountsFromTheRequest(t *testing.T) {
 	runScenario(t, func(w *testEnv) {

@@ -56,9 +56,10 @@ type localReplica struct {
 	lastStatus        resources.ReplicaStatus
 	halted, passive   bool
 	laterClones       []ids.Resource // the clones that start after this one
-	// checkBeganAt is when the check that produced lastStatus began, and checkedUntil is when its result is outdated.
-	// checkedUntil is zero once the replica is being stopped or demoted.
-	checkBeganAt, checkedUntil time.Duration
+	// checkedUntil is when lastStatus is outdated. It is zero once the replica is being stopped or demoted.
+	checkedUntil time.Duration
+	// measured is the latest measurement that this replica took as a primary.
+	measured lagMeasurement
 	// lag is the primary's latest report on this replica, which is valid until lagUntil.
 	lag      lagReport
 	lagUntil time.Duration
@@ -182,7 +183,7 @@ func (rec *reconciler) reconcile(ctx context.Context) time.Duration {
 		return retryDelay
 	}
 	until := rec.opts.Clock() + checkLifetime(p.Config) + p.Config.MonitorTimeout
-	rec.update(func(m *localReplica) { m.lastStatus, m.checkBeganAt, m.checkedUntil = status, began, until })
+	rec.update(func(m *localReplica) { m.recordCheck(status, p.View.Epoch, began, until) })
 	unlock()
 	if err := rec.reportStatus(ctx, p, status); err != nil {
 		rec.opts.Log.Debug("failed to record the state of a replica in the Raft log; will retry", "resource", rec.id, "err", err)

@@ -76,8 +76,9 @@ type ReplicaStatus struct {
 // ReplicaProgress is the part of a ReplicaStatus that changes too often to be written to the Raft log. Other
 // nodes request it when they need it.
 type ReplicaProgress struct {
-	Progress string             `json:"progress,omitempty"`
-	Lag      map[ids.Node]int64 `json:"lag,omitempty"`
+	Progress  string             `json:"progress,omitempty"`
+	Lag       map[ids.Node]int64 `json:"lag,omitempty"`
+	Unapplied int64              `json:"unapplied,omitempty"`
 }
 
 // View is what the Raft log says about a replicated resource, as seen from the node Self.

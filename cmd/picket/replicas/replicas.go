@@ -235,7 +235,7 @@ func (r *Replicas) localProgress() map[ids.Resource]resources.ReplicaProgress {
 	out := map[ids.Resource]resources.ReplicaProgress{}
 	for _, rec := range r.allReconcilers() {
 		c := rec.snapshot().lastStatus
-		out[rec.id] = resources.ReplicaProgress{Progress: c.Progress, Lag: c.Lag}
+		out[rec.id] = resources.ReplicaProgress{Progress: c.Progress, Lag: c.Lag, Unapplied: c.Unapplied}
 	}
 	return out
 }

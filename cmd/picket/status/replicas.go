@@ -86,6 +86,9 @@ func (l ReplicaProgressByNode) addToGroups(groups []control.GroupStatus) {
 	}
 }
 
+// minShownBacklog is the smallest replay backlog, in bytes, that the status mentions. A busy replica always has a little.
+const minShownBacklog = 64 << 10
+
 // addToReplicas adds to each replica its progress, which the replica's own node reports, and its lag, which the
 // primary reports.
 func (l ReplicaProgressByNode) addToReplicas(replicas []control.CopyStatus) {
@@ -99,6 +102,9 @@ func (l ReplicaProgressByNode) addToReplicas(replicas []control.CopyStatus) {
 		}
 		if c.LagBytes != nil && *c.LagBytes > 0 {
 			c.Text = joinClauses(c.Text, "lags by "+state.FormatBytes(*c.LagBytes))
+		}
+		if backlog := l[n][r].Unapplied; backlog >= minShownBacklog && !c.Primary {
+			c.Text = joinClauses(c.Text, "has "+state.FormatBytes(backlog)+" to replay")
 		}
 		c.Progress = l[n][r].Progress
 		c.Text = joinClauses(c.Text, c.Progress)

@@ -33,6 +33,8 @@ const (
 // roleConfig holds the configuration that differs between a primary and a standby.
 type roleConfig struct {
 	syncStandbys []ids.Node
+	// slotStandbys lists the nodes that the consumers of failover slots wait for.
+	slotStandbys []ids.Node
 	// upstream is the value of primary_conninfo.
 	upstream     string
 	primaryRules map[string][]string // by file name; nil keeps the rules copied earlier
@@ -49,6 +51,7 @@ func (d *Database) managedSettings(v resources.View, r roleConfig) settings {
 	if set["synchronous_standby_names"] = ""; d.MaxLoss == 0 {
 		set["synchronous_standby_names"] = formatStandbyNames(r.syncStandbys)
 	}
+	d.addLogicalSettings(set, v, r)
 	return set
 }
 

@@ -27,6 +27,7 @@ type Database struct {
 	lastProbeAt time.Time // when Monitor last opened a new connection
 	warnings    string    // the last result of replicaWarnings
 	monitors    monitors
+	slots       slotState
 	// snapshot is a copy of the diskState at the last Tend or Halt, for use by Answer.
 	snapshot atomic.Pointer[diskState]
 	// restartInEpoch is the epoch in which an operator has requested a restart of the standby, or 0.
@@ -37,6 +38,7 @@ type Database struct {
 	primarySnapshot     atomic.Pointer[primarySnapshot]
 	promotionCheckpoint *task[int64] // the first checkpoint after a promotion
 	monitorFailed       bool         // the latest health check failed
+	subscriptions       subscriptionCheck
 
 	// The following fields are used on a standby. standbySnapshot is a copy of the diskState at the last Tend,
 	// for use by Answer.
@@ -85,6 +87,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	}
 	st := d.queryStatus(ctx)
 	d.applyDeclared(ctx, v, st)
+	slotsObserved := d.observeSlots(ctx, st)
 	c := readyStatus()
 	switch {
 	case !st.primary:
@@ -97,9 +100,9 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	}
 	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
 	size, free := diskSpace(d.dataDir)
-	c.Conditions = d.pollConditions(v, st)
+	c.Conditions = slices.Concat(d.pollConditions(v, st), d.tendSlots(ctx, v, st, slotsObserved), d.subscriptionConditions(ctx, v, st))
 	if d.warnings = replicaWarnings(d.warnings, st, size, free, d.monitors.configuration.result.own.MissingLocales); c.Is == state.CopyReady {
-		c.Why = d.warnings
+		c.Why = d.withSlotWarning(d.warnings)
 	}
 	return c
 }

@@ -132,7 +132,7 @@ var validationMessage = regexp.MustCompile(`(?m)(?:LOG|HINT|DETAIL):  (.*?)(?: i
 // validateParameters returns the reason why this node's server would not start with the given parameters, or "" if it
 // finds none. err is set if the check itself failed. It does not touch the server or its files.
 func (s *diskState) validateParameters(ctx context.Context, parameters settings) (problem string, err error) {
-	if len(parameters) == 0 {
+	if len(parameters) == 0 && len(s.logicalSlotsOnDisk()) == 0 { // A slot may depend on a wal_level that has been removed.
 		return "", nil
 	}
 	dir, err := os.MkdirTemp("", "picket-postgresql-")
@@ -173,6 +173,9 @@ func (s *diskState) startupProblem(all settings) string {
 				return fmt.Sprintf("%s names the library %s, which is not installed", name, library)
 			}
 		}
+	}
+	if slots := s.logicalSlotsOnDisk(); len(slots) > 0 && !s.hasLogicalWAL(all) {
+		return "wal_level must be logical until you drop the replication slots " + strings.Join(slots, ", ")
 	}
 	if canonicalValue(all["ssl"]) == "on" && s.control.system != "" {
 		for _, file := range []string{cmp.Or(all["ssl_cert_file"], "server.crt"), cmp.Or(all["ssl_key_file"], "server.key"), all["ssl_ca_file"]} {

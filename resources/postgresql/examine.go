@@ -33,15 +33,16 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	if path := d.unmanagedRulesFile(); path != "" {
 		return &resources.Obstacle{Text: fmt.Sprintf("picket cannot add its access rules to %s: move the file to %s", path, d.configDir)}
 	}
-	if !d.isRunningPrimary() || d.hasNoUserData() || d.rec.System != "" {
-		return nil
+	var notes []string
+	var err error
+	if d.isRunningPrimary() && !d.hasNoUserData() && d.rec.System == "" {
+		notes, err = d.adoptionSideEffects(ctx)
 	}
-	notes, err := d.adoptionSideEffects(ctx)
 	if err != nil {
 		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in through the Unix socket (%v): "+
 			"add 'local all postgres peer' as the first line of %s/pg_hba.conf", err, d.configDir)}
 	}
-	if len(notes) == 0 {
+	if notes = append(notes, d.subscriptionNotes(ctx)...); len(notes) == 0 {
 		return nil
 	}
 	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true}
@@ -95,7 +96,7 @@ func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err
 	note(len(overrides) > 0, "picket will override "+joinOverrides(overrides))
 	note(!d.debian && exists("/etc/systemd/system/multi-user.target.wants/"+d.unit),
 		"picket starts the server from now on, so run on each node: systemctl disable "+d.unit)
-	return notes, nil
+	return append(notes, d.slotAdoptionNotes(ctx)...), nil
 }
 
 // settingsNeedingRestart returns a comma-separated list of the running server's settings that prevent

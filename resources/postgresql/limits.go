@@ -134,8 +134,29 @@ func (d *Database) startWithLoweredLimits(ctx context.Context, l limits) error {
 	})); err != nil {
 		return err
 	}
-	options["hot_standby"] = "off"
+	if d.Version < standbyDecodingVersion || len(d.logicalSlotsOnDisk()) == 0 {
+		options["hot_standby"] = "off"
+	} else if err := d.recordLimits(ctx, options); err != nil {
+		return err
+	}
 	return d.startServerWith(ctx, options)
+}
+
+// recordLimits writes the previous primary's new limits to pg_control by running it in single-user mode, in which no client can
+// connect. A standby with a logical slot does not start with hot_standby off (RestoreSlotFromDisk in slot.c).
+func (d *Database) recordLimits(ctx context.Context, options settings) error {
+	if err := d.stopServer(ctx); err != nil {
+		return err
+	}
+	argv := []string{d.programPath("postgres"), "--single", "-D", d.configDir, "-c", "data_directory=" + d.dataDir}
+	for _, name := range options.names() {
+		argv = append(argv, "-c", name+"="+options[name])
+	}
+	err := removeFileIn(d.dataDir, "standby.signal")
+	if err == nil {
+		_, err = d.runAsPostgres(ctx, d.id, append(argv, "postgres")...)
+	}
+	return cmp.Or(err, d.createStandbySignal(), d.refreshControlData(ctx))
 }
 
 // hasInsufficientLimits reports whether the standby has replayed a limit that is higher than its own. It then pauses its

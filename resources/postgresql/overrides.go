@@ -31,7 +31,7 @@ func (s *diskState) findOverrides(managed settings) (list []Override) {
 	maps.Copy(all, raised)
 	for _, name := range all.names() {
 		a := s.files.last(name)
-		if a.name == "" || !all.contradicts(name, a.value) {
+		if a.name == "" || !all.contradicts(name, a.value) || name == standbySlotsParameter { // picket only adds to that list.
 			continue
 		}
 		why := "replication requires another value"

@@ -98,6 +98,20 @@ func (m *testNode) Ask(ctx context.Context, to ids.Node, args ...string) (string
 	return out, err
 }
 
+func (m *testNode) SetAttribute(_ context.Context, n ids.Node, name string, _ bool, value *string) error {
+	m.p.mu.Lock()
+	defer m.p.mu.Unlock()
+	for _, o := range []*testNode{m.p.a, m.p.b} { // Unlike in a real cluster, the resource has another ID on each node.
+		name := strings.Replace(name, string(m.db.id), string(o.db.id), 1)
+		list := slices.DeleteFunc(slices.Clone(m.p.view.Attributes), func(a state.Attribute) bool { return a.Node == n && a.Name == name })
+		if value != nil {
+			list = append(list, state.Attribute{Node: n, Name: name, Value: *value})
+		}
+		m.p.view.Attributes = list
+	}
+	return nil
+}
+
 func (m *testNode) Wake() {}
 
 func (m *testNode) Tell(why reason.Reason) {
@@ -250,7 +264,7 @@ func (p *testPair) awaitInSync() {
 	p.tendUntil("both have all", func() bool {
 		v := p.a.View()
 		owner := map[ids.Node]*testNode{"a": p.a, "b": p.b}[v.Owner]
-		streams := "select count(*) from pg_stat_replication where state = 'streaming'"
+		streams := "select count(*) from pg_stat_replication where state = 'streaming' and usename = '" + remoteRole + "'"
 		if owner.db.MaxLoss == 0 {
 			streams += " and sync_state = 'sync'"
 		}

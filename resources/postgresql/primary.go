@@ -134,7 +134,8 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 			names = append(names, p.Name)
 		}
 	}
-	if err := d.configure(v, roleConfig{syncStandbys: names}); err != nil {
+	d.prepareSlotsForPromotion(ctx, v, st)
+	if err := d.configure(v, roleConfig{syncStandbys: names, slotStandbys: withInSyncStandbys(names, d.cluster.View())}); err != nil {
 		return err
 	}
 	var err error
@@ -238,6 +239,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 			return nil
 		}
 	}
+	defer d.dismissConsumers(ctx).stop()
 	d.disconnect()
 	promotedExternally := !d.rec.Promoted && d.isRunningPrimary()
 	if d.isManaged() {

@@ -35,6 +35,8 @@ type replicaRecord struct {
 	Promoted bool `json:"promoted"`
 	// HandingOver is set once a demotion has begun that must end with excludeStandbysLackingWAL.
 	HandingOver bool `json:"handing_over,omitempty"`
+	// AbandonedSlots lists the user's slots that were unused on the standby, until a promotion has reported them.
+	AbandonedSlots []string `json:"abandoned_slots,omitempty"`
 	// Settings holds the primary's values of limitDefaults and inheritedSettings.
 	Settings settings `json:"settings"`
 	// WAL is the target of pg_wal if that is a symbolic link. It is saved because an in-place reinitialization

@@ -47,6 +47,7 @@ var requestHandlers = map[string]requestHandler{
 		r.disk.readSettings()
 		return r.disk.wantedLimits(), nil
 	}},
+	RequestAcknowledgeSlot: {operatorOnly: true, args: 1, handle: (*Database).acknowledgeSlot},
 	RequestCheckpoint: {operatorOnly: true, handle: func(_ *Database, ctx context.Context, r request) (any, error) {
 		return r.disk.checkpointAndSelect(ctx, "0")
 	}},

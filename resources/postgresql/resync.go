@@ -204,6 +204,7 @@ func (m *resyncJob) guardDataOverwrite(change func() error) error {
 			return err
 		}
 	}
+	defer m.reportOverwrittenSlots(m.slotsOnDisk())
 	if err := change(); err != nil {
 		return err
 	}

@@ -139,6 +139,9 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 	if _, set := s.localSettings["max_slot_wal_keep_size"]; !set { // picket's default depends on the size of the disk.
 		r.Details.Exempt = append(r.Details.Exempt, "max_slot_wal_keep_size")
 	}
+	if _, set := s.localSettings["wal_receiver_timeout"]; !set { // picket's default depends on the role.
+		r.Details.Exempt = append(r.Details.Exempt, "wal_receiver_timeout")
+	}
 	for _, row := range query(valuesQuery) {
 		name, value := row[0], row[1]
 		if secretParameter.MatchString(name) && value != "" {

@@ -186,6 +186,9 @@ func (d *Database) configureStandby(v resources.View, o *primaryInfo) error {
 	for _, p := range otherNodes(v) {
 		r.syncStandbys = append(r.syncStandbys, p.Name)
 	}
+	if d.rec.Promoted { // The server may be a primary that is shutting down.
+		r.slotStandbys = r.syncStandbys
+	}
 	if o != nil {
 		r.primaryRules = o.Rules
 	}

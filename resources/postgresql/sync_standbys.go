@@ -94,6 +94,10 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 	if err != nil {
 		return failedStatus(err)
 	}
+	awaited, waits, err := d.queryAwaitedStandbys(ctx, peers, active)
+	if err != nil {
+		return failedStatus(err)
+	}
 	d.primarySnapshot.Store(&primarySnapshot{d.diskState, v.Epoch, senders})
 	c := readyStatus()
 	c.Lag, c.Synchronous = map[ids.Node]int64{}, d.MaxLoss == 0
@@ -105,7 +109,7 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 			c.Lag[p.Name] = max(position-s.flushed, 0)
 		}
 		why, caughtUp := w.evaluate(p, s, position, d.MaxLoss, time.Now())
-		named := slices.Contains(active, p.Name)
+		named := slices.Contains(awaited, p.Name)
 		if !named {
 			w.barrier.stop()
 			w.barrier = nil
@@ -124,7 +128,7 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 			}
 		case counts || caughtUp:
 			names = append(names, p.Name)
-			if !p.Complete && (d.MaxLoss > 0 && caughtUp || named && d.hasAllEarlierCommits(w, s)) {
+			if !p.Complete && (!waits && caughtUp || named && d.hasAllEarlierCommits(w, s)) {
 				toInclude = append(toInclude, p.Name)
 			}
 		}
@@ -134,10 +138,11 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 			d.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0)
 		}
 	}
+	slotStandbys := withInSyncStandbys(names, d.cluster.View())
 	if d.MaxLoss > 0 {
 		names = nil
 	}
-	if err = d.configure(v, roleConfig{syncStandbys: names}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
+	if err = d.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
 		if err = d.awaitSyncStandbyConfig(ctx, names); err == nil {
 			d.cluster.Wake()
 		}
@@ -230,6 +235,8 @@ func (d *Database) reconcileSlots(ctx context.Context, peers []resources.Peer) (
 func (d *Database) resetPrimaryState() {
 	d.primarySnapshot.Store(nil)
 	d.promotionCheckpoint.stop()
+	d.slots.ledgerWrite.stop()
+	d.slots.ledgerWrite = nil
 	for _, w := range d.trackers {
 		w.barrier.stop()
 	}

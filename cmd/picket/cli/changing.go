@@ -48,6 +48,7 @@ var changingCommands = []string{
 	"picket node remove",
 	"picket node standby",
 	"picket node undrain",
+	"picket postgresql acknowledge-slots",
 	"picket postgresql restart",
 	"picket reload",
 	"picket shadow end",

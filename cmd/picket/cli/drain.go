@@ -57,7 +57,9 @@ because a group could not run elsewhere or somebody undrained the node.`,
 				return err
 			}
 			d.status, d.operate = r.client().Status, r.client().Operate
+			slotWarnings := r.warnOfSlotLoss(cmd.Context(), d.op)
 			a, code, err := d.run(cmd.Context())
+			a.Warnings = append(a.Warnings, slotWarnings...)
 			r.changed = a.Changed
 			if code != 0 {
 				r.printedError = err

@@ -20,6 +20,7 @@ func (r *runner) postgresqlCommand() *cobra.Command {
 	return parentCommand("postgresql", "act", "Inspect and maintain a replicated PostgreSQL database",
 		r.postgresqlStatusCommand(),
 		r.postgresqlRestartCommand(),
+		r.postgresqlAcknowledgeSlotsCommand(),
 	)
 }
 

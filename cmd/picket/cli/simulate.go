@@ -59,6 +59,7 @@ same result; 1 otherwise.`,
 			if err := r.printResult(asJSON, f, renderForecast(f)); err != nil {
 				return err
 			}
+			r.warnOfForecastSlotLoss(cmd.Context(), f)
 			if len(f.Down) > 0 {
 				return exitCode(control.ExitDegraded)
 			}

@@ -70,10 +70,12 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 					return err
 				}
 			}
+			slotWarnings := r.warnOfSlotLoss(cmd.Context(), op)
 			a, err := r.sendOperation(cmd, op)
 			if err != nil {
 				return err
 			}
+			a.Warnings = append(a.Warnings, slotWarnings...)
 			text, note := a.Text, ""
 			if l.Show != nil {
 				text, note = l.Show(a)

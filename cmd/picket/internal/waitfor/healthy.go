@@ -14,12 +14,14 @@ var standingWarnings = []reason.Code{
 	// The design of the cluster.
 	reason.TooFewVoters, reason.FenceNoDevice, reason.FenceTrusted, reason.WatchdogAny, reason.WatchdogSoft,
 	reason.WatchdogVirtual, reason.WatchdogCloses, reason.WatchdogSystemd, reason.WatchdogUnverified, reason.WatchdogUnarmed,
+	reason.DatabaseSubscriptionAsync,
 	// An operator's requests.
 	reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.GroupUnmanaged, reason.DrainHeldLong,
 	// Past events.
 	reason.RestartedHere, reason.LinkFlaps, reason.LoopLate, reason.FilesRewritten, reason.CopyEnded, reason.ConfigRolledBack,
+	reason.DatabaseSlotLost, reason.DatabaseSlotStale,
 	// Problems that affect neither the services nor failover.
-	reason.AlertsFail, reason.CAEnding, reason.ClockSkew, reason.ListenerFails,
+	reason.AlertsFail, reason.CAEnding, reason.ClockSkew, reason.ListenerFails, reason.DatabaseSlotAbandoned,
 }
 
 // Healthy is the condition that every node is online and votes, the witness vote is available, every group is in

@@ -1,0 +1,227 @@
+package postgresql
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// The first PostgreSQL versions with logical decoding on a standby, and with failover slots.
+const standbyDecodingVersion, failoverSlotsVersion = 16, 17
+
+// userSlot is a replication slot that picket has not created.
+type userSlot struct {
+	name, database, plugin string
+	// synced is set for a copy of a primary's slot, and stays set after a promotion. Such a copy is temporary until it is usable.
+	logical, temporary, failover, synced bool
+	// invalid is set if the WAL or the catalog rows that the slot needs have been removed.
+	invalid bool
+	// pid is the process that is using the slot, or 0.
+	pid int
+	// position is the LSN that the consumer has confirmed, or "" if the slot has never reserved WAL.
+	position string
+	// retained is the size of the WAL that the slot needs, and limit the size at which it is invalidated, or 0.
+	retained, limit int64
+}
+
+// tableSyncSlot matches the slots that a subscription creates and drops by itself while it copies a table.
+var tableSyncSlot = regexp.MustCompile(`^pg_\d+_sync_\d+_\d+$`)
+
+// isLasting reports whether a consumer expects to find the slot when it reconnects.
+func (s userSlot) isLasting() bool { return !s.temporary && !tableSyncSlot.MatchString(s.name) }
+
+type userSlots []userSlot
+
+func (l userSlots) find(name string) (userSlot, bool) {
+	if i := slices.IndexFunc(l, func(s userSlot) bool { return s.name == name }); i >= 0 {
+		return l[i], true
+	}
+	return userSlot{}, false
+}
+
+// names returns the names of the slots that satisfy match.
+func (l userSlots) names(match func(userSlot) bool) (names []string) {
+	for _, s := range l {
+		if match(s) {
+			names = append(names, s.name)
+		}
+	}
+	return names
+}
+
+// queryFunc is Database.query or diskState.psql.
+type queryFunc func(ctx context.Context, sql string) ([][]string, error)
+
+func queryUserSlots(ctx context.Context, query queryFunc, version int) (slots userSlots, err error) {
+	// The extension pg_failover_slots maintains copies of logical slots, which must not be taken for abandoned ones.
+	const extension = `slot_type = 'logical' and current_setting('shared_preload_libraries') ~ 'pg_failover_slots'`
+	flags := extension + ", " + extension
+	if version >= failoverSlotsVersion {
+		flags = "failover, synced or " + extension
+	}
+	rows, err := query(ctx, `select slot_name, slot_type = 'logical', temporary, `+flags+`, wal_status = 'lost', active_pid,
+		coalesce(confirmed_flush_lsn, restart_lsn), head - restart_lsn, head - restart_lsn + safe_wal_size, plugin, database
+		from pg_replication_slots, (select case when not pg_is_in_recovery() then pg_current_wal_lsn() end) w (head)
+		where not (`+ownSlotsCondition+`) order by 1`)
+	for _, r := range rows {
+		if len(r) >= 12 { // psql returns a short row for an empty result.
+			slots = append(slots, userSlot{
+				name: r[0], logical: r[1] == "t", temporary: r[2] == "t", failover: r[3] == "t", synced: r[4] == "t", invalid: r[5] == "t",
+				pid: int(parseInt(r[6])), position: r[7], retained: parseInt(r[8]), limit: parseInt(r[9]), plugin: r[10], database: r[11],
+			})
+		}
+	}
+	return slots, err
+}
+
+// slotsOnDisk returns the name and the type of the user's persistent slots, without querying the server.
+func (s *diskState) slotsOnDisk() (slots userSlots) {
+	const database, persistency, end = 80, 84, 88 // offsets in ReplicationSlotOnDisk (slot.c)
+	entries, _ := os.ReadDir(filepath.Join(s.dataDir, "pg_replslot"))
+	for _, e := range entries {
+		text, _ := readFileIn(s.dataDir, filepath.Join("pg_replslot", e.Name(), "state")) // The slot may just have been dropped.
+		if b := []byte(text); len(b) >= end && binary.NativeEndian.Uint32(b[persistency:]) == 0 {
+			if logical := binary.NativeEndian.Uint32(b[database:]) != 0; logical || !strings.HasPrefix(e.Name(), "picket_") {
+				slots = append(slots, userSlot{name: e.Name(), logical: logical})
+			}
+		}
+	}
+	return slots
+}
+
+func (s *diskState) logicalSlotsOnDisk() []string {
+	return s.slotsOnDisk().names(func(s userSlot) bool { return s.logical })
+}
+
+// slotState is what a replica remembers about the user's slots across calls of Tend.
+type slotState struct {
+	// local is the result of the latest successful query.
+	local userSlots
+	// promptedAt is when picket last acted to speed up the synchronization.
+	promptedAt time.Time
+
+	// The following fields are used on a primary.
+	lagging     []string
+	ledgerWrite *task[struct{}]
+	writtenAt   time.Time
+
+	// The following fields are used on a standby. usedAt is nil unless it follows another node.
+	usedAt       map[string]time.Time
+	workerSeenAt time.Time // when the synchronization worker was last running or not expected to run
+	pendingSince time.Time // since when a copy has been temporary
+	lacksCopies  bool
+}
+
+// observeSlots updates d.slots.local. Tend calls it before it writes the configuration, which depends on the result.
+func (d *Database) observeSlots(ctx context.Context, st serverStatus) (ok bool) {
+	if !st.isResponsive() || d.node.Shadow {
+		return false
+	}
+	slots, err := queryUserSlots(ctx, d.query, d.Version)
+	if err != nil {
+		return false
+	}
+	for _, s := range slots {
+		if old, _ := d.slots.local.find(s.name); d.slots.usedAt != nil && (s.pid != 0 || s.position != old.position) {
+			d.slots.usedAt[s.name] = time.Now()
+		}
+	}
+	d.slots.local = slots
+	return true
+}
+
+// findings maps the code of a condition to the items that it lists.
+type findings map[reason.Code][]string
+
+// tendSlots looks after the user's slots, and returns the conditions that concern them. observed is the result of observeSlots.
+func (d *Database) tendSlots(ctx context.Context, v resources.View, st serverStatus, observed bool) (out []reason.Reason) {
+	var found findings
+	switch {
+	case d.node.Shadow:
+	case !st.primary:
+		found = d.tendStandbySlots(ctx, v, st, observed)
+	case v.Owner == v.Self && d.rec.Epoch == v.Epoch:
+		d.slots.usedAt, d.slots.lacksCopies = nil, false
+		if observed {
+			d.updateLedger(v.Epoch)
+			d.promptSlotAdvance(ctx, v)
+		}
+		d.slots.lagging = laggingSlots(d.slots.local, d.slots.lagging)
+		found = d.primarySlotFindings(v)
+	}
+	for _, code := range []reason.Code{reason.DatabaseSlotLost, reason.DatabaseSlotStale, reason.DatabaseSlotInvalid, reason.DatabaseSlotLags,
+		reason.DatabaseSlotNotSynced, reason.DatabaseSlotAbandoned, reason.DatabaseSlotAtRisk} {
+		if len(found[code]) > 0 {
+			out = append(out, d.newReason(v, code, "slots", strings.Join(found[code], ", ")))
+		}
+	}
+	return out
+}
+
+func (d *Database) primarySlotFindings(v resources.View) findings {
+	found, obstacle := d.readLedger(v).findings(), d.slotSyncObstacle()
+	if v.Format < slotLedgerFormat {
+		obstacle = "the upgrade of picket has not been finalized"
+	}
+	found[reason.DatabaseSlotInvalid] = d.slots.local.names(func(s userSlot) bool { return s.invalid })
+	if len(v.Nodes) > 1 {
+		found[reason.DatabaseSlotAtRisk] = slotsAtRisk(d.slots.local, d.Version, obstacle)
+	}
+	for _, name := range d.slots.lagging {
+		s, _ := d.slots.local.find(name)
+		found[reason.DatabaseSlotLags] = append(found[reason.DatabaseSlotLags],
+			fmt.Sprintf("%s (%s of %s)", name, state.FormatBytes(s.retained), state.FormatBytes(s.limit)))
+	}
+	return found
+}
+
+// slotsAtRisk lists the slots of a primary that no standby copies, grouped by the cause. obstacle says why failover slots
+// are not copied either, or is "".
+func slotsAtRisk(slots userSlots, version int, obstacle string) (list []string) {
+	add := func(why string, match func(userSlot) bool) {
+		if names := slots.names(func(s userSlot) bool { return s.isLasting() && !s.invalid && match(s) }); len(names) > 0 && why != "" {
+			list = append(list, strings.Join(names, ", ")+" ("+why+")")
+		}
+	}
+	why := "created without the failover option"
+	if version < failoverSlotsVersion {
+		why = fmt.Sprintf("PostgreSQL %d cannot synchronize logical slots", version)
+	}
+	add(why, func(s userSlot) bool { return s.logical && !s.failover })
+	add(obstacle, func(s userSlot) bool { return s.failover })
+	add("physical slots are not synchronized", func(s userSlot) bool { return !s.logical })
+	return list
+}
+
+// laggingSlots lists the slots that have used three quarters of max_slot_wal_keep_size. A slot in previous stays listed
+// until it is down to half.
+func laggingSlots(slots userSlots, previous []string) []string {
+	return slots.names(func(s userSlot) bool {
+		return !s.invalid && !s.temporary && s.limit > 0 && (s.retained > s.limit/4*3 || s.retained > s.limit/2 && slices.Contains(previous, s.name))
+	})
+}
+
+// slotAdoptionNotes describes what taking over the running primary means for its slots.
+func (d *Database) slotAdoptionNotes(ctx context.Context) (notes []string) {
+	slots, _ := queryUserSlots(ctx, d.psql, d.Version) // The caller has reported a failure to log in.
+	if list := slotsAtRisk(slots, d.Version, d.slotSyncObstacle()); len(list) > 0 {
+		notes = append(notes, "a switchover or failover would lose the replication slots "+strings.Join(list, ", "))
+	}
+	size, _ := diskSpace(d.dataDir)
+	limit := requiredSettings(d.localSettings, nil, d.MaxLoss, size)["max_slot_wal_keep_size"]
+	if names := slots.names(userSlot.isLasting); len(names) > 0 && limit != "" && d.declared.Parameters["max_slot_wal_keep_size"] == "" {
+		notes = append(notes, fmt.Sprintf("unless you set max_slot_wal_keep_size, the slots %s will be invalidated if they lag by more than %s",
+			strings.Join(names, ", "), limit))
+	}
+	return notes
+}

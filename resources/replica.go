@@ -58,6 +58,9 @@ type ReplicaStatus struct {
 	// Position is the end of the replica's data, if that can be compared with other replicas. Like Score, it is
 	// needed while the group has no owner.
 	Position state.Position
+	// Detached is the response to View.Deposed. It is set if the replica confirms no further write of that primary, even
+	// after a restart of the service, the daemon or the machine.
+	Detached bool
 	// Progress describes, for operators, how far the replica has caught up.
 	Progress string
 	// Lag is the number of bytes that each other node lacks, as far as the primary knows.
@@ -94,6 +97,9 @@ type View struct {
 	Owner   ids.Node
 	Epoch   ids.Epoch
 	Leaving bool
+	// Deposed is set once the cluster has begun to end the ownership without the owner's cooperation. A standby must
+	// then stop replicating from the owner, and report ReplicaStatus.Detached.
+	Deposed bool
 	// Founded is set once the log has an in-sync set for the resource. Until then, no replica may be
 	// overwritten or demoted.
 	Founded bool

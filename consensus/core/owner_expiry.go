@@ -83,7 +83,8 @@ func hasExpiringResource(l *localGroup) bool {
 
 // endsByExpiry reports whether the group has an expiring resource, and every resource that it may be running
 // either expires or is harmless. A failover of such a group does not need this machine to be down.
+// A primary that is fenced by replication does not count as harmless here, because it serves outdated data until it stops.
 func endsByExpiry(l *localGroup) bool {
-	persists := func(r state.ResourceConfig) bool { _, ok := r.ExpiresAfter(); return !ok }
+	persists := func(r state.ResourceConfig) bool { _, ok := r.ExpiresAfter(); return !ok || r.IsFencedByReplication() }
 	return hasExpiringResource(l) && !slices.ContainsFunc(l.held, persists) && !slices.ContainsFunc(l.dropped, persists)
 }

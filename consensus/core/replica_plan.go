@@ -102,6 +102,13 @@ func (p ReplicaPlan) MustDemote(c resources.ReplicaStatus) bool {
 	return c.Primary && p.Config.Copies == state.Promoted && v.Founded && v.Owner != v.Self && !v.Passive && !p.willAdopt()
 }
 
+// IsFormerPrimary reports whether a primary on this node is expected although the node does not own the group, because
+// its standbys have fenced it and it has not reported since.
+func (p ReplicaPlan) IsFormerPrimary() bool {
+	c, g := p.View.Node(p.View.Self).Copy, p.state.Group(p.View.Group)
+	return p.Config.IsFencedByReplication() && c.Primary && g != nil && c.After != g.LastEpoch
+}
+
 // willAdopt reports whether this node's running primary is about to be adopted, because an operator has chosen
 // its data or because it ran here before the group was managed.
 func (p ReplicaPlan) willAdopt() bool {
@@ -155,6 +162,9 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 	}
 	if x := s.Replica(p.id); x != nil && x.Version == 0 {
 		w.Origin = c.Origin
+	}
+	if c.Detached && p.View.Deposed {
+		w.Detached = p.View.Epoch
 	}
 	w = w.Clipped()
 	was, x := now.LatestReplicaReport(p.id, self), now.Replica(p.id)

@@ -81,6 +81,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 	if h, _ := groupHoldingResource(s, id); h != nil {
 		v.Owner, v.Epoch = h.Owner.Node, h.Epoch
 		v.Leaving = h.Phase != state.PhaseGranted && h.Phase != state.PhaseStarted
+		v.Deposed = h.LapseAt != 0
 	}
 	v.Founded, v.Version, v.Accepted = x.Version != 0, x.Version, x.Accepted
 	// A group that was added in the stopped state may still be run by another cluster manager.

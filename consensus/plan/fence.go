@@ -53,7 +53,7 @@ func fenceIntentOps(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 		if x.lost && inc.Boot == x.node.Up.Boot {
 			why = x.lostReason
 		}
-		if why.IsZero() || isBootUnmanaged(s, inc) || reliesOnlyOnExpiry(s, inc) || x.mayReconnectAfterSharedOutage(s, f, v, inc) || x.isTCPBlockedSoleCandidate(s, f, v, inc) {
+		if why.IsZero() || isBootUnmanaged(s, inc) || reliesOnlyOnExpiry(s, f, v, inc) || x.mayReconnectAfterSharedOutage(s, f, v, inc) || x.isTCPBlockedSoleCandidate(s, f, v, inc) {
 			continue
 		}
 		ops = append(ops, Op{"intent/" + string(inc.Node) + "/" + string(inc.Boot), state.FenceIntent{Target: inc, Reason: why}})

@@ -94,6 +94,9 @@ func (w *world) reportReplica(gc state.GroupConfig, r state.ResourceConfig, n id
 	case c.Is == state.CopyStopped && !g.Stopped:
 		c.Is, c.Why = state.CopyReady, ""
 	}
+	if g.LapseAt != 0 && r.Copies == state.Promoted && n != g.Owner.Node && canDetach(&w.s, r.ID, n) {
+		c.Detached = g.Epoch
+	}
 	if g.Epoch == 0 && c.After != g.LastEpoch {
 		c.After, c.Score, c.Primary = g.LastEpoch, 0, false // The previous owner has demoted its replica.
 	}

@@ -33,7 +33,7 @@ func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.LapseAt != 0 {
-			if age := f.lapseAge(g.Name); age >= g.LapseFor && age >= unawareOwnerWait(s, g) {
+			if age := f.lapseAge(g.Name); age >= g.LapseFor && age >= unawareOwnerWait(s, g) && s.UndetachedResource(g) == "" {
 				ops = append(ops, Op{"lapsed/" + string(g.Name),
 					state.Lapsed{Group: g.Name, Epoch: g.Epoch, At: g.LapseAt, Waited: age}})
 			}
@@ -51,7 +51,9 @@ func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 // permission to run the others twice, without any report from the owner. An owner that has not applied that entry relies on
 // its whole lease. The result is zero if the owner has started one of the expiring resources.
 func unawareOwnerWait(s state.State, g *state.Group) time.Duration {
-	isKnown := func(r state.ResourceConfig) bool { return r.RenewalLifetime() > 0 && g.FindAdded(r.ID) == nil }
+	isKnown := func(r state.ResourceConfig) bool {
+		return r.IsFencedByReplication() || r.RenewalLifetime() > 0 && g.FindAdded(r.ID) == nil
+	}
 	if slices.ContainsFunc(g.Held, isKnown) || !slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.Twice }) {
 		return 0
 	}
@@ -65,6 +67,9 @@ func addressLapseReason(s state.State, f Facts, v nodeViews, g *state.Group) rea
 	if _, ok := g.ExpiresAfter(); !ok || !s.FormatEnabled(7) || s.IsUnmanaged(g) {
 		return reason.Reason{}
 	}
+	if g.IsFencedByReplication() {
+		return detachReason(s, f, v, g)
+	}
 	x := v.get(g.Owner.Node)
 	if x != nil && x.lost && g.Owner.SameBoot(x.node.Up) {
 		return x.lostReason
@@ -77,8 +82,11 @@ func addressLapseReason(s state.State, f Facts, v nodeViews, g *state.Group) rea
 
 // reliesOnlyOnExpiry reports whether fencing a boot is unnecessary, because everything that it owns expires
 // automatically and its node has no fence device that could provide proof sooner.
-func reliesOnlyOnExpiry(s state.State, inc ids.Incarnation) bool {
+func reliesOnlyOnExpiry(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
 	nc := s.Config.Node(inc.Node)
+	if needsFenceDespiteStandbys(s, f, v, inc) {
+		return false
+	}
 	return s.FormatEnabled(7) && (nc == nil || len(nc.Fence) == 0) && s.OwnsOnlyExpiringGroups(inc.Node, inc.Boot)
 }
 

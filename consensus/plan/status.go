@@ -46,6 +46,9 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 		return p.unownedStatus(&s, f, v)
 	}
 	owner := string(g.Owner.Node)
+	if why := detachWaitReason(s, f, v, g); !why.IsZero() {
+		return "held", why
+	}
 	if g.LapseAt != 0 {
 		return "held", lapseWaitReason(f, g)
 	}

@@ -32,7 +32,7 @@ func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarna
 		if g.Epoch == 0 || !g.Owner.SameBoot(inc) {
 			continue
 		}
-		if _, lapses := g.ExpiresAfter(); lapses && s.FormatEnabled(7) {
+		if _, lapses := g.ExpiresAfter(); lapses && s.FormatEnabled(7) && !g.IsFencedByReplication() {
 			continue // Address expiry ends the ownership without fencing.
 		}
 		if why := stopFailureReason(s, f, g); !why.IsZero() && fenceExemptionReason(s, f, v, g) == "" {

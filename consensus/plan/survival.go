@@ -67,7 +67,7 @@ func simulateNodeLoss(s state.State, f Facts, a Assumptions) Survival {
 // reasonWithoutNode returns the reason why the group would not be served, leaving out the verdict on node n.
 // The forecast only assumed that n has failed, so its statements about n are not true of the real node.
 func (gv *GroupView) reasonWithoutNode(n ids.Node) reason.Reason {
-	if gv.Reason.Code != reason.NoCandidate && gv.Reason.Code != reason.WaitsForNewer {
+	if !slices.Contains([]reason.Code{reason.NoCandidate, reason.WaitsForNewer, reason.NoStandbyProof}, gv.Reason.Code) {
 		return gv.Reason
 	}
 	rest := slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == n })

@@ -138,6 +138,7 @@ const (
 	ProvenHuman       Code = "PROVEN_BY_HUMAN"
 	ProvenWatchdog    Code = "PROVEN_WATCHDOG"
 	ProvenLapsed      Code = "PROVEN_EXPIRED"
+	ProvenDetached    Code = "PROVEN_DETACHED"
 	CannotStartThere  Code = "CANNOT_START_THERE"
 	NodesApart        Code = "NODES_APART"
 	LinkDead          Code = "LINK_DEAD"
@@ -172,6 +173,8 @@ const (
 	WatchdogContradicted Code = "WATCHDOG_CONTRADICTED"
 	WaitsForWatchdog     Code = "WAITS_FOR_WATCHDOG"
 	WaitsForLapse        Code = "WAITS_FOR_EXPIRY"
+	WaitsForDetach       Code = "WAITS_FOR_DETACH"
+	NoStandbyProof       Code = "NO_STANDBY_PROOF"
 )
 
 // Codes for the diagnosis of links.

@@ -153,8 +153,11 @@ func (m *machine) runningResources() []ids.Resource {
 // checkStart checks a start at the moment at which it takes effect, against what runs on the other machines and
 // against the committed log. cur is the resource's existing instance on this machine, if any.
 func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
+	if w.isFormerPrimary(a.Request.Resource, a.Request.Epoch) {
+		return // A paused daemon can finish a promotion late. Rule 28 covers that primary too.
+	}
 	for _, o := range w.machines {
-		if o != p.m && o.isOn() && o.running[a.Request.Resource] != nil {
+		if run := o.running[a.Request.Resource]; o != p.m && o.isOn() && run != nil && !w.isFormerPrimary(a.Request.Resource, run.epoch) {
 			w.violationf("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
 		}
 	}

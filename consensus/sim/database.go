@@ -70,6 +70,8 @@ type database struct {
 	unlabelled bool
 	// lastInSyncAt is the last time at which the committed log had the node in the in-sync set.
 	lastInSyncAt time.Duration
+	// ignoresDetachUntil is the time until which the server keeps replicating although it was told to detach.
+	ignoresDetachUntil time.Duration
 
 	dbServer
 }

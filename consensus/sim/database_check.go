@@ -25,6 +25,8 @@ type clients struct {
 	switchover ids.Epoch
 	demotedBy  *process
 	drained    bool
+	// writtenAtLapse holds the value of written at the moment at which each epoch lapsed.
+	writtenAtLapse map[ids.Epoch]int
 }
 
 type acknowledgement struct {
@@ -34,6 +36,7 @@ type acknowledgement struct {
 
 func (w *World) recordAcknowledgement(x write) {
 	w.stats.Acknowledged++
+	w.checkFormerPrimaryAcknowledgement(x)
 	w.clients.mustSurvive, w.clients.lastAcknowledgedAt = append(w.clients.mustSurvive, acknowledgement{x, w.now}), w.now
 }
 
@@ -54,7 +57,7 @@ func (w *World) checkDatabasePromotion(p *process) {
 	w.stats.Promotions++
 	for _, o := range w.machines {
 		switch other := o.db.primary; {
-		case o == m || other == nil:
+		case o == m || other == nil || w.hasLapsed(other.epoch):
 		case !other.byHand:
 			w.violationf("TWO PRIMARIES: %s is promoted while %s is the primary", m.name, o.name)
 		case m.db.primary == nil && reportsPrimary(&p.raft.st, o):

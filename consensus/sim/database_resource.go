@@ -26,10 +26,15 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 	if db.damage != "" && db.primary == nil && v.Node(v.Self).Complete && v.Accepted > db.damagedAt {
 		db.damage = "" // An operator has accepted this data with accept-loss.
 	}
-	if db.primary == nil && !v.Passive {
+	detached := false
+	switch {
+	case db.primary != nil || v.Passive:
+	case !v.Deposed:
 		m.followPrimary(v)
+	case m.w.now >= db.ignoresDetachUntil:
+		db.upstream, db.copying, detached = nil, false, true
 	}
-	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data))}
+	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data)), Detached: detached}
 	if n := len(db.data); !db.unlabelled && db.damage == "" {
 		c.Position.Offset = int64(n) + 1
 		if n > 0 {
@@ -136,7 +141,12 @@ func (p *process) promote(a core.Run) string {
 	if db.damage != "" || db.hung || db.unmounted {
 		return "its data is not usable"
 	}
-	m.w.checkDatabasePromotion(p)
+	if m.w.opt.Detach && plan.View.Epoch != a.Request.Epoch {
+		return "its ownership has ended"
+	}
+	if !m.w.hasLapsed(a.Request.Epoch) {
+		m.w.checkDatabasePromotion(p)
+	}
 	m.stopBeingPrimary()
 	primary := m.becomePrimary(a.Request.Epoch, false)
 	for _, n := range plan.View.Nodes {

@@ -38,19 +38,23 @@ func (w *World) addAddressExpiry(c *state.Config) {
 			c.Nodes[i].Fence = nil
 		}
 	}
-	if !w.ledger.head.FormatEnabled(7) {
+	if !w.ledger.head.FormatEnabled(7) && !w.opt.Detach {
 		return
 	}
 	for i := range c.Groups {
 		g := &c.Groups[i]
 		if slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
-			return r.IP == nil && (r.Filesystem == nil || !w.opt.Reserved)
+			return r.IP == nil && (r.Filesystem == nil || !w.opt.Reserved) && (r.ID != dataResource || !w.opt.Detach)
 		}) {
 			continue
 		}
 		g.Resources = slices.Clone(g.Resources)
 		for j := range g.Resources {
 			r := &g.Resources[j]
+			if r.ID == dataResource {
+				r.ProofLife = c.Timing.AddressLifetime()
+				continue
+			}
 			if r.IP == nil {
 				fs := *r.Filesystem
 				fs.Reserve, fs.ReserveLife = true, c.Timing.AddressLifetime()
@@ -201,16 +205,17 @@ func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done 
 }
 
 // checkLapsed checks a Lapsed entry, which ends an ownership without a report from the owner. No resource of
-// the group may still run there, except on a reserved disk.
+// the group may still run there, except on a reserved disk, or a database whose acknowledgements are checked instead.
 func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	w.stats.ByExpiry++
 	g := old.Group(name)
+	w.recordDatabaseLapse(g)
 	m := w.machine(g.Owner.Node)
 	if !m.isOn() || m.boot != g.Owner.Boot {
 		return
 	}
 	for _, r := range m.runningResources() {
-		if m.running[r].group == name && m.running[r].epoch <= g.Epoch && !m.running[r].reserved {
+		if m.running[r].group == name && m.running[r].epoch <= g.Epoch && !m.running[r].reserved && !w.isFormerPrimary(r, m.running[r].epoch) {
 			w.violationf("[%d] the addresses of %s count as expired on %s, and %s is there", index, name, m.name, r)
 		}
 	}

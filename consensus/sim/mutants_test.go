@@ -30,6 +30,8 @@ const (
 	// caughtByReplicas runs TestReplicas in mutant.seeds random worlds of each size. Scripted scenarios do not
 	// count. A mutant whose name starts with "replicas on two nodes" runs only in two-node worlds.
 	caughtByReplicas testSuite = "replicas"
+	// caughtByDetach runs TestFencingByReplication in mutant.seeds worlds.
+	caughtByDetach testSuite = "detach"
 	// caughtByDivergence runs the tests with a corrupted node.
 	caughtByDivergence testSuite = "divergence"
 	// caughtByConfirmation runs the tests of configurations with a time limit.
@@ -157,5 +159,5 @@ func TestMutantsFollowTheSource(t *testing.T) {
 }
 
 // allMutants lists the mutants that TestMutants runs.
-var allMutants = slices.Concat(safetyMutants, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
+var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
 	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, clientCheckMutants)

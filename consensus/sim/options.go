@@ -101,6 +101,8 @@ type Options struct {
 	// Replicas adds a replicated database to the first group, with clients that write to it. Its replication is
 	// synchronous unless Async is set.
 	Replicas, Async bool
+	// Detach gives the database's group 'proof: replication'. It requires Replicas and Expiry, and excludes Async.
+	Detach bool
 	// Operator adds an operator who follows the advice of status, and who also uses the dangerous commands.
 	Operator bool
 	// Confirm adds configurations that are rolled back unless the operator confirms them in time.

@@ -26,6 +26,8 @@ type Stats struct {
 	// Lapsed counts the addresses that a kernel removed, and ByExpiry the ownerships that ended through address
 	// expiry.
 	Lapsed, ByExpiry int
+	// FormerPrimaries counts the primaries that were still running when their ownership lapsed.
+	FormerPrimaries int
 	// ShutOut counts mounted file systems whose disk was taken over by another owner.
 	ShutOut int
 	// Woken counts machines that resumed from hibernation. Unseen counts running machines that were powered off

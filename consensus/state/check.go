@@ -288,6 +288,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 	v = append(v, checkStepConfirmation(old, new, cmd)...)
 	v = append(v, checkStepClaims(old, new, cmd)...)
 	v = append(v, checkStepReplicas(old, new, cmd)...)
+	v = append(v, checkStepDetached(&old, &new, cmd)...)
 	return append(append(v, checkStepNodes(old, new, cmd)...), checkStepWatchdogs(old, new, cmd)...)
 }
 

@@ -10,6 +10,7 @@ import (
 
 // Lapse begins address expiry for a group whose owner is unreachable or cannot stop it. Lease renewals no
 // longer extend the group's addresses in that epoch, and an owner that applies the entry stops the group.
+// With 'proof: replication', the entry also makes the standbys detach from the owner (rule 28).
 type Lapse struct {
 	Group ids.Group     `json:"group"`
 	Epoch ids.Epoch     `json:"epoch"`
@@ -28,6 +29,9 @@ func (cmd Lapse) apply(c applyContext) Result {
 	if !ok {
 		return refuse(reason.RefusedEvidence, "node", string(g.Owner.Node), "why",
 			"some resources of group "+string(cmd.Group)+" that it may be running do not expire automatically")
+	}
+	if r := c.s.ResourceWithoutStandby(g); r != "" {
+		return refuse(reason.RefusedEvidence, "node", string(g.Owner.Node), "why", "it has the only in-sync replica of "+string(r))
 	}
 	if r := c.requireManaged(g); !r.OK() {
 		return r

@@ -27,8 +27,15 @@ func (cmd Lapsed) apply(c applyContext) Result {
 	if why := cmd.whyUnproven(g); why != "" {
 		return refuse(reason.RefusedEvidence, "node", string(g.Owner.Node), "why", why)
 	}
+	if r := c.s.UndetachedResource(g); r != "" {
+		return refuse(reason.RefusedEvidence, "node", string(g.Owner.Node), "why", "no in-sync standby of "+string(r)+" has detached from it")
+	}
 	r := reason.New(reason.ProvenLapsed, "what", g.DescribeExpiring(), "group", string(g.Name), "node", string(g.Owner.Node),
 		"waited", formatDuration(cmd.Waited), "bound", formatDuration(g.LapseFor), "sum", g.LapseFormula())
+	for id := range g.ResourcesFencedByReplication() {
+		r = reason.New(reason.ProvenDetached, "what", g.DescribeExpiring(), "group", string(g.Name), "node", string(g.Owner.Node),
+			"resource", string(id), "standbys", JoinNodes(c.s.DetachedStandbys(g, id)), "waited", formatDuration(cmd.Waited))
+	}
 	c.endOwnership(c.mutableGroup(cmd.Group), r)
 	c.dropIfUnconfigured(cmd.Group)
 	c.reconcileHeldResources()

@@ -15,6 +15,9 @@ type ReplicaReport struct {
 
 func (cmd ReplicaReport) apply(c applyContext) Result {
 	report := cmd.Copy.Clipped()
+	if report.Detached != 0 && !c.formatEnabled(9) {
+		return Result{Refused: c.s.FormatNotEnabledReason("proof: replication", 9)}
+	}
 	if n := c.s.Node(report.Node); n == nil || n.Up.Boot != report.Boot {
 		return refuse(reason.RefusedStale, "node", clip(string(report.Node)))
 	}

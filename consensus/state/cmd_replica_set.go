@@ -37,6 +37,10 @@ func (cmd ReplicaSet) apply(c applyContext) Result {
 	if c.s.IsMarkedForFencing(cmd.Inc.Node, cmd.Inc.Boot) {
 		return refuse(reason.RefusedFenced, "node", string(cmd.Inc.Node))
 	}
+	// A deposed owner would remove the standbys that detach from it, and then no node could take over.
+	if g.LapseAt != 0 {
+		return refuse(reason.RefusedNotOwner, "node", string(cmd.Inc.Node), "group", string(g.Name), "epoch", itoa(uint64(cmd.Epoch)))
+	}
 	addsSelf := cmd.Complete && cmd.Node == cmd.Inc.Node && c.formatEnabled(9)
 	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node && !addsSelf {
 		return refuse(reason.RefusedUnknown, "what", "other node", "name", clip(string(cmd.Node)))

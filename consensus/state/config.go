@@ -214,6 +214,9 @@ type ResourceConfig struct {
 	Copies ReplicationMode `json:"copies,omitempty"`
 	// Twice is the operator's assertion that the resource holds no data and may run on two nodes at once.
 	Twice bool `json:"twice,omitempty"`
+	// ProofLife is Timing.AddressLifetime if the resource is a synchronous primary that its standbys can fence (rule 28,
+	// format 9), and otherwise 0. It limits how long the owner's health endpoint relies on one lease renewal.
+	ProofLife time.Duration `json:"proof_life,omitempty"`
 	// OnFail is the response to a failed health check, one of the OnFail constants. The value "" means
 	// OnFailRestart.
 	OnFail string `json:"on_fail,omitempty"`

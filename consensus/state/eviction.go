@@ -32,7 +32,8 @@ func (c applyContext) recordEviction(g *Group, why reason.Reason) {
 	case reason.CleanStop:
 		counts = 0
 	case reason.NoCarrier, reason.NicGone, reason.NicUnheard, reason.ReachesLess, reason.NoRoom, reason.MonitorFailed,
-		reason.LeaseLost, reason.ProvenOff, reason.ProvenRebooted, reason.ProvenWatchdog, reason.ProvenHuman, reason.ProvenLapsed:
+		reason.LeaseLost, reason.ProvenOff, reason.ProvenRebooted, reason.ProvenWatchdog, reason.ProvenHuman, reason.ProvenLapsed,
+		reason.ProvenDetached:
 	default:
 		return // The move was requested, or the group follows another group.
 	}

@@ -49,6 +49,7 @@ import (
 //
 //   - Replicas report to the leader in the same way as owners do, and report their position.
 //   - An owner can return to the in-sync set.
+//   - A synchronous primary can be fenced by a standby that detaches from it.
 //   - The log remembers when a node that joins again left that set.
 //   - A group is not granted while there is an unexpected primary.
 //   - A switchover of a replicated resource is attempted only once.
@@ -224,6 +225,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			if r.IsCheck() {
 				needs(9, "'checks'")
 			}
+			if r.ProofLife != 0 {
+				needs(9, "proof: replication")
+			}
 			if r.Copies != "" {
 				needs(8, "a replicated or cloned resource")
 			}
@@ -271,7 +275,7 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 	for i := range s.Replicas {
 		x := &s.Replicas[i]
 		if !s.FormatEnabled(9) && (slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
-			slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() })) {
+			slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() || c.Detached != 0 })) {
 			violate("format", "the replicas of %s have fields that require format 9", x.Resource)
 		}
 	}

@@ -23,8 +23,11 @@ func (t Timing) AddressLifetime() time.Duration {
 // ExpiresAfter returns how long after its last extension the resource is harmless, regardless of the state of
 // its owner. This applies to an address that the kernel removes and to a file system whose disk rejects the
 // former owner. The lifetime is 0 for a resource that may run on several nodes. For all other resources, ok is
-// false.
+// false. A primary that is fenced by replication has a lifetime too, but is harmless only if a standby has also detached.
 func (r ResourceConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
+	if r.IsFencedByReplication() {
+		return r.ProofLife, true
+	}
 	if t := r.RenewalLifetime(); r.IP != nil || r.Filesystem != nil {
 		return t, t > 0
 	}
@@ -113,6 +116,10 @@ func (s *State) OwnsOnlyExpiringGroups(n ids.Node, b ids.Boot) bool {
 func checkLifetime(g *GroupConfig, r *ResourceConfig) error {
 	var t time.Duration
 	switch {
+	case r.ProofLife != 0:
+		if t = r.ProofLife; r.Copies != Promoted || r.IP != nil || r.Filesystem != nil {
+			return fmt.Errorf("group %s: %s has no standbys that could fence it", g.Name, r.ID)
+		}
 	case r.IP != nil:
 		t = r.IP.Lifetime
 	case r.Filesystem != nil:

@@ -90,6 +90,8 @@ type Copy struct {
 	// Position is where the replica's data ended at that time, if the resource type can determine it (format
 	// 9).
 	Position Position `json:"position,omitzero"`
+	// Detached is the epoch of a deposed primary from which the replica will never again accept a write, or 0 (format 9).
+	Detached ids.Epoch `json:"detached,omitempty"`
 }
 
 // Position is the end of a replica's data. Unlike a score, it can be compared between replicas outside the in-sync set.

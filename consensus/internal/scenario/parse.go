@@ -116,7 +116,7 @@ func ExpandUUID(n string) string {
 //   - Any other word is a generic resource that holds data.
 //
 // The suffix ^ makes a resource eligible for failover by expiry: an address gets a lifetime, a file system gets
-// a disk reservation, and any other resource may run twice.
+// a disk reservation, a promoted resource is fenced by replication, and any other resource may run twice.
 func ParseResource(w string) state.ResourceConfig {
 	if w, ok := strings.CutSuffix(w, "^"); ok {
 		r := ParseResource(w)
@@ -125,6 +125,8 @@ func ParseResource(w string) state.ResourceConfig {
 			r.IP.Lifetime = 3 * time.Second
 		case r.Filesystem != nil:
 			r.Filesystem.Reserve, r.Filesystem.ReserveLife = true, 3*time.Second
+		case r.Copies == state.Promoted:
+			r.ProofLife = 3 * time.Second
 		default:
 			r.Twice = true
 		}

@@ -33,6 +33,7 @@ func parseReplicaCommand(s state.State, l *Line) state.Command {
 			Why:      l.Args["cause"],
 			Primary:  l.HasWord("primary"),
 			Origin:   l.Args["origin"],
+			Detached: ids.Epoch(l.Uint("detached", 0)),
 			After:    ids.Epoch(l.Uint("after", uint64(g.LastEpoch-g.Epoch))),
 			Score:    int64(l.Uint("score", 0)),
 			Position: state.Position{Epoch: ids.Epoch(l.Uint("written", 0)), Offset: int64(l.Uint("offset", 0))},

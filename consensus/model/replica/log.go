@@ -42,6 +42,10 @@ type logKey struct {
 	fencing  nodeSet // nodes that are marked for fencing
 	stray    nodeSet // nodes that have reported a primary since the newest grant
 	requests [maxDelayed]requestKey
+	// deposed is set after a Lapse. The two sets hold the nodes that report that they have detached from the current
+	// owner, and from an earlier one.
+	deposed                   bool
+	detached, detachedEarlier nodeSet
 }
 
 // A requestKey describes an Include or Exclude that is in flight.
@@ -93,6 +97,9 @@ const (
 	opSendInclude // the argument is the slot for the request
 	opSendExclude
 	opDeliver
+	opLapse
+	opLapsed
+	opReportDetached
 	numOps
 )
 
@@ -103,9 +110,10 @@ const (
 
 // A logGraph holds the log states that have been reached.
 type logGraph struct {
-	apply ApplyFunc
-	nodes int
-	known map[logKey]*logState
+	apply  ApplyFunc
+	nodes  int
+	detach bool
+	known  map[logKey]*logState
 }
 
 // transition returns the state that results from an operation on l, or nil if the log refuses the operation.
@@ -126,7 +134,7 @@ func (g *logGraph) transition(l *logState, o op, node, arg int) *logState {
 func (g *logGraph) intern(e *logEditor) *logState {
 	s := &e.state
 	group, replica := s.Group(Group), s.Replica(Resource)
-	key := logKey{owner: slices.Index(nodeNames[:], group.Owner.Node)}
+	key := logKey{owner: slices.Index(nodeNames[:], group.Owner.Node), deposed: group.LapseAt != 0}
 	for i, name := range nodeNames[:g.nodes] {
 		if slices.Contains(replica.Complete, name) {
 			key.inSync = key.inSync.with(i)
@@ -136,6 +144,13 @@ func (g *logGraph) intern(e *logEditor) *logState {
 		}
 		if c := s.LatestReplicaReport(Resource, name); c != nil && c.Primary && c.After == group.LastEpoch {
 			key.stray = key.stray.with(i)
+		}
+		switch c := s.LatestReplicaReport(Resource, name); {
+		case c == nil || c.Detached == 0:
+		case c.Detached == group.Epoch:
+			key.detached = key.detached.with(i)
+		default:
+			key.detachedEarlier = key.detachedEarlier.with(i)
 		}
 	}
 	for slot, r := range e.delayed {
@@ -169,6 +184,9 @@ func (g *logGraph) initial() (*logState, error) {
 			ID: Resource, Copies: state.Promoted, OCF: &state.OCFResource{Provider: "model", Agent: "database"},
 		}},
 	}}}
+	if g.detach {
+		config.Groups[0].Resources[0].ProofLife = timing.AddressLifetime()
+	}
 	for i, name := range nodeNames[:g.nodes] {
 		e.admit(i)
 		device := state.FenceDevice{ID: "bmc", Level: 1, IPMI: &state.IPMIOpts{Host: "bmc-" + string(name)}}
@@ -239,6 +257,12 @@ func (e *logEditor) applyOp(o op, i, arg int) {
 		e.delayed[arg] = e.inSyncSetCommand(name, o == opSendInclude)
 	case opDeliver:
 		e.commit(e.delayed[arg])
+	case opLapse:
+		e.commit(state.Lapse{Group: Group, Epoch: group.Epoch})
+	case opLapsed:
+		e.commit(state.Lapsed{Group: Group, Epoch: group.Epoch, At: group.LapseAt, Waited: group.LapseFor})
+	case opReportDetached:
+		e.report(i, resources.ReplicaStatus{Is: state.CopyReady, Detached: true})
 	}
 }
 

@@ -30,6 +30,7 @@ func (m *model) promotionSteps(w world) {
 	adopts := w.stray.has(o)
 	switch {
 	case w.lostDisks.has(o) && m.enforces(RefuseLostDisk),
+		w.former[o].running,
 		w.pendingExcludes != 0 && w.log.hasPendingInclude(),
 		!w.log.mayPromote && m.enforces(CheckOnRestart),
 		w.log.otherPrimary && !adopts && m.enforces(AwaitDemotion):
@@ -42,6 +43,7 @@ func (m *model) promotionSteps(w world) {
 		w.violation = LossySwitchover
 	}
 	w.stray, w.reported = w.stray.without(o), w.reported.without(o)
+	w.leaveFormerPrimaries(o)
 	w.role, w.primaryWrites = primary, w.disks[o]
 	w.acked, w.required = w.acked&w.primaryWrites, 0 // An asynchronous failover may lose writes.
 	if !m.Async && m.enforces(WaitFromPromotion) {
@@ -78,7 +80,7 @@ func (m *model) writeSteps(w world) {
 // replicationStep yields the world in which the disk of node i has exactly the primary's writes. That may require a
 // rewind or a full resynchronization.
 func (m *model) replicationStep(w world, i int) {
-	if w.stray.has(i) || w.disks[i] == w.primaryWrites && !w.lostDisks.has(i) {
+	if w.stray.has(i) || w.detached.has(i) || w.former[i].running || w.disks[i] == w.primaryWrites && !w.lostDisks.has(i) {
 		return
 	}
 	format := "%[1]s receives the primary's writes"
@@ -86,6 +88,7 @@ func (m *model) replicationStep(w world, i int) {
 		format = "the disk of %[1]s is replaced and resynchronized"
 	}
 	w.disks[i], w.lostDisks = w.primaryWrites, w.lostDisks.without(i)
+	w.leaveFormerPrimaries(i)
 	m.emit(w, format, i)
 }
 
@@ -101,6 +104,9 @@ func (m *model) includeSteps(w world, i int) {
 		w.lostDisks = w.lostDisks.without(i) // A mutant treats the stale disk as up to date.
 	} else if !m.Async {
 		if (w.lostDisks.has(i) || !w.disks[i].contains(w.acked)) && m.enforces(CatchUpFirst) {
+			return
+		}
+		if !w.disks[i].contains(w.pendingWrites()&w.primaryWrites) && m.enforces(CatchUpInherited) {
 			return
 		}
 		if m.enforces(WaitBeforeInclude) {

@@ -31,6 +31,14 @@ const (
 	CancelIncludes      Rule = "a demotion excludes the nodes whose Include is on its way, and a promotion waits for that"
 )
 
+// Further rules for fencing by replication (rule 28).
+const (
+	DetachBeforeReport Rule = "a standby stops receiving writes before it reports that it has detached"
+	StayDetached       Rule = "a detached standby does not follow that primary again after a restart"
+	KeepWaiting        Rule = "a former primary ignores later changes of the set"
+	CatchUpInherited   Rule = "the owner includes only a node with the unacknowledged writes that it has inherited"
+)
+
 // A Violation is a safety property that does not hold.
 type Violation uint8
 
@@ -41,6 +49,7 @@ const (
 	LostWrite
 	LossySwitchover
 	EmptySet
+	DeposedWrite
 )
 
 // String describes the violation.
@@ -51,6 +60,7 @@ func (v Violation) String() string {
 		LostWrite:       "a promoted replica lacks an acknowledged write",
 		LossySwitchover: "a switchover loses an acknowledged write",
 		EmptySet:        "the set is empty although no node was removed",
+		DeposedWrite:    "a former primary acknowledges a write that it accepted after its ownership had ended",
 	}[v]
 }
 
@@ -77,6 +87,8 @@ type Config struct {
 	Depth   int // length of a schedule; 0 for no limit
 	Async   bool
 	Faults  Faults
+	// Detach lets an ownership lapse while its primary keeps running (rule 28). It excludes Async and StrayPrimary.
+	Detach bool
 
 	Without Rule      // a rule to remove, if any
 	Apply   ApplyFunc // nil for state.Apply
@@ -103,7 +115,7 @@ func Check(c Config) (Result, error) {
 	if c.Depth == 0 {
 		c.Depth = search.Unlimited
 	}
-	logs := &logGraph{apply: c.Apply, nodes: c.Nodes, known: map[logKey]*logState{}}
+	logs := &logGraph{apply: c.Apply, nodes: c.Nodes, detach: c.Detach, known: map[logKey]*logState{}}
 	first, err := logs.initial()
 	if err != nil {
 		return Result{}, err

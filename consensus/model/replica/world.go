@@ -22,6 +22,8 @@ type world struct {
 	disks     [maxNodes]writeSet
 	lostDisks nodeSet // nodes whose disk is unusable, which their replica knows
 	stray     nodeSet // nodes whose replica is a primary that the cluster did not promote
+	detached  nodeSet // nodes that no longer receive writes from the owner
+	former    [maxNodes]formerPrimary
 
 	// The following fields are the state of the owner.
 	role            role
@@ -68,10 +70,16 @@ func (m *model) applyOp(w *world, o op, node, arg int) bool {
 func (m *model) allSteps(w world) {
 	if w.log.owner != noOwner {
 		m.ownerSteps(w)
+		if m.Detach {
+			m.lapseSteps(w)
+		}
 	}
 	for i := range m.Nodes {
 		m.ownershipSteps(w, i)
 		m.reportStep(w, i)
+		if w.former[i].running {
+			m.formerPrimarySteps(w, i)
+		}
 		if m.Faults&LostDisks != 0 {
 			m.diskSteps(w, i)
 		}
@@ -90,6 +98,7 @@ func (w *world) isPrimary(i int) bool { return w.log.owner == i && w.role == pri
 // resetOwner discards the state of the current owner.
 func (w *world) resetOwner() {
 	w.role, w.primaryWrites, w.awaited, w.pendingExcludes = standby, 0, 0, 0
+	w.detached = 0
 }
 
 // ownershipSteps yields the entries that a leader or an operator may propose for node i, regardless of what the
@@ -103,6 +112,9 @@ func (m *model) ownershipSteps(w world, i int) {
 	if next := w; m.applyOp(&next, opAccept, i, 0) {
 		next.acked &= w.disks[i]
 		next.required &= w.disks[i]
+		for j := range next.former {
+			next.former[j].pending &= w.disks[i]
+		}
 		m.emit(next, "the operator accepts the loss of what %[1]s lacks", i)
 	}
 	next := w
@@ -112,6 +124,7 @@ func (m *model) ownershipSteps(w world, i int) {
 			next.resetOwner()
 		}
 		next.stray, next.reported = w.stray.without(i), w.reported.without(i)
+		next.former[i] = formerPrimary{}
 		if m.applyOp(&next, opConfirmFence, i, 0) {
 			m.emit(next, "%[1]s is confirmed off and boots again", i)
 		}
@@ -172,6 +185,8 @@ func (m *model) diskSteps(w world, i int) {
 func (m *model) reinstallStep(w world, i int) {
 	w.disks[i], w.lostDisks = 0, w.lostDisks.without(i)
 	w.stray, w.reported = w.stray.without(i), w.reported.without(i)
+	w.former[i] = formerPrimary{}
+	w.leaveFormerPrimaries(i)
 	if m.applyOp(&w, opRejoin, i, 0) {
 		m.emit(w, "%[1]s is reinstalled and joins again", i)
 	}

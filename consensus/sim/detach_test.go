@@ -1,0 +1,64 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+)
+
+var detachRuns = flag.Int("detach-runs", byTier(8, 400), "how many worlds TestFencingByReplication runs")
+
+// detachWorldOptions returns the options of a world with 'proof: replication'. One in four has two nodes, and about one
+// in three also has fence devices.
+func detachWorldOptions(seed uint64) Options {
+	o := ReplicaOptions(seed, "")
+	if seed%4 == 3 {
+		o = ReplicaOptions(seed, defaultStore)
+	}
+	o.Detach, o.Expiry, o.Async, o.Format8 = true, true, false, false
+	o.NoFence = seed/4%3 != 2
+	o.Watchdog = o.Watchdog && !o.NoFence
+	return o
+}
+
+// TestFencingByReplication checks rule 28 with random faults and operator commands: a primary that outlives its
+// ownership acknowledges no new write, nothing is lost, and the cluster survives the loss of a machine without a device.
+func TestFencingByReplication(t *testing.T) {
+	var mu sync.Mutex
+	var sum Stats
+	forEachSeed(*detachRuns, func(seed uint64) bool {
+		r := Run(seed, detachWorldOptions(seed))
+		mu.Lock()
+		defer mu.Unlock()
+		sum = addStats(sum, r.Stats)
+		if *printTrace {
+			fmt.Println(strings.Join(r.Trace, "\n"))
+		}
+		if len(r.Violations) > 0 {
+			t.Errorf("seed %d (go test ./consensus/sim -run %s -from %[1]d -detach-runs 1 -tell):\nVIOLATION %[3]s",
+				seed, t.Name(), strings.Join(r.Violations, "\nVIOLATION "))
+		}
+		return len(r.Violations) == 0
+	})
+	t.Logf("%d worlds: %+v", *detachRuns, sum)
+	if *detachRuns >= 8 && sum.FormerPrimaries == 0 && !t.Failed() {
+		t.Error("no primary outlived its ownership")
+	}
+}
+
+// withoutDetachCheck disables the state's own check of rule 28, so that the simulated clients must find the fault.
+var withoutDetachCheck = sourceEdit{"state/detach.go", "if r.Copies == Promoted && !(", "if false && !("}
+
+// detachMutants each remove a part of rule 28.
+var detachMutants = []mutant{
+	{"detach: an ownership lapses before a standby has detached", []sourceEdit{withoutDetachCheck,
+		{"state/detach.go", "return c == nil || c.Detached != g.Epoch", "return c == nil"}}, 400, caughtByDetach},
+	{"detach: a standby outside the in-sync set counts", []sourceEdit{withoutDetachCheck,
+		{"state/detach.go", "return cloneWithout(x.Complete,", "return cloneWithout(s.Config.Group(g.Name).Nodes,"}}, 400, caughtByDetach},
+	{"detach: a node reports a standby as detached without asking it", []sourceEdit{
+		{"core/replica_plan.go", "if c.Detached && p.View.Deposed {", "if p.View.Deposed {"}}, 400, caughtByDetach},
+	{"detach: the standbys are not told to detach", []sourceEdit{
+		{"core/replica_view.go", "v.Deposed = h.LapseAt != 0", "v.Deposed = false"}}, 400, caughtByDetach},
+}

@@ -264,7 +264,8 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, slotCatalogue, []En
 		"the {what} of group {group} have expired on {node}: they were not renewed for {waited}, longer than {bound} = {sum}",
 		""},
 	{ProvenDetached, Info,
-		"{resource} on {node} can no longer acknowledge writes, because {standbys} detached from it, and the {what} of group {group} have expired after {waited}",
+		"the {what} of group {group} have expired on {node}: they were not renewed for {waited}, longer than {bound} = {sum}; " +
+			"{resource} can no longer acknowledge writes there, because {standbys} detached from it",
 		""},
 	{WatchdogSoft, Warning,
 		"the watchdog of {node} is a software watchdog: it cannot reset the machine if the whole kernel hangs",

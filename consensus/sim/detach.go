@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -33,6 +34,12 @@ func (w *World) recordDatabaseLapse(g *state.Group) {
 	if w.machine(g.Owner.Node).db.primary != nil {
 		w.stats.FormerPrimaries++
 	}
+}
+
+// forgetDiscardedLapses forgets the lapses that an overrule has removed from the log. The node that relied on them is off.
+func (w *World) forgetDiscardedLapses() {
+	g := w.ledger.head.Group(dataGroup)
+	maps.DeleteFunc(w.clients.writtenAtLapse, func(e ids.Epoch, _ int) bool { return g == nil || e == g.Epoch || e > g.LastEpoch })
 }
 
 // checkFormerPrimaryAcknowledgement checks a write that is being acknowledged. A former primary may only answer for

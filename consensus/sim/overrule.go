@@ -57,6 +57,7 @@ func (w *World) adoptOverrulingLog(s *raftServer) {
 	best := slices.MaxFunc(w.branches, func(a, b ledger) int { return a.commonPrefixLen(s.storage) - b.commonPrefixLen(s.storage) })
 	w.ledger = best.upTo(best.commonPrefixLen(s.storage))
 	w.tracedEntries = map[uint64]bool{}
+	w.forgetDiscardedLapses()
 	if m := s.p.m; !w.ledger.head.IsMarkedForFencing(m.name, m.boot) {
 		delete(w.renewals.confirmedDown, m.boot) // The node that relied on this machine's watchdog is off, and its decision is discarded.
 	}

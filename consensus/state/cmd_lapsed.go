@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -32,9 +33,9 @@ func (cmd Lapsed) apply(c applyContext) Result {
 	}
 	r := reason.New(reason.ProvenLapsed, "what", g.DescribeExpiring(), "group", string(g.Name), "node", string(g.Owner.Node),
 		"waited", formatDuration(cmd.Waited), "bound", formatDuration(g.LapseFor), "sum", g.LapseFormula())
-	for id := range g.ResourcesFencedByReplication() {
-		r = reason.New(reason.ProvenDetached, "what", g.DescribeExpiring(), "group", string(g.Name), "node", string(g.Owner.Node),
-			"resource", string(id), "standbys", JoinNodes(c.s.DetachedStandbys(g, id)), "waited", formatDuration(cmd.Waited))
+	if fenced := slices.Collect(g.ResourcesFencedByReplication()); len(fenced) > 0 {
+		r = r.With("resource", string(fenced[0])).With("standbys", JoinNodes(c.s.DetachedStandbys(g, fenced[0])))
+		r.Code = reason.ProvenDetached
 	}
 	c.endOwnership(c.mutableGroup(cmd.Group), r)
 	c.dropIfUnconfigured(cmd.Group)

@@ -20,6 +20,7 @@ import (
 // inserterScript starts a background client that inserts numbered rows into the database on the host $1. It
 // opens a new connection for each row, and records the number and time of each acknowledged row.
 const inserterScript = `(n=$2
+PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1):$PATH # The wrapper in /usr/bin costs more than psql itself.
 while n=$((n + 1)); do
 	timeout 1 psql -qw -h $1 -d "$3" -c "insert into acked values ($n)" && echo $n $(date +%s%N) >>/run/acked
 	sleep 0.05
@@ -55,10 +56,25 @@ func (s *scenario) awaitAckedRows() {
 	s.retryShell(netlab.Client, fmt.Sprintf("[ $(wc -l </run/acked) -gt %d ]", len(before)+10))
 }
 
-// measureOutages logs the longest time without an acknowledged row during a switchover and during a crash of
-// the primary's machine.
-func (s *scenario) measureOutages(db managedDatabase) {
+// comparedEvents lists the events that measureOutages causes.
+var comparedEvents = []string{"switchover", "crash", "partition"}
+
+// outageResults holds the measurements of one cluster manager.
+type outageResults struct {
+	seconds     map[string][]float64 // by event
+	acked, lost int
+}
+
+func (r outageResults) median(event string) float64 {
+	list := slices.Sorted(slices.Values(r.seconds[event]))
+	return (list[(len(list)-1)/2] + list[len(list)/2]) / 2
+}
+
+// measureOutages measures the longest time without an acknowledged row during a switchover, a crash of the primary's
+// machine, and a partition that separates the primary from the other nodes but not from the client.
+func (s *scenario) measureOutages(db managedDatabase) outageResults {
 	s.Helper()
+	result := outageResults{seconds: map[string][]float64{}}
 	psql := func(node string) string { return "psql -At -h " + s.publicAddr(node) + " -d '" + db.login + "' -c " }
 	first, second := "node1", "node2"
 	s.retryShell(netlab.Client, psql(first)+"'select 1'")
@@ -82,18 +98,30 @@ func (s *scenario) measureOutages(db managedDatabase) {
 			longest = max(longest, times[i].Sub(times[i-1]))
 		}
 		stored := strings.Fields(s.runOn(netlab.Client, "sh", "-c", psql(to)+"'select n from acked'"))
-		lost := slices.DeleteFunc(rows, func(row string) bool { return slices.Contains(stored, row) })
+		slices.Sort(stored)
+		lost := slices.DeleteFunc(rows, func(row string) bool { _, ok := slices.BinarySearch(stored, row); return ok })
+		result.seconds[what], result.acked, result.lost = append(result.seconds[what], longest.Seconds()), len(times), len(lost)
 		load := strings.Fields(s.readNodeFile(to, "/proc/loadavg"))[0]
 		s.Logf("%s: outage %.2f s, %d acknowledged rows lost so far, load %s", what, longest.Seconds(), len(lost), load)
 	}
-	for round := 1; ; round++ {
-		measure("move", second, func() { db.move(first, second) })
-		measure("crash", first, func() { s.must(s.Lab.SetPower(s.ctx, second, false)) })
-		if round == suite.repeat {
-			return
+	repair := func(node string) {
+		s.must(s.Lab.Heal(s.ctx, "", ""))
+		n, err := s.Lab.Node(s.ctx, node)
+		if s.must(err); n.Power == "off" {
+			s.must(s.Lab.SetPower(s.ctx, node, true))
+			db.revive(node)
 		}
-		s.must(s.Lab.SetPower(s.ctx, second, true))
-		db.revive(second)
+	}
+	for round := 1; ; round++ {
+		measure("switchover", second, func() { db.move(first, second) })
+		measure("crash", first, func() { s.must(s.Lab.SetPower(s.ctx, second, false)) })
+		repair(second)
+		measure("partition", second, func() { s.separateFromPeers(first, netlab.Both) })
+		if round == suite.repeat {
+			return result
+		}
+		repair(first)
+		first, second = second, first
 	}
 }
 
@@ -115,40 +143,88 @@ func newClusterWithoutPicket(t *testing.T) *testCluster {
 }
 
 // TestCompareClusterManagers measures the outages that a PostgreSQL client sees under each cluster manager,
-// -repeat times. It checks only that the client is served again.
+// -repeat times. It checks only that the client is served again, and that picket loses no row. Use -parallel 1 to
+// measure one manager at a time.
 func TestCompareClusterManagers(t *testing.T) {
 	if os.Getenv("PICKET_PEERS") == "" {
 		t.Skip("takes minutes and needs an otherwise idle machine: set PICKET_PEERS")
 	}
 	requirePrograms(t, "psql", "patroni", "etcd", "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/pgsqlms")
-	for name, times := range map[string]string{"patroni-defaults": patroniDefaultTiming, "patroni-least": patroniFastestTiming} {
-		t.Run(name, func(t *testing.T) {
-			newClusterWithoutPicket(t).runStep("outages", func(s *scenario) { s.measurePatroni(times) })
-		})
+	peer := func(measure func(*scenario) outageResults) func(*testing.T) outageResults {
+		return func(t *testing.T) (r outageResults) {
+			t.Parallel()
+			newClusterWithoutPicket(t).runStep("outages", func(s *scenario) { r = measure(s) })
+			return r
+		}
 	}
-	t.Run("pacemaker", func(t *testing.T) { newClusterWithoutPicket(t).runStep("outages", (*scenario).measurePacemaker) })
-	t.Run("picket", measurePicket)
+	managers := []comparedManager{
+		{name: "picket-fenced", measure: func(t *testing.T) outageResults { return measurePicket(t, true) }},
+		{name: "picket-unfenced", measure: func(t *testing.T) outageResults { return measurePicket(t, false) }},
+		{name: "patroni-defaults", measure: peer(func(s *scenario) outageResults { return s.measurePatroni(patroniDefaultTiming) })},
+		{name: "patroni-least", measure: peer(func(s *scenario) outageResults { return s.measurePatroni(patroniMinimumTiming) })},
+		{name: "pacemaker", measure: peer((*scenario).measurePacemaker)},
+	}
+	t.Cleanup(func() { t.Log(formatComparison(managers)) })
+	for i, m := range managers {
+		t.Run(m.name, func(t *testing.T) { managers[i].outageResults = m.measure(t) })
+	}
 }
 
-func measurePicket(t *testing.T) {
+// patroniMinimumTiming holds the lowest values that Patroni supports.
+const patroniMinimumTiming = "ttl: 20, loop_wait: 1, retry_timeout: 3"
+
+type comparedManager struct {
+	name    string
+	measure func(*testing.T) outageResults
+	outageResults
+}
+
+// formatComparison lists the results of the managers that were measured, and the ratios of the others' medians to picket's.
+func formatComparison(managers []comparedManager) string {
+	managers = slices.DeleteFunc(slices.Clone(managers), func(m comparedManager) bool { return m.seconds == nil })
+	var b strings.Builder
+	for _, m := range managers {
+		fmt.Fprintf(&b, "\n%s: %d of %d acknowledged rows lost", m.name, m.lost, m.acked)
+		for _, event := range comparedEvents {
+			fmt.Fprintf(&b, "\n  %-10s median %5.2f s of %.2f", event, m.median(event), m.seconds[event])
+			for _, base := range managers {
+				if strings.HasPrefix(base.name, "picket") && !strings.HasPrefix(m.name, "picket") {
+					fmt.Fprintf(&b, ", %.1f x %s", m.median(event)/base.median(event), base.name)
+				}
+			}
+		}
+	}
+	return b.String()
+}
+
+// measurePicket measures picket with its default timing, either with fence devices or with "proof: replication".
+func measurePicket(t *testing.T, fenced bool) (r outageResults) {
 	db := newDBCluster(t, "node1", "node2")
-	db.runDBScenario("set-up", testDBSetup)
+	file := db.unfencedConfigFile()
+	if fenced {
+		file = db.configFile("")
+	}
+	db.runDBScenario("set-up", func(s *dbScenario) { s.applyConfig(strings.Replace(file, tolerantTiming, "default", 1)) })
 	db.runStep("outages", func(s *scenario) {
-		s.measureOutages(managedDatabase{
+		r = s.measureOutages(managedDatabase{
 			hosts:      []string{dbAddress},
 			login:      "user=shop password=shop",
 			awaitReady: func(string) { (&dbScenario{scenario: s, db: db}).awaitInSync() },
 			move:       func(_, to string) { s.runPicket("node3", "group", "move", "db", "--to", to) },
 			revive:     func(string) { s.healFaults() },
 		})
+		if r.lost > 0 {
+			s.Errorf("%d acknowledged rows were lost", r.lost)
+		}
 	})
+	return r
 }
 
 // measurePatroni measures Patroni without a virtual IP. The clients try both nodes continuously, which is at
 // least as fast as any proxy.
-func (s *scenario) measurePatroni(times string) {
+func (s *scenario) measurePatroni(times string) outageResults {
 	s.startPatroniCluster(times)
-	s.measureOutages(managedDatabase{
+	return s.measureOutages(managedDatabase{
 		hosts:      []string{s.publicAddr("node1"), s.publicAddr("node2")},
 		login:      "user=postgres",
 		awaitReady: func(n string) { s.retryShell(n, "curl -sf http://127.0.0.1:8008/synchronous") },
@@ -228,13 +304,13 @@ echo "primary_conninfo = 'host=$other user=postgres application_name=$(hostname)
 touch data/standby.signal`
 )
 
-func (s *scenario) measurePacemaker() {
+func (s *scenario) measurePacemaker() outageResults {
 	s.runOn("node1", "sh", "-ec", pafPrograms+pafPrimary)
 	s.runOn("node2", "sh", "-ec", pafPrograms+pafStandby)
 	s.runOn("node1", "sh", "-ec", "cd /etc/picket; bin/pg_ctl -D data stop")
 	s.must(startPacemakerCluster(s.ctx, s.Cluster, strings.Replace(corosyncFile, "\ttoken: 5000\n", "", 1), pafCIB,
 		"crm_resource --locate --resource address | grep 'on: node'"))
-	s.measureOutages(managedDatabase{
+	return s.measureOutages(managedDatabase{
 		hosts: []string{cluster.VIP},
 		login: "user=postgres",
 		awaitReady: func(n string) {

@@ -100,6 +100,10 @@ func runHelperProcess() {
 		}
 		os.Exit(1)
 	}
+	if len(os.Args) > 1 && os.Args[1] == argDirectWriters {
+		fmt.Fprintln(os.Stderr, directWritersMain(os.Args[2:]))
+		os.Exit(1)
+	}
 	if len(os.Args) > 1 && os.Args[1] == argSite {
 		fmt.Fprintln(os.Stderr, siteMain())
 		os.Exit(1)

@@ -68,6 +68,9 @@ type Kind struct {
 	// text is shown after the words "has every write". Caveat may be nil or return "" if nothing can be
 	// lacking.
 	Caveat func(c state.ResourceConfig) string
+	// Detaches is set if the kind supports "proof: replication". Its standbys must obey resources.View.Deposed, and unless
+	// it has a Caveat, its primary must wait for the whole in-sync set even without a daemon.
+	Detaches bool
 	// Asks is set if the timeouts from resources.TimeoutAdvisor are those that the author of the service
 	// requires, so that shorter timeouts cause a warning. Otherwise they are only typical values, and no
 	// warning is given.

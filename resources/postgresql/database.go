@@ -92,7 +92,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	switch {
 	case !st.primary:
 		d.resetPrimaryState()
-		c = d.tendStandby(ctx, v, st)
+		c = d.tendNonPrimary(ctx, v, st)
 		disk := d.diskState
 		d.standbySnapshot.Store(&disk)
 	case v.Owner == v.Self && d.rec.Epoch == v.Epoch && !d.node.Shadow:

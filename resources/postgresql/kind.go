@@ -45,6 +45,7 @@ var Kind = kind.Kind{
 	Running:  isPrimaryRunning,
 	Programs: true,
 	Adjusts:  true,
+	Detaches: true,
 	Caveat:   maxLossCaveat,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		p, err := newInstanceConfig(c, on)

@@ -25,6 +25,9 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		return err
 	}
 	v := d.cluster.View()
+	if v.Epoch != epoch {
+		return errOwnershipEnded
+	}
 	d.applyDeclared(ctx, v, serverStatus{})
 	if d.needsInitialAdoption(v) {
 		if err := d.adoptExistingDatabase(ctx, v); err != nil {
@@ -58,7 +61,9 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if err := d.updateRecord(func(r *replicaRecord) { r.Epoch, r.PrimaryEpoch, r.Promoted, r.DataDir = epoch, epoch, true, d.dataDir }); err != nil {
 		return err
 	}
-	d.tendPrimary(ctx, d.cluster.View()) // The next Tend reports any problem.
+	if v = d.cluster.View(); v.Epoch == epoch {
+		d.tendPrimary(ctx, v) // The next Tend reports any problem.
+	}
 	return nil
 }
 
@@ -128,8 +133,12 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 			d.tryExcludeFromInSyncSet(ctx, p.Name, why, 0)
 		}
 	}
+	current := d.cluster.View()
+	if current.Epoch != epoch {
+		return errOwnershipEnded
+	}
 	var names []ids.Node
-	for _, p := range otherNodes(d.cluster.View()) {
+	for _, p := range otherNodes(current) {
 		if p.Complete && d.MaxLoss == 0 {
 			names = append(names, p.Name)
 		}

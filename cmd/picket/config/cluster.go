@@ -199,6 +199,8 @@ type clusterReader struct {
 	// constraints. The other two fields are their limits.
 	totalResources, constraintRefs, maxTotalResources, maxConstraintRefs int
 	clientChecks                                                         int // number of groups with a client check
+	// proofs holds the value of each group's "proof" key.
+	proofs map[ids.Group]string
 }
 
 // nodeRef is one entry in a group's list of nodes.

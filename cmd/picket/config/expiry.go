@@ -10,29 +10,36 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// proofExpiry is the only valid value of a group's "proof" key.
-const proofExpiry = "expiry"
+// The values of a group's "proof" key.
+const (
+	proofExpiry      = "expiry"
+	proofReplication = "replication"
+)
 
 // readProof reads a group's "proof" key, which allows failover without fencing. It only records the key's
-// position; applyExpiryProof applies the setting later.
+// value and position; applyExpiryProof applies the setting later.
 func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
-	s, ok := r.readText(f, "proof of "+subject, proofExpiry)
-	if ok && s != proofExpiry {
-		r.fail(f.val, "write 'proof: expiry', or remove the line to require fencing before failover",
-			"proof of %s is '%s', but the only valid value is expiry", subject, clip(s))
+	s, ok := r.readText(f, "proof of "+subject, proofExpiry+" or "+proofReplication)
+	if ok && s != proofExpiry && s != proofReplication {
+		r.fail(f.val, "write 'proof: expiry' or 'proof: replication', or remove the line to require fencing before failover",
+			"proof of %s is '%s', but the only valid values are expiry and replication", subject, clip(s))
 		return
 	}
 	r.astNodes["proof/"+string(g)] = f.key
+	if r.proofs == nil {
+		r.proofs = map[ids.Group]string{}
+	}
+	r.proofs[g] = s
 }
 
-// applyExpiryProof sets the lifetime of the virtual IPs and disk reservations in groups that have "proof: expiry".
+// applyExpiryProof sets the lifetime of the virtual IPs and disk reservations in groups that have a "proof" key.
 // It marks the groups' other resources as able to run on two nodes at once, and rejects those that must never
 // do so.
 func (r *clusterReader) applyExpiryProof() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
 		at := r.astNodes["proof/"+string(g.Name)]
-		if _, expires := g.ExpiresAfter(); at == nil || expires { // A group that has only clones needs no proof.
+		if _, expires := g.ExpiresAfter(); at == nil || r.rejectProofWithoutPrimary(g) || expires { // A group that has only clones needs no proof.
 			continue
 		}
 		reserved := slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {
@@ -46,8 +53,7 @@ func (r *clusterReader) applyExpiryProof() {
 			switch {
 			case res.RunsEverywhere(), res.IsCheck():
 			case res.Copies == state.Promoted:
-				r.fail(at, "remove the line, because the old primary must be fenced",
-					"group %s has 'proof: expiry', but %s must never be a primary on two nodes", g.Name, res.ID)
+				r.applyReplicationProof(g, res)
 			case res.IP != nil:
 				ip := *res.IP
 				ip.Lifetime = r.cfg.Timing.AddressLifetime()
@@ -66,14 +72,20 @@ func (r *clusterReader) applyExpiryProof() {
 				overlapping = append(overlapping, string(res.ID))
 			}
 		}
-		if expiring == 0 {
+		switch overlap := describeOverlap(overlapping, stateful, reserved); {
+		case r.proofs[g.Name] == proofReplication:
+			r.warn(at, "see docs/how-to/postgresql-without-fencing.md",
+				"group %s has 'proof: replication', so after a failover the old primary may still serve outdated reads, and "+
+					"commits that do not wait for a standby%s", g.Name, overlap)
+		case expiring == 0:
 			r.fail(at, "remove the line, or add the virtual IP that clients use",
 				"group %s has 'proof: expiry', but no virtual IP that could expire", g.Name)
 			continue
+		default:
+			r.warn(at, "",
+				"group %s has 'proof: expiry', so a paused virtual machine keeps the group's virtual IPs for up to %s after it resumes%s",
+				g.Name, r.cfg.Timing.AddressLifetime(), overlap)
 		}
-		r.warn(at, "",
-			"group %s has 'proof: expiry', so a paused virtual machine keeps the group's virtual IPs for up to %s after it resumes%s",
-			g.Name, r.cfg.Timing.AddressLifetime(), describeOverlap(overlapping, stateful, reserved))
 		if i := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.IP != nil && !res.AnnouncedWithARP() }); i >= 0 {
 			r.warn(at, "", "duplicate address detection is unavailable with 'announce: %s', so nothing detects a failed node of group %s "+
 				"whose kernel hangs and keeps %s", g.Resources[i].IP.Announce, g.Name, g.Resources[i].IP.Prefix.Addr())
@@ -93,14 +105,14 @@ func (r *clusterReader) warnIfLeaseOutlastsVIPs(g ids.Group) {
 }
 
 // failUnsafeOverlap records an error for a resource that must never run on two nodes but is in a group with
-// "proof: expiry".
+// a "proof" key.
 func (r *clusterReader) failUnsafeOverlap(g ids.Group, res *state.ResourceConfig) {
 	fix := "move it to a group without 'proof', which fails over only after fencing"
 	if res.Filesystem != nil && !strings.Contains(res.Filesystem.Device, ":/") {
 		fix = "add 'reserve: true' if its disk supports persistent reservations (SCSI, NVMe), or " + fix
 	}
 	r.fail(r.astNodes["id/"+string(res.ID)], fix,
-		"group %s has 'proof: expiry', but %s stores data that would be destroyed if it ran on two nodes", g, res.ID)
+		"group %s has 'proof: %s', but %s stores data that would be destroyed if it ran on two nodes", g, r.proofs[g], res.ID)
 }
 
 // describeOverlap returns the part of a warning that lists the resources that may briefly run on two nodes, and

@@ -405,7 +405,7 @@ type GroupStatus struct {
 	// special role in serving it.
 	RunsOn []string `json:"runs_on,omitempty"`
 	// Proof is "expiry" if the group can fail over by address expiry, without its active node being confirmed
-	// down.
+	// down, and "replication" if a standby must also detach from its primary.
 	Proof string `json:"proof,omitempty"`
 	// ClientCheck is the state of the group's client check, or nil if it has none.
 	ClientCheck *ClientCheckStatus `json:"client_check,omitempty"`

@@ -194,7 +194,7 @@ type FenceFacts struct {
 	Node string
 	Owns bool // whether any group can run on the node
 	// Held lists the node's groups that cannot fail over until the node is fenced, which are those without
-	// "proof: expiry".
+	// a "proof" key.
 	Held     []string
 	Watchdog bool // whether the cluster configuration gives the node a watchdog
 	Devices  []FenceDevice

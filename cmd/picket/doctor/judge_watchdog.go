@@ -83,7 +83,7 @@ func (j *checker) checkNodeWithoutWatchdog() {
 		j.report("", Bad, "the cluster configuration specifies a watchdog for this node, but node.yaml has 'watchdog: off', so the node cannot run groups",
 			"set 'watchdog: auto' in node.yaml and run picket reload; or remove the watchdog from the cluster configuration")
 	case len(own.Held) == 0:
-		j.reportOK("this node needs no watchdog, because all of its groups have 'proof: expiry'")
+		j.reportOK("this node needs no watchdog, because all of its groups have 'proof: expiry' or 'proof: replication'")
 	case len(own.Devices) == 0:
 		j.reportSkipped("the cluster configuration specifies neither a watchdog nor a fence device for this node (available on this machine: " + j.describeWatchdogDevices() + ")")
 	default:

@@ -228,7 +228,9 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan, stop bool) 
 	rec.update(func(m *localReplica) { m.halted, m.passive = false, v.Passive })
 	status := x.Tend(ctx, v)
 	if p.MustDemote(status) {
-		rec.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(rec.id), "group", string(v.Group)))
+		if !p.IsFormerPrimary() {
+			rec.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(rec.id), "group", string(v.Group)))
+		}
 		if err := demoteOnNonOwner(ctx, x); err != nil {
 			return resources.ReplicaStatus{Is: state.CopyFailed, Why: "the replica is a primary and cannot be demoted: " + err.Error(), Primary: true}
 		}

@@ -313,7 +313,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	conf := v.State.Config.Group(g.Name)
 	if conf != nil {
 		if _, expires := conf.ExpiresAfter(); expires {
-			out.Proof = "expiry"
+			out.Proof = proofName(conf.IsFencedByReplication())
 		}
 	}
 	switch g.Phase {

@@ -238,8 +238,10 @@ func explainHeldResources(v core.View, g *state.Group, gv *plan.GroupView) (out 
 	for _, r := range slices.Concat(g.Held, g.Dropped) {
 		l := control.WhyLine{Name: string(r.ID), Verdict: verdictWaits, Source: control.SourceLeader, AgeMS: -1}
 		switch _, expires := r.ExpiresAfter(); {
-		case !expires:
+		case !expires, r.IsFencedByReplication() && !allExpire:
 			l.Text = fmt.Sprintf("%s must be fenced, or report that it has stopped the resource", g.Owner.Node)
+		case r.IsFencedByReplication():
+			l.Verdict, l.Text = detachVerdict(&v.State, g, r.ID)
 		case r.IP != nil && g.LapseAt != 0:
 			l.Verdict, l.Text = addressExpiryVerdict(v, g)
 		case r.IP != nil:
@@ -250,7 +252,7 @@ func explainHeldResources(v core.View, g *state.Group, gv *plan.GroupView) (out 
 		case r.Filesystem != nil:
 			l.Verdict, l.Text = verdictHarmless, "the disk is reserved against the previous node before the next node mounts it"
 		default:
-			l.Verdict, l.Text = verdictHarmless, "the resource is allowed to run on two nodes at once (proof: expiry)"
+			l.Verdict, l.Text = verdictHarmless, "the resource is allowed to run on two nodes at once (proof: "+proofName(g.IsFencedByReplication())+")"
 		}
 		out = append(out, l)
 	}

@@ -70,6 +70,8 @@ var nodeLossCodes = []reason.Code{
 	reason.DaemonFails,
 	reason.WaitsForFence,
 	reason.WaitsForWatchdog,
+	reason.WaitsForDetach,
+	reason.NoStandbyProof,
 	reason.WaitsForAgreement,
 	reason.WaitsForHandsOff,
 	reason.OwnerUnreached,

@@ -426,5 +426,5 @@ var transientCodes = []reason.Code{
 	reason.WaitsForFence, reason.WaitsForAgreement, reason.WaitsForWatchdog, reason.WaitsForLapse, reason.WaitsForDrain,
 	reason.NodeFencing, reason.Starting, reason.Releasing, reason.Restarting, reason.RestartLasts, reason.StopLasts,
 	reason.NoLeader, reason.CatchingUp, reason.LinkLate, reason.CopyFirst, reason.VoteWaits, reason.NodeRejoining,
-	reason.WaitsForSilence, reason.StatusUnconfirmed,
+	reason.WaitsForSilence, reason.StatusUnconfirmed, reason.WaitsForDetach,
 }

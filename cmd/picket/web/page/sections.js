@@ -188,7 +188,7 @@ function groupDetails(view, g) {
       ["Last change", isKnownTime(g.since) && formatTime(g.since, view.now)],
       ["Requested state", g.wanted],
       ["Virtual IPs", virtualIPs(g).join(", ")],
-      ["Failover", g.proof === "expiry" && "does not require fencing (proof: expiry)"],
+      ["Failover", g.proof && `does not require fencing (proof: ${g.proof})`],
     ]),
     table("resources", "Resources of " + g.name, ["Resource", "State", "Details"], g.resources.map((r) =>
       row({}, r.id, stateLabel(level[r.state] || "busy", r.state), r.text || failure(r.failure)))),

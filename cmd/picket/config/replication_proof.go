@@ -1,0 +1,46 @@
+package config
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/kinds"
+)
+
+// standbysCanFence reports whether the standbys of a resource's type can detach from their primary.
+func standbysCanFence(res state.ResourceConfig) bool {
+	k, _ := kinds.Lookup(res.Kind())
+	return k.Detaches
+}
+
+// applyReplicationProof applies the "proof" key of g to a promoted resource. It rejects the key unless every write of
+// the resource waits for standbys that can detach.
+func (r *clusterReader) applyReplicationProof(g *state.GroupConfig, res *state.ResourceConfig) {
+	at, proof := r.astNodes["proof/"+string(g.Name)], r.proofs[g.Name]
+	switch k, _ := kinds.Lookup(res.Kind()); {
+	case !k.Detaches:
+		r.fail(at, "remove the line, because the old primary must be fenced",
+			"group %s has 'proof: %s', but %s must never be a primary on two nodes", g.Name, proof, res.ID)
+	case proof != proofReplication:
+		r.fail(at, "remove the line, or write 'proof: replication'; see docs/how-to/postgresql-without-fencing.md",
+			"group %s has 'proof: %s', but %s must never be a primary on two nodes", g.Name, proof, res.ID)
+	case k.Caveat != nil && k.Caveat(*res) != "":
+		r.fail(at, "set 'max_loss: 0', or remove the line",
+			"group %s has 'proof: replication', but %s replicates asynchronously, so its standbys cannot stop its commits", g.Name, res.ID)
+	case len(g.Nodes) < 2:
+		r.fail(at, "add a node to the group, or remove the line", "group %s has 'proof: replication', but no node for a standby", g.Name)
+	default:
+		res.ProofLife = r.cfg.Timing.AddressLifetime()
+	}
+}
+
+// rejectProofWithoutPrimary records an error, and returns true, if g has "proof: replication" but no promoted resource.
+func (r *clusterReader) rejectProofWithoutPrimary(g *state.GroupConfig) bool {
+	isPromoted := func(res state.ResourceConfig) bool { return res.Copies == state.Promoted }
+	if r.proofs[g.Name] != proofReplication || slices.ContainsFunc(g.Resources, isPromoted) {
+		return false
+	}
+	r.fail(r.astNodes["proof/"+string(g.Name)], "write 'proof: expiry' for a group that stores no data, or remove the line",
+		"group %s has 'proof: replication', but no postgresql resource", g.Name)
+	return true
+}

@@ -290,6 +290,7 @@ func TestPostgreSQL(t *testing.T) {
 	db.runDBScenario("move", testDBSwitchover)
 	db.runDBScenario("behind-haproxy", testDBBehindHAProxy)
 	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
+	db.runDBScenario("read-address", testDBReadAddress)
 }
 
 // bootStaleNodesFirst lets the primary continue without its standby, powers off every node, and boots all but

@@ -151,7 +151,8 @@ func TestPostgreSQLWarnings(t *testing.T) {
 	db.runDBScenario("overridden-by-a-later-file", func(s *dbScenario) {
 		const file = "/etc/postgresql/$V/main/conf.d/zzz.conf"
 		s.runScript(s.primary, `echo "synchronous_standby_names = ''" >`+file+`; as psql -c 'select pg_reload_conf()'`)
-		awaitHeadline(s, "a later file that overrides it")
+		s.awaitEvent("DATABASE_SETTING_OVERRIDDEN", "zzz.conf:1")
+		s.awaitQueryResult("select sync_state from pg_stat_replication", "sync")
 		s.runScript(s.primary, "rm "+file+"; as psql -c 'select pg_reload_conf()'")
 	})
 	db.runDBScenario("disk-almost-full", func(s *dbScenario) {

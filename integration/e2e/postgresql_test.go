@@ -289,6 +289,7 @@ func TestPostgreSQL(t *testing.T) {
 	db.runDBScenario("set-up", testDBSetup)
 	db.runDBScenario("move", testDBSwitchover)
 	db.runDBScenario("behind-haproxy", testDBBehindHAProxy)
+	db.runDBScenario("lower-a-limit", testDBLowerLimit)
 	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 	db.runDBScenario("read-address", testDBReadAddress)
 }

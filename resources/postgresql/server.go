@@ -21,6 +21,7 @@ import (
 )
 
 const (
+	defaultSocketDir = "/run/postgresql"
 	// pollInterval is the delay between two tests in pollUntil.
 	pollInterval = 10 * time.Millisecond
 	// idleTimeout is how long a stopping server may be idle before it receives a stronger signal. It also
@@ -90,6 +91,10 @@ func (s *diskState) startServer(ctx context.Context) error {
 func (s *diskState) startServerWith(ctx context.Context, overrides settings) error {
 	if err := cmp.Or(s.stopServer(ctx), s.makePicketDir()); err != nil {
 		return err
+	}
+	// pg_ctlcluster or the distribution's unit would create the default socket directory, which a reboot removes.
+	if !s.debian && !exists(defaultSocketDir) {
+		_ = makePostgresDir(defaultSocketDir, 0o755) // The server reports an error if it needs the directory.
 	}
 	pidFile := filepath.Join(s.dataDir, "postmaster.pid")
 	_ = os.Remove(pidFile) // After a reboot, the PID in the file may belong to another process.

@@ -29,7 +29,7 @@ const queryTimeout = 3 * time.Second
 func (s *diskState) socketDirAndPort() (dir, port string, err error) {
 	text, err := readFileIn(s.dataDir, "postmaster.pid")
 	if lines := strings.Split(text, "\n"); len(lines) > 5 && lines[4] != "" {
-		return lines[4], lines[3], nil
+		return resolvePath(s.dataDir, lines[4]), lines[3], nil
 	}
 	return "", "", cmp.Or(err, errors.New("the server has no socket"))
 }

@@ -14,8 +14,8 @@ const (
 
 var databaseCatalogue = []Entry{
 	{DatabaseConfigInvalid, Warning,
-		"{resource} would not start again on {node}, because its configuration files are invalid: {what}",
-		"correct the files on {node} before the next restart or switchover"},
+		"{resource} may fail to reload, restart or take over on {node}, because its configuration files are invalid: {what}",
+		"correct the files on {node}"},
 	{DatabaseFileChanged, Info, "on {node}, picket has {what} in {file}; the original file is kept as {copy}", ""},
 	{DatabaseNodesDiffer, Warning,
 		"{resource} may behave differently after a failover, because its nodes differ in {what}",

@@ -7,6 +7,8 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"github.com/picket-ha/picket/integration/check"
 )
 
 // TestPostgreSQLSettings checks the warnings about settings, and that a rolling restart survives a mistake.
@@ -42,6 +44,8 @@ func TestPostgreSQLSettings(t *testing.T) {
 		if s.serverStartTime(s.primary) != before {
 			s.Error("the primary was restarted")
 		}
+		s.awaitInSync()
+		s.assertOutput(0, "no restart is pending", "", "postgresql", "restart", "--pending")
 	})
 	db.runDBScenario("lower", testDBLowerLimit)
 	db.runDBScenario("backend-crash-after-lowering", func(s *dbScenario) {
@@ -83,6 +87,7 @@ func TestPostgreSQLVersionChange(t *testing.T) {
 	old := db.version
 	db.runDBScenario("major", func(s *dbScenario) {
 		s.runPicket("node3", "group", "stop", "db", "--wait")
+		s.retryShell("node3", "test $(picket postgresql status | grep -c 'unknown *stopped') = 2")
 		db.version = "18"
 		s.assertOutput(0, "", db.configFile(", data_dir: /var/lib/postgresql/18/main, pg_hba: [host shop shop 192.168.60.0/24 scram-sha-256]"), "apply", "-")
 		s.runScript(s.primary, fmt.Sprintf(`cd /var/lib/postgresql
@@ -95,6 +100,15 @@ func TestPostgreSQLVersionChange(t *testing.T) {
 	})
 	db.runDBScenario("move", testDBSwitchover)
 	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
+	db.runDBScenario("go-back", func(s *dbScenario) {
+		s.runPicket("node3", "group", "stop", "db", "--wait")
+		db.version, db.lossAcceptedAt = old, check.Now()
+		s.applyConfig(db.configFile(""))
+		s.runScript("node2", "mv $D $D.linked")
+		s.runPicket("node3", "group", "start", "db", "--wait")
+		s.awaitInSync()
+		s.awaitQueryResult("select min(n) from rows", "0")
+	})
 }
 
 // patroniMigrationFile configures Patroni with its configuration in the data directory. Its arguments are the node's name,

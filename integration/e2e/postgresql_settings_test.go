@@ -34,7 +34,7 @@ func (s *dbScenario) awaitSettingEverywhere(name, want string) {
 // testDBLowerLimit declares settings, of which one needs only a reload, and one a restart that begins with the primary.
 func testDBLowerLimit(s *dbScenario) {
 	before := s.serverStartTime(s.primary)
-	s.assertOutput(4, `unrecognized configuration parameter "work_men"`, s.db.configFile(", parameters: {work_men: 8MB}"), "apply", "-")
+	s.assertOutput(4, `rejects the parameters: unrecognized configuration parameter "work_men"`, s.db.configFile(", parameters: {work_men: 8MB}"), "apply", "-")
 	s.assertOutput(0, "parameters", s.db.configFile(", parameters: {work_mem: 8MB, max_connections: 60}"), "apply", "-")
 	s.awaitSettingEverywhere("work_mem", "8MB")
 	s.assertOutput(0, "max_connections", "", "postgresql", "status")

@@ -140,8 +140,9 @@ func (s *diskState) validateParameters(ctx context.Context, parameters settings)
 		return "", err
 	}
 	defer os.RemoveAll(dir)
-	if _, err := writeFileIn(dir, "postgresql.conf", parameters.format(), 0o600); cmp.Or(err, os.Chmod(dir, 0o755)) != nil {
-		return "", fmt.Errorf("cannot write to %s", dir)
+	// Without postgresql.auto.conf, the server would add a message with the temporary path.
+	if err := cmp.Or(appendFileIn(dir, "postgresql.conf", parameters.format()), appendFileIn(dir, autoConfFile, ""), os.Chmod(dir, 0o755)); err != nil {
+		return "", err
 	}
 	// The command line keeps the messages in English and visible, whatever the parameters say.
 	out, err := s.runProgram(ctx, process.Job{Resource: s.id + "/check", Action: "postgres"}, asPostgres(s.programPath("postgres"),

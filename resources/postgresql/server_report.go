@@ -73,9 +73,11 @@ const (
 		union all select concat(current_setting('hba_file'), ':', line_number, ': ', error) from pg_hba_file_rules where type is null`
 
 	// valuesQuery lists name, value and pending_restart. It takes the parameters that picket's own session sets from the files.
-	valuesQuery = `with files as materialized (select lower(name) as name, setting from pg_file_settings where applied)
-		select lower(s.name), case when source = 'client' then coalesce((select max(setting) from files where name = lower(s.name)), boot_val)
-			else current_setting(s.name) end, pending_restart
+	// The server does not clear pending_restart when a line that never took effect is removed again.
+	valuesQuery = `with files as materialized (select lower(name) as name, setting, applied from pg_file_settings)
+		select lower(s.name), case when source = 'client' then coalesce((select max(setting) from files where applied and name = lower(s.name)), boot_val)
+			else current_setting(s.name) end,
+			pending_restart and (source = 'configuration file' or lower(s.name) in (select name from files))
 			from pg_settings s where context <> 'internal'
 		union all select '` + extensionPrefix + `' || name, default_version, false from pg_available_extensions`
 

@@ -158,7 +158,7 @@ func renderDatabase(db database, c postgresql.Comparison) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s in group %s (%s)\n\n", db.resource, db.group.Name, db.group.State)
-	writeTable(&b, []string{"NODE", "ROLE", "STATE", "IN SYNC", "LAG", "VERSION", "PENDING RESTART"}, rows)
+	writeTable(&b, []string{"node", "role", "state", "in sync", "lag", "version", "pending restart"}, rows)
 	writeSection(&b, "Problems", problems)
 	writeSection(&b, "Differences between the nodes", differences)
 	writeSection(&b, "Settings without effect", overrides)

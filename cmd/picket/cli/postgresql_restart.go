@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -220,7 +221,8 @@ func (x *rollingRestart) await(ctx context.Context, missing func() string) error
 		case why == "":
 			return nil
 		case failed >= 0 && time.Since(healthyAt) > restartFailurePatience:
-			return x.giveUp(control.ExitNotAchieved, x.db.replicas[failed].Node+": "+x.db.replicas[failed].Text)
+			replica := x.db.replicas[failed]
+			return x.giveUp(control.ExitNotAchieved, replica.Node+": "+cmp.Or(x.server(ids.Node(replica.Node)).Error, replica.Text))
 		case time.Since(began) >= x.timeout:
 			return x.giveUp(control.ExitTimeout, fmt.Sprintf("timed out after %s: %s", formatAge(x.timeout), why))
 		case why != shown && time.Since(began) > 5*progressDelay:

@@ -128,7 +128,7 @@ postgresql:
   data_dir: /var/lib/postgresql/%[4]s/main
   bin_dir: /usr/lib/postgresql/%[4]s/bin
   pgpass: /var/lib/postgresql/pgpass
-  parameters: {unix_socket_directories: "., /run/postgresql"}
+  parameters: {unix_socket_directories: ".., /run/postgresql"}
   authentication: {superuser: {username: postgres, password: one}, replication: {username: replicator, password: two}}
 watchdog: {mode: "off"}
 `
@@ -173,7 +173,7 @@ func (s *dbScenario) runUnderPatroni(allAddresses bool) {
 		file := fmt.Sprintf(patroniMigrationFile, n, s.publicAddr(n), listen, s.db.version)
 		s.writeNodeFile(n, "/var/lib/postgresql/patroni.yml", file)
 		s.runScript(n, `pg_dropcluster --stop $V main; cd /var/lib/postgresql; chown postgres patroni.yml
-			as setsid sh -c 'echo $$ >patroni.pid; HOME=$PWD exec patroni patroni.yml' >patroni.log 2>&1 &`)
+			as setsid sh -c 'umask 077; echo $$ >patroni.pid; HOME=$PWD exec patroni patroni.yml' >patroni.log 2>&1 &`)
 		s.retryShell(n, "curl -sf http://127.0.0.1:8008/health || { tail /var/lib/postgresql/patroni.log; false; }")
 	}
 	s.runScript("node1", `as psql -c "create role shop login password 'shop'" -c 'create database shop owner shop'

@@ -35,12 +35,7 @@ const digestQuery = `select case when (case when pg_is_in_recovery() then false 
 // walDigest returns a hash of the server's WAL just before a position, or "" if the server no longer has that
 // WAL file.
 func (s *diskState) walDigest(ctx context.Context, position int64) (string, error) {
-	c, err := s.connect(ctx)
-	if err != nil {
-		return "", err
-	}
-	defer c.Close(ctx)
-	rows, err := execSQL(ctx, c, fmt.Sprintf(digestQuery, position))
+	rows, err := s.queryOnce(ctx, fmt.Sprintf(digestQuery, position))
 	if err != nil {
 		return "", err
 	}

@@ -97,6 +97,19 @@ func (d *Database) query(ctx context.Context, sql string) (rows [][]string, err 
 	return execSQL(ctx, d.conn, sql)
 }
 
+// queryOnce is like query, but uses a connection of its own. A standby that was set up before picket may not have
+// received picket's role yet.
+func (s *diskState) queryOnce(ctx context.Context, sql string) ([][]string, error) {
+	c, err := s.connect(ctx)
+	if strings.HasPrefix(sqlState(err), "28") {
+		return s.psql(ctx, sql)
+	} else if err != nil {
+		return nil, err
+	}
+	defer c.Close(ctx)
+	return execSQL(ctx, c, sql)
+}
+
 func (d *Database) disconnect() {
 	if d.conn != nil {
 		_ = d.conn.Conn().Close()

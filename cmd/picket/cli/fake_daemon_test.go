@@ -97,6 +97,10 @@ func (b *fakeBackend) Status(context.Context) (control.Status, error) {
 	if op := b.lastOp.Load(); op != nil && op.Kind == operate.Reload {
 		s.Started = s.Started.Add(time.Minute)
 	}
+	if b.state == "slot at risk" {
+		s.Groups = []control.GroupStatus{{Name: "web", Owner: "node1"}}
+		s.Conditions = []control.Condition{{Code: "DATABASE_SLOT_AT_RISK", Subject: "web", Text: "a switchover loses feed"}}
+	}
 	if b.state == "led" {
 		s.Source = control.SourceLeader
 	}

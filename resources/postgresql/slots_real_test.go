@@ -131,7 +131,8 @@ func TestFailoverSlot(t *testing.T) {
 	p.Log("a crash, with a synchronization worker that waits for the dead primary")
 	b.awaitCopy()
 	a.keepWriting()
-	wait.Until(p, time.Minute, "the worker runs", func() bool { pid, _ := b.db.querySyncWorker(p.ctx()); return pid != 0 })
+	// The postmaster starts a delayed worker only when something wakes it, as the connections of the periodic checks do.
+	p.tendUntil("the worker runs", func() bool { pid, _ := b.db.querySyncWorker(p.ctx()); return pid != 0 })
 	p.sh("nft 'add table inet cut; add chain inet cut in { type filter hook input priority 0; }; add rule inet cut in meta l4proto tcp drop'")
 	wait.Until(p, time.Minute, "the worker waits", func() bool {
 		b.tend()

@@ -42,6 +42,8 @@ var commandsTestedElsewhere = map[string]string{
 	"support":          "TestSupport: it writes a file where it is typed",
 	"witness overrule": "TestTwoMachinesAndTheirBMCs of integration/e2e",
 	"web":              "it opens a port of this machine",
+
+	"postgresql acknowledge-slots": "it needs a database; TestSlotsThatDoNotMove of resources/postgresql sends its request",
 }
 
 // reviewedRemedies lists every reason code that has a remedy, by the kind of remedy. Add a new code only after
@@ -74,6 +76,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogFailed, reason.WatchdogMissing, reason.WatchdogUnarmed, reason.WatchdogUndrilled,
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere,
 		reason.ReadSourceStopped,
+		reason.DatabaseSlotLost, reason.DatabaseSlotStale,
 		reason.ClientCheckFailedHere, reason.ClientCheckExhausted, reason.ClientCheckBlocked,
 		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,
 	},
@@ -117,6 +120,8 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.NodeFenced, reason.NodeFull, reason.NodeLeftOff, reason.NodeLost, reason.NodeStaysOff,
 		reason.PingLost, reason.PingRefused, reason.PlaceTaken, reason.PowerSupplyOff, reason.ReachesLess,
 		reason.ReadOnPrimary, reason.ReadUnfit,
+		reason.DatabaseSlotAbandoned, reason.DatabaseSlotAtRisk, reason.DatabaseSlotInvalid, reason.DatabaseSlotLags,
+		reason.DatabaseSlotNotSynced, reason.DatabaseSubscriptionAsync,
 		reason.ClientCheckFailed, reason.ClientCheckUnconfirmed, reason.ClientCheckUnavailable,
 		reason.RefusedInvariant, reason.RefusedIrreversible, reason.RefusedNotFinal, reason.RefusedOlder,
 		reason.ResourceAdvancing, reason.ResourceInTheWay, reason.RestartLasts, reason.ResourceKilled,

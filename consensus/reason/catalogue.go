@@ -6,7 +6,7 @@ import (
 )
 
 // catalogue holds every entry. It is sorted by code during package initialization and is read-only afterward.
-var catalogue = mergeSorted(logCatalogue, databaseCatalogue, slotCatalogue, []Entry{
+var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, slotCatalogue, []Entry{
 	{ResourceAcquiring, Info, "acquiring {what}", ""},
 	{ResourceAcquired, Info, "acquired {what} in {ms} ms", ""},
 	{ResourceReleasing, Info, "releasing {what}", ""},

@@ -15,6 +15,9 @@ type ReplicaAccept struct {
 	Node     ids.Node  `json:"node"`
 	Loss     uint64    `json:"loss"`
 	Operator string    `json:"operator"`
+	// Restored names a resource whose data on Node has been replaced by a backup. If Node is its last in-sync node, it could
+	// not leave the set, and the command accepts the loss nevertheless (format 9).
+	Restored ids.Resource `json:"restored,omitempty"`
 }
 
 func (cmd ReplicaAccept) apply(c applyContext) Result {
@@ -31,14 +34,19 @@ func (cmd ReplicaAccept) apply(c applyContext) Result {
 		}
 	}
 	resource, behind := c.s.OutOfSyncResource(gc, cmd.Node)
-	if behind == nil {
+	if cmd.Restored != "" && !c.formatEnabled(9) {
+		return Result{Refused: c.s.FormatNotEnabledReason("the recovery of restored data", 9)}
+	}
+	if report := c.s.LatestReplicaReport(cmd.Restored, cmd.Node); gc.Resource(cmd.Restored) != nil && report != nil && report.Is == CopyLost {
+		resource = cmd.Restored
+	} else if behind == nil || cmd.Restored != "" {
 		return refuse(reason.RefusedNoLoss, "node", string(cmd.Node), "group", string(cmd.Group))
 	}
 	if number, cost := c.s.DataLoss(resource, cmd.Node); number != cmd.Loss {
 		return refuse(reason.RefusedLoss, "node", string(cmd.Node), "group", string(cmd.Group), "cost", cost, "loss", itoa(number))
 	}
 	for _, res := range gc.Resources {
-		if res.Copies != Promoted || slices.Contains(c.s.Replica(res.ID).Complete, cmd.Node) {
+		if res.Copies != Promoted || res.ID != cmd.Restored && slices.Contains(c.s.Replica(res.ID).Complete, cmd.Node) {
 			continue
 		}
 		r := c.mutableReplica(res.ID)

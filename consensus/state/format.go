@@ -55,6 +55,7 @@ import (
 //   - A switchover of a replicated resource is attempted only once.
 //   - An owner reports when a stop removed its first resource.
 //   - The data loss of a damaged replica has its own number.
+//   - An operator can accept restored data on the last in-sync node.
 //   - Replaced and overruled witness votes are recorded.
 //   - One node at a time can hold the drain lock.
 //   - Several nodes can be given new addresses in one entry.

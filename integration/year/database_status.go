@@ -105,7 +105,7 @@ var (
 	reAcceptLoss = regexp.MustCompile(`picket group accept-loss ` + pgGroupName + ` --node (node\d) --loss \d+`)
 	reLossCost   = regexp.MustCompile(`^bring (.*) back with its data; only if .* you accept losing (.*), run: picket group`)
 	reLossTime   = regexp.MustCompile(`written since (\d+-\d\d-\d\d \d\d:\d\d:\d\d) UTC`)
-	reMoveAside  = regexp.MustCompile(`pg_ctlcluster \d+ main stop; mv \S+/main \S+/main\.old`)
+	reMoveAside  = regexp.MustCompile(`to move it aside, run: (picket postgresql reinit \S+ --node node\d)`)
 )
 
 // findLossOffer returns the accept-loss command that the status recommends, if any.
@@ -183,8 +183,8 @@ func (wr *weekRunner) runDataDiscardingRemedies(ctx context.Context, node string
 	}
 	// If emptying a data directory was interrupted, picket does not overwrite the remaining files.
 	for _, n := range wr.members {
-		if command := reMoveAside.FindString(s.replica(n).Text); command != "" && isDataDirEmptied(faults, n) {
-			line := "rm -rf /var/lib/postgresql/*/main.old; " + command
+		if m := reMoveAside.FindStringSubmatch(s.replica(n).Text); m != nil && isDataDirEmptied(faults, n) {
+			line := "rm -rf /var/lib/postgresql/*/main.before-*; " + m[1]
 			description, _ := wr.performStep(ctx, remedyStep{n, line}) // The description includes the error.
 			wr.remedies = append(wr.remedies, timedNote{wr.elapsed(), description})
 		}

@@ -37,7 +37,7 @@ func (d Difference) String() string {
 
 // nodeSpecific matches the parameters that depend on a server's role, its machine or its directory layout.
 var nodeSpecific = regexp.MustCompile(`_(file|dir|directory|directories)$|^(primary_|recovery_target|transaction_(read_only|isolation|deferrable)$)|` +
-	`^(cluster_name|listen_addresses|hot_standby|synchronous_standby_names|synchronized_standby_slots|sync_replication_slots|restore_command|max_stack_depth)$`)
+	`^(cluster_name|listen_addresses|hot_standby|synchronous_standby_names|synchronized_standby_slots|sync_replication_slots|restore_command|wal_recycle|max_stack_depth)$`)
 
 // sizedFromSharedBuffers matches the parameters whose default depends on shared_buffers.
 var sizedFromSharedBuffers = regexp.MustCompile(`^(wal|commit_timestamp|subtransaction|transaction)_buffers$|^io_max_concurrency$`)

@@ -17,11 +17,13 @@ const inspectionInterval = 5 * time.Second
 // monitors holds the periodic background checks of a replica.
 type monitors struct {
 	configuration periodic[configurationCheck]
+	archive       archiveMonitors
 }
 
 // stop ends the checks and discards their results.
 func (m *monitors) stop() {
 	m.configuration.stop()
+	m.archive.stop()
 }
 
 // pollConditions runs the periodic checks, and returns the problems that they have found so far.
@@ -31,6 +33,7 @@ func (d *Database) pollConditions(v resources.View, st serverStatus) []reason.Re
 	}
 	return slices.Concat(
 		d.configurationConditions(v, st),
+		d.archiveConditions(v, st),
 	)
 }
 

@@ -38,6 +38,8 @@ type roleConfig struct {
 	// upstream is the value of primary_conninfo.
 	upstream     string
 	primaryRules map[string][]string // by file name; nil keeps the rules copied earlier
+	// recovery replaces the usual recovery settings while a rebuilt standby catches up from the archive.
+	recovery settings
 }
 
 // managedSettings returns the content of confFile: the parameters from the cluster configuration, and those that
@@ -47,6 +49,10 @@ func (d *Database) managedSettings(v resources.View, r roleConfig) settings {
 	set := settings{}
 	maps.Copy(set, d.applied.Parameters)
 	maps.Copy(set, requiredSettings(d.localSettings, d.rec.Settings, d.MaxLoss, size))
+	maps.Copy(set, r.recovery)
+	if exists(d.linkedWALDir()) {
+		set["wal_recycle"] = "off"
+	}
 	set["primary_conninfo"], set["primary_slot_name"] = r.upstream, slotName(v.Self)
 	if set["synchronous_standby_names"] = ""; d.MaxLoss == 0 {
 		set["synchronous_standby_names"] = formatStandbyNames(r.syncStandbys)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -27,6 +28,8 @@ type controlData struct {
 
 // firstUserOID is the lowest object identifier that initdb does not assign.
 const firstUserOID = 16384
+
+var errControlDamaged = errors.New("is damaged or belongs to another PostgreSQL version")
 
 // refreshControlData runs pg_controldata if pg_control has changed. It retries after a warning, because the server may
 // have been writing the file.
@@ -52,8 +55,7 @@ func (s *diskState) refreshControlData(ctx context.Context) error {
 			return nil
 		}
 		if try == 3 {
-			return fmt.Errorf("%s/global/pg_control is damaged or belongs to another PostgreSQL version: "+
-				"to reinitialize the replica, empty %[1]s", s.dataDir)
+			return fmt.Errorf("%s/global/pg_control %w", s.dataDir, errControlDamaged)
 		}
 	}
 }

@@ -1,12 +1,15 @@
 package postgresql
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +35,13 @@ type Database struct {
 	snapshot atomic.Pointer[diskState]
 	// restartInEpoch is the epoch in which an operator has requested a restart of the standby, or 0.
 	restartInEpoch atomic.Uint64
+	// The orders hold an operator's requests, and recovery carries out the first. halted is set while the group is stopped.
+	recoveryOrder order[RecoveryPlan]
+	reinitOrder   order[ReinitOptions]
+	recovery      *task[string]
+	halted        atomic.Bool
+	// archiveMu serializes the changes of the archiveLedger.
+	archiveMu sync.Mutex
 
 	// The following fields are used on a primary.
 	trackers            map[ids.Node]*standbyTracker
@@ -64,10 +74,19 @@ func failedStatus(err error) resources.ReplicaStatus {
 // Tend maintains the in-sync set on the primary, and keeps a standby running on the other nodes.
 func (d *Database) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	defer d.publishSnapshot()
+	d.halted.Store(false)
+	if c, working := d.pollRecovery(v); working {
+		return c
+	}
 	if c, working := d.pollResync(v); working {
 		return c
 	}
-	if err := d.load(ctx); err != nil {
+	if c, working := d.pollReinit(ctx, v); working {
+		return c
+	}
+	if err := d.load(ctx); errors.Is(err, errControlDamaged) {
+		return failedStatus(fmt.Errorf("%w; to rebuild the replica, run: %s", err, reinitAdvice(v)))
+	} else if err != nil {
 		return failedStatus(err)
 	}
 	if !v.Founded {
@@ -80,7 +99,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 		return d.tendLostReplica(ctx, v, why)
 	}
 	if !d.node.Shadow {
-		if err := d.recordCheckpointPosition(ctx, v); err != nil {
+		if err := cmp.Or(d.recordCheckpointPosition(ctx, v), d.maintainStamp()); err != nil {
 			d.node.Log.Warn("failed to record the WAL position of the replica",
 				"code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 		}
@@ -92,6 +111,9 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	switch {
 	case !st.primary:
 		d.resetPrimaryState()
+		if st.server != serverUnresponsive {
+			d.settleOwnArchive(v)
+		}
 		c = d.tendNonPrimary(ctx, v, st)
 		disk := d.diskState
 		d.standbySnapshot.Store(&disk)
@@ -119,6 +141,8 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 	}
 	c := readyStatus()
 	switch isBusy := func(p resources.Peer) bool { return p.Copy.Is == state.CopyBusy }; {
+	case d.awaitsRecovery():
+		return d.restoredStatus(v, d.restoreEvidence())
 	case d.hasUnfinishedResync():
 		return busyStatus(d.dataLossReason())
 	case d.control.system != "" && !d.hasNoUserData():
@@ -142,7 +166,7 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 func (d *Database) needsInitialAdoption(v resources.View) bool {
 	return v.Node(v.Self).Complete && d.control.system != "" && !d.hasUnfinishedResync() &&
 		!slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete }) &&
-		(d.rec.System == "" || d.dataLossReason() != "" && v.Accepted > d.rec.Accepted)
+		(d.rec.System == "" || d.dataLossReason() != "" && v.Accepted > d.rec.Accepted) && !d.awaitsRecovery()
 }
 
 // recordCheckpointPosition saves the position of the latest checkpoint in the record, so that an older copy of the same
@@ -237,6 +261,8 @@ func (d *Database) Close() error {
 	d.monitors.stop()
 	d.infoTask.stop()
 	d.resync.stop()
+	d.reinitOrder.finish("", errInterrupted)
+	d.cancelRecovery()
 	if d.history != nil {
 		d.history.stop()
 	}

@@ -27,6 +27,8 @@ type declaredSettings struct {
 	HBA        []string `json:"pg_hba,omitempty"`
 	// MayDiffer lists the parameters and extensions that cause no warning if they differ between nodes.
 	MayDiffer []string `json:"may_differ,omitempty"`
+	// RestoreBackup is a shell command that restores a base backup into $PGDATA.
+	RestoreBackup string `json:"restore_backup,omitempty"`
 }
 
 func decodeDeclared(c state.ResourceConfig) (d declaredSettings, err error) {

@@ -81,7 +81,7 @@ func checkParameter(name, value string, maxLoss int64) error {
 		return invalid("name at least one directory", "picket needs the server's Unix socket")
 	case name == "synchronous_commit" && required.contradicts(name, value):
 		return invalid("write on or remote_apply, or set max_loss to allow asynchronous replication", "with this synchronous_commit, a failover could lose commits")
-	case required.contradicts(name, value):
+	case name != "restore_command" && required.contradicts(name, value): // picket runs that command itself.
 		return invalid("remove the parameter", "replication requires %s = '%s'", name, required[name])
 	case isLimit && (err != nil || n < minimumLimit(name)):
 		return invalid("write a whole number of at least "+strconv.FormatInt(minimumLimit(name), 10), "%s is '%s'", name, clusterfile.TruncateAndSanitize(value))

@@ -54,6 +54,8 @@ type diskState struct {
 	dataDir       string // "" in Debian's layout if the node has no such PostgreSQL cluster
 	control       controlData
 	rec           replicaRecord
+	// ownServer is the serverIdentity at the time when the data was last found to be picket's own.
+	ownServer string
 
 	declared declaredSettings
 	applied  appliedSettings
@@ -142,8 +144,9 @@ func (s *diskState) dataLossReason() string {
 		return cmp.Or(s.dataDir, s.configDir) + " contains no database"
 	case !s.isManaged():
 		return s.dataDir + " contains a different database"
-	case s.control.checkpoint < s.rec.Checkpoint:
-		return s.dataDir + " contains older data than picket last recorded"
+	}
+	if evidence := s.restoreEvidence(); evidence != "" {
+		return s.dataDir + " seems to have been restored: " + evidence
 	}
 	return ""
 }

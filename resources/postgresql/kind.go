@@ -39,7 +39,7 @@ type options struct {
 // Kind describes the postgresql resource type.
 var Kind = kind.Kind{
 	Name:     kindName,
-	Keys:     []string{"max_loss", "data_dir", "config_dir", "bin_dir", "parameters", "pg_hba", "may_differ"},
+	Keys:     []string{"max_loss", "data_dir", "config_dir", "bin_dir", "parameters", "pg_hba", "may_differ", "restore_backup"},
 	Read:     parseConfigEntry,
 	CheckAll: checkSharedDirectories,
 	Running:  isPrimaryRunning,
@@ -84,6 +84,8 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 			parameters = f // Which values are allowed depends on max_loss.
 		case "pg_hba":
 			declared.HBA = readHBARules(e, f)
+		case "restore_backup":
+			declared.RestoreBackup, _ = e.Text(f, f.Name, "a command such as pgbackrest --stanza=main restore")
 		case "may_differ":
 			declared.MayDiffer = readParameterNames(e, f)
 		}

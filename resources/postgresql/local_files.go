@@ -1,12 +1,16 @@
 package postgresql
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // pg_rewind and pg_basebackup replace every file in the data directory with the primary's, including the node's own
@@ -100,4 +104,38 @@ func (s *diskState) restoreLocalFiles() error {
 		}
 	}
 	return nil
+}
+
+// savedLogsName, in picketDir, is the server's log directory during a resynchronization. After a failover, the old primary's
+// log holds the cause.
+const savedLogsName = "picket-saved-logs"
+
+// innerLogDir returns the server's log directory if it is a subdirectory of the data directory, and otherwise "".
+func (s *diskState) innerLogDir() string {
+	if dir := resolvePath(s.dataDir, cmp.Or(s.localSettings["log_directory"], "log")); strings.HasPrefix(dir, s.dataDir+"/") {
+		return dir
+	}
+	return ""
+}
+
+func (m *resyncJob) saveServerLogs(ctx context.Context) {
+	if saved := filepath.Join(m.picketDir, savedLogsName); !exists(saved) {
+		m.moveServerLogs(ctx, m.innerLogDir(), saved)
+	}
+}
+
+// restoreServerLogs replaces the logs that were copied from the primary with this node's own.
+func (m *resyncJob) restoreServerLogs(ctx context.Context) {
+	m.readSettings()
+	m.moveServerLogs(ctx, filepath.Join(m.picketDir, savedLogsName), m.innerLogDir())
+}
+
+// moveServerLogs only logs a failure, because the replica matters more than its logs.
+func (m *resyncJob) moveServerLogs(ctx context.Context, from, to string) {
+	if !exists(from) || to == "" {
+		return
+	}
+	if err := m.runScript(ctx, `rm -rf "$2"; mkdir -p "${2%/*}"; mv -T "$1" "$2"`, from, to); err != nil {
+		m.node.Log.Warn("failed to keep the server's logs", "code", reason.ReplicaActionFailed, "resource", m.id, "err", err)
+	}
 }

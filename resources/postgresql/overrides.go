@@ -35,7 +35,9 @@ func (s *diskState) findOverrides(managed settings) (list []Override) {
 			continue
 		}
 		why := "replication requires another value"
-		if _, declared := s.applied.Parameters[name]; declared {
+		if name == "restore_command" {
+			why = "standbys only stream; picket itself uses the command for recoveries and to check the archive"
+		} else if _, declared := s.applied.Parameters[name]; declared {
 			why = whyDeclared
 		} else if raised[name] != "" {
 			why = "replication requires " + raised[name] + " until it is lowered on all nodes and the primary is restarted"

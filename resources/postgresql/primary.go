@@ -95,8 +95,12 @@ func (d *Database) adoptExistingDatabase(ctx context.Context, v resources.View) 
 			return err
 		}
 	}
+	stamp, err := d.writeNewStamp()
+	if err != nil {
+		return err
+	}
 	return d.updateRecord(func(r *replicaRecord) {
-		r.System, r.Accepted = d.control.system, v.Accepted
+		r.System, r.Accepted, r.Stamp = d.control.system, v.Accepted, stamp
 		if v.Version == uint64(v.Epoch) { // This grant created the first in-sync set, so no standby has followed picket yet.
 			return
 		}
@@ -144,6 +148,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 		}
 	}
 	d.prepareSlotsForPromotion(ctx, v, st)
+	d.takeOverArchiveBacklog(v, st)
 	if err := d.configure(v, roleConfig{syncStandbys: names, slotStandbys: withInSyncStandbys(names, d.cluster.View())}); err != nil {
 		return err
 	}
@@ -251,7 +256,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	defer d.dismissConsumers(ctx).stop()
 	d.disconnect()
 	promotedExternally := !d.rec.Promoted && d.isRunningPrimary()
-	if d.isManaged() {
+	if d.isManaged() && d.restoreEvidence() == "" {
 		_ = d.createStandbySignal() // An error is harmless, because picket writes the file again before it starts a standby.
 	}
 	v := d.cluster.View()

@@ -42,6 +42,8 @@ type primaryInfo struct {
 	Rules    map[string][]string `json:"rules"`
 	// Connected is set if the requesting standby is receiving WAL.
 	Connected bool `json:"connected"`
+	// Tablespaces lists the locations of the primary's tablespaces.
+	Tablespaces []string `json:"tablespaces,omitempty"`
 
 	// host is the first address at which the standby reached the primary. If it reached none, unreachableReason
 	// holds the cause. The standby fills in both.
@@ -76,7 +78,7 @@ func (d *Database) answerReplicationRequest(ctx context.Context, from ids.Node, 
 		return strconv.FormatInt(size, 10), 0, err
 	}
 	o := primaryInfo{
-		Epoch: s.epoch, System: s.rec.System, Made: s.rec.Made,
+		Epoch: s.epoch, System: s.rec.System, Made: s.rec.Made, Tablespaces: s.tablespaceLocations(),
 		Connected: s.senders[from].connected, Rules: map[string][]string{},
 	}
 	o.Timeline, o.Ends = s.readTimelineHistory()

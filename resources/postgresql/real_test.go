@@ -216,7 +216,8 @@ func TestRestoredPrimary(t *testing.T) {
 }
 
 // TestRestoredPrimaryStartedManually is like TestRestoredPrimary, but an operator has started the backup. It
-// then has a newer checkpoint than picket's record, and stays on the standby's timeline.
+// then has a newer checkpoint than picket's record, and stays on the standby's timeline. Like a snapshot of the disk,
+// it also has picket's stamp.
 func TestRestoredPrimaryStartedManually(t *testing.T) {
 	p := newRunningPair(t, 0)
 	if p == nil {
@@ -234,7 +235,7 @@ func TestRestoredPrimaryStartedManually(t *testing.T) {
 	p.must(b.db.Halt(p.ctx()))
 	p.updatePeer("b", func(x *resources.Peer) { x.Up, x.Complete, x.Behind.Since, p.view.Owner = false, false, 5, "" })
 
-	p.sh(`cd /var/lib/postgresql/$V; rm -r a; mv backup a
+	p.sh(`cd /var/lib/postgresql/$V; cp -a a/` + stampFile + ` backup; rm -r a; mv backup a
 		pg_ctlcluster --skip-systemctl-redirect $V a start`)
 	a.promote()
 	b.boot()

@@ -42,6 +42,10 @@ type replicaRecord struct {
 	// WAL is the target of pg_wal if that is a symbolic link. It is saved because an in-place reinitialization
 	// deletes the link.
 	WAL string `json:"wal,omitempty"`
+	// Stamp is the content of stampFile, or "" if that has not been written yet.
+	Stamp string `json:"stamp,omitempty"`
+	// Archived is how far this replica had archived its own timeline when it last ceased to be the primary.
+	Archived archiveProgress `json:"archived,omitzero"`
 }
 
 func (p instanceConfig) recordFile() string {

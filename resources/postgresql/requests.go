@@ -52,6 +52,14 @@ var requestHandlers = map[string]requestHandler{
 		return r.disk.checkpointAndSelect(ctx, "0")
 	}},
 	RequestRestart: {operatorOnly: true, args: 1, handle: (*Database).requestRestart},
+
+	RequestRecover:          {operatorOnly: true, args: 1, handle: (*Database).requestRecovery},
+	RequestRecoveryStatus:   {handle: (*Database).recoveryStatus},
+	RequestReinit:           {operatorOnly: true, args: 1, handle: (*Database).requestReinit},
+	RequestReinitStatus:     {handle: (*Database).reinitStatus},
+	RequestAcceptArchiveGap: {operatorOnly: true, handle: (*Database).acceptArchiveGap},
+	requestArchiveReceipt:   {handle: (*Database).answerArchiveReceipt},
+	requestArchiveFile:      {args: 1, handle: (*Database).answerArchiveFile},
 }
 
 // Answer handles requests from the other nodes of the group, and from an operator, for whom from is empty.

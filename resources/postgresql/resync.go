@@ -27,6 +27,9 @@ const resyncRetryDelay = 30 * time.Second
 // for the reason why. It reinitializes the replica when that is safe.
 func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why string) resources.ReplicaStatus {
 	d.resetPrimaryState()
+	if evidence := d.restoreEvidence(); evidence != "" {
+		return d.restoredStatus(v, evidence)
+	}
 	me := v.Node(v.Self)
 	if me.Complete && d.control.system == "" && !d.hasUnfinishedResync() {
 		// A volume that is not mounted yet looks the same as lost data, so do not report a loss. A running
@@ -35,7 +38,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 	}
 	if me.Complete {
 		if d.control.system != "" && !d.hasUnfinishedResync() {
-			why += "; if no other node has an in-sync replica and you want to use this data, remove " + d.recordFile()
+			why += "; to use this data on all nodes, run: " + recoverAdvice(v)
 		}
 		return resources.ReplicaStatus{Is: state.CopyLost, Why: why}
 	}
@@ -57,8 +60,8 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 		}
 	}
 	if d.hasForeignData(o) && v.Accepted < me.Behind.Since {
-		return failedStatus(fmt.Errorf("%s contains other data, which picket does not overwrite; to move it aside, run: "+
-			"%s; mv %[1]s %[1]s.old", d.dataDir, d.stopAdvice()))
+		return failedStatus(fmt.Errorf("%s contains other data, which picket does not overwrite; to move it aside, run: %s",
+			d.dataDir, reinitAdvice(v)))
 	}
 	if err := d.applyPrimaryInfo(v, o); err != nil {
 		return failedStatus(err)
@@ -95,22 +98,33 @@ func (d *Database) startResync(v resources.View, o *primaryInfo, why string, ahe
 	case d.resyncErr != nil && time.Since(d.resyncEndedAt) < resyncRetryDelay:
 		return failedStatus(d.resyncErr)
 	}
-	d.disconnect()
-	m := &resyncJob{diskState: d.diskState, cluster: d.cluster, view: v, primary: o, why: why, progress: new(atomic.Pointer[string])}
 	d.rewound = why == whyAhead && !d.rewound
+	return d.launchResync(v, o, why, ahead, ReinitOptions{})
+}
+
+// launchResync starts a resyncJob, which tries a rewind if d.rewound is set. request is empty unless an operator has made one.
+func (d *Database) launchResync(v resources.View, o *primaryInfo, why string, ahead int64, request ReinitOptions) resources.ReplicaStatus {
+	d.monitors.stop()
+	d.disconnect()
+	m := &resyncJob{diskState: d.diskState, cluster: d.cluster, view: v, primary: o, why: why, request: request, progress: new(atomic.Pointer[string])}
 	rewind := d.rewound
-	d.resync = startTask(d.cluster, func(ctx context.Context) (struct{}, error) { return struct{}{}, m.run(ctx, rewind, ahead) })
+	d.resync = startTask(d.cluster, func(ctx context.Context) (string, error) {
+		err := m.run(ctx, rewind, ahead)
+		return m.kept, err
+	})
+	d.resyncOrdered = m.isRequested()
 	d.resyncEpoch, d.resyncReason, d.resyncProgress = v.Epoch, why, m.progress
 	return busyStatus(why)
 }
 
 // pollResync returns the replica's status and true while a resync is in progress. It cancels a resync if the
-// epoch has changed, the view is passive or this node is in the in-sync set.
+// epoch has changed, the view is passive, this node is in the in-sync set, or an operator has requested another one.
 func (d *Database) pollResync(v resources.View) (resources.ReplicaStatus, bool) {
 	if d.resync == nil {
 		return resources.ReplicaStatus{}, false
 	}
-	stale := v.Epoch != d.resyncEpoch || v.Passive || v.Node(v.Self).Complete
+	_, ordered := d.reinitOrder.get()
+	stale := v.Epoch != d.resyncEpoch || v.Passive || v.Node(v.Self).Complete || ordered.Running && !d.resyncOrdered
 	if stale {
 		d.resync.stop()
 	}
@@ -118,8 +132,15 @@ func (d *Database) pollResync(v resources.View) (resources.ReplicaStatus, bool) 
 		c := busyStatus(d.resyncReason)
 		if p := d.resyncProgress.Load(); p != nil {
 			c.Progress = *p
+			d.reinitOrder.setProgress(*p)
 		}
 		return c, true
+	}
+	if err := d.resync.err; d.resyncOrdered {
+		if err != nil && stale {
+			err = errInterrupted
+		}
+		d.reinitOrder.finish(d.resync.value, err)
 	}
 	if d.resyncErr = d.resync.err; stale {
 		d.resyncErr = nil
@@ -138,7 +159,19 @@ type resyncJob struct {
 	primary  *primaryInfo
 	why      string
 	progress *atomic.Pointer[string]
+	request  ReinitOptions
+	// seen is the dataFingerprint of the data that the job has decided to overwrite, and kept is where it has saved that data.
+	seen, kept string
 }
+
+func (m *resyncJob) isRequested() bool { return m.request.ID != "" }
+
+// dataFingerprint returns a value that changes when someone restores into the directory of a stopped server.
+func (s *diskState) dataFingerprint() string {
+	return fmt.Sprint(listDir(s.dataDir), s.dataFile("global/pg_control"), s.dataFile(backupLabel))
+}
+
+var errDataChanged = errors.New("the data directory was changed while picket prepared to overwrite it")
 
 // supervisorID returns the ID under which the job's programs run. It differs from the resource's ID, so that
 // the resource's other programs need not wait for them.
@@ -167,18 +200,23 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if err := m.stopServer(ctx); err != nil {
 		return err
 	}
-	if err := m.refreshControlData(ctx); err != nil {
-		return err
+	m.seen = m.dataFingerprint()
+	if err := m.refreshControlData(ctx); !m.isRequested() && (err != nil || m.restoreEvidence() != "") {
+		return cmp.Or(err, errDataChanged)
+	}
+	m.warnIfNotRetained(m.saveUnarchivedWAL(ctx))
+	if m.isRequested() && m.request.From != FromPrimary {
+		return m.rebuildFromBackup(ctx, parseInt(out))
 	}
 	// Before version 16, pg_rewind would use the wrong timeline for a replica that has no checkpoint on its
 	// newest timeline.
-	if c := m.control; rewind && c.rewindable && (m.Version >= 16 || c.minRecoveryTimeline <= c.timeline) {
+	if c := m.control; rewind && !m.predatesRecovery() && c.rewindable && (m.Version >= 16 || c.minRecoveryTimeline <= c.timeline) {
 		m.emitResyncEvent("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.FormatBytes(ahead)+" of WAL) are discarded, "+
 			"and later changes are copied")
-		if err = m.rewind(ctx); err == nil || ctx.Err() != nil {
+		if err = m.rewind(ctx); err == nil || ctx.Err() != nil || errors.Is(err, errDataChanged) {
 			return err
 		}
-		m.why = err.Error()
+		m.why, m.seen = err.Error(), m.dataFingerprint()
 	} else if rewind {
 		m.why += ", and pg_rewind cannot undo those writes"
 	}
@@ -188,9 +226,12 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 // guardDataOverwrite runs change, which overwrites the data directory. It first verifies that the primary is unchanged
 // and that this node is outside the in-sync set. unfinishedFile keeps the server from starting until change has
 // succeeded and the data has been recorded as a replica of the primary.
-func (m *resyncJob) guardDataOverwrite(change func() error) error {
+func (m *resyncJob) guardDataOverwrite(ctx context.Context, change func() error) error {
 	if v := m.cluster.View(); v.Epoch != m.view.Epoch || v.Node(v.Self).Complete || !v.Node(v.Owner).Complete {
 		return errors.New("the primary has changed")
+	}
+	if m.dataFingerprint() != m.seen {
+		return errDataChanged
 	}
 	if err := m.saveLocalFiles(); err != nil {
 		return err
@@ -205,15 +246,24 @@ func (m *resyncJob) guardDataOverwrite(change func() error) error {
 		}
 	}
 	defer m.reportOverwrittenSlots(m.slotsOnDisk())
+	m.saveServerLogs(ctx)
 	if err := change(); err != nil {
 		return err
 	}
 	if err := cmp.Or(m.restoreLocalFiles(), m.createStandbySignal()); err != nil {
 		return err
 	}
+	m.restoreServerLogs(ctx)
+	stamp, err := m.writeNewStamp()
+	if err != nil {
+		return err
+	}
 	o := m.primary
 	if err := m.updateRecord(func(r *replicaRecord) {
-		*r = replicaRecord{System: o.System, Epoch: o.Epoch, Made: o.Made, Settings: o.Settings}
+		*r = replicaRecord{System: o.System, Epoch: o.Epoch, Made: o.Made, Settings: o.Settings, Stamp: stamp, Archived: r.Archived}
+		if m.isRequested() && m.request.From != FromPrimary {
+			r.Epoch = 0 // The history of a backup must be verified before it streams.
+		}
 	}); err != nil {
 		return err
 	}
@@ -224,7 +274,7 @@ func (m *resyncJob) guardDataOverwrite(change func() error) error {
 }
 
 func (m *resyncJob) rewind(ctx context.Context) error {
-	return m.guardDataOverwrite(func() error {
+	return m.guardDataOverwrite(ctx, func() error {
 		_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
 			"--source-server", m.primary.connString(m.picketDir, resyncOptions, "dbname=postgres"))
 		return err
@@ -236,37 +286,40 @@ func (m *resyncJob) rewind(ctx context.Context) error {
 // than deleted.
 func (m *resyncJob) reinitialize(ctx context.Context, size int64) error {
 	next, old := m.dataDir+".picket-new", m.dataDir+".picket-old"
-	if err := errors.Join(os.RemoveAll(next), os.RemoveAll(old)); err != nil {
+	if err := errors.Join(os.RemoveAll(next), os.RemoveAll(old), m.checkTablespaces()); err != nil {
 		return err
 	}
 	// A cluster that looks empty may still have roles, or tables created in single-user mode. It is small, so
 	// it is kept too.
-	another := m.control.system != "" && m.control.system != m.primary.System
-	keep := m.hasForeignData(m.primary) || another
+	keep := m.mustKeepOldData() || m.predatesRecovery() || m.hasOtherDatabase() && !m.request.Discard
 	how, cost := "by a base backup from "+string(m.view.Owner), state.FormatBytes(size)+" are copied"
 	if why := m.inPlaceReason(size); why != "" {
-		if m.hasForeignData(m.primary) || another && m.control.hadUserObjects {
-			return fmt.Errorf("%s contains other data that cannot be moved aside because %s: empty the directory manually", m.dataDir, why)
+		kept, err := m.copyOldData(ctx, size)
+		if err != nil {
+			return err
 		}
-		m.emitResyncEvent(how, cost+" and replace the old data, because "+why)
-		return m.guardDataOverwrite(func() error { return m.reinitializeInPlace(ctx, size) })
+		m.emitResyncEvent(how, cost+" and replace the old data, because "+why+kept)
+		return m.guardDataOverwrite(ctx, func() error { return m.reinitializeInPlace(ctx, size) })
 	}
 	if keep {
-		old = m.dataDir + ".before-" + time.Now().UTC().Format("20060102-150405")
+		old = m.keptDataDir()
+		m.kept = old
 		cost += ", and the existing data is moved to " + old
 	}
 	m.emitResyncEvent(how, cost)
 	if err := m.baseBackup(ctx, next, size); err != nil {
 		return err
 	}
-	err := m.guardDataOverwrite(func() error {
+	err := m.guardDataOverwrite(ctx, func() error {
 		if err := os.Rename(m.dataDir, old); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		return cmp.Or(os.Rename(next, m.dataDir), atomicfile.SyncDir(filepath.Dir(m.dataDir)))
+		return renameDurably(next, m.dataDir)
 	})
 	if err == nil && !keep {
 		err = os.RemoveAll(old)
+	} else if errors.Is(err, errDataChanged) {
+		_ = os.RemoveAll(next) // The next attempt would remove it, but a restore may need the space.
 	}
 	return err
 }
@@ -280,7 +333,7 @@ func (m *resyncJob) inPlaceReason(size int64) string {
 	switch {
 	case unix.Stat(m.dataDir, &dir) == nil && unix.Stat(filepath.Dir(m.dataDir), &parent) == nil && dir.Dev != parent.Dev:
 		return "the data directory is a mount point"
-	case wal != "" || m.rec.WAL != "" || len(m.tablespaces()) > 0:
+	case wal != "" || m.rec.WAL != "" || len(m.tablespaceLocations())+len(m.primary.Tablespaces) > 0:
 		return "parts of the database are stored outside the data directory"
 	case free < size+size/10:
 		return "the disk does not have enough space for both copies"
@@ -288,37 +341,19 @@ func (m *resyncJob) inPlaceReason(size int64) string {
 	return ""
 }
 
-func (m *resyncJob) tablespaces() []string {
-	list, _ := filepath.Glob(filepath.Join(m.dataDir, "pg_tblspc", "*", fmt.Sprintf("PG_%d_*", m.Version)))
-	return list
+func renameDurably(from, to string) error {
+	return cmp.Or(os.Rename(from, to), atomicfile.SyncDir(filepath.Dir(to)))
 }
 
-// reinitializeInPlace deletes the old data and takes a base backup into the data directory. It deletes as the
-// user postgres, because it follows symbolic links that this user controls.
+// reinitializeInPlace deletes the old data and takes a base backup into the data directory.
 func (m *resyncJob) reinitializeInPlace(ctx context.Context, size int64) error {
-	wal, _ := filepath.EvalSymlinks(filepath.Join(m.dataDir, "pg_wal"))
-	if wal != "" && filepath.Dir(wal) != m.dataDir {
-		if err := m.updateRecord(func(r *replicaRecord) { r.WAL = wal }); err != nil {
-			return err
-		}
+	if err := m.deleteOldData(ctx); err != nil {
+		return err
 	}
-	dirs, more := []string{m.dataDir}, []string(nil)
 	if m.rec.WAL != "" {
-		dirs, more = append(dirs, m.rec.WAL), []string{"--waldir", m.rec.WAL}
+		return m.baseBackup(ctx, m.dataDir, size, "--waldir", m.rec.WAL)
 	}
-	// lost+found belongs to root, and pg_basebackup requires an empty directory.
-	_ = os.Remove(filepath.Join(m.dataDir, "lost+found"))
-	if spaces := m.tablespaces(); len(spaces) > 0 {
-		if _, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{"/bin/rm", "-rf", "--"}, spaces...)...); err != nil {
-			return err
-		}
-	}
-	for _, dir := range dirs {
-		if _, err := m.runAsPostgres(ctx, m.supervisorID(), "/usr/bin/find", dir, "-mindepth", "1", "-delete"); err != nil && exists(dir) {
-			return err
-		}
-	}
-	return m.baseBackup(ctx, m.dataDir, size, more...)
+	return m.baseBackup(ctx, m.dataDir, size)
 }
 
 // baseBackup runs pg_basebackup into dir with the additional arguments in more, and reports its progress.
@@ -340,6 +375,6 @@ func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more
 	}()
 	_, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir,
 		"--dbname", m.primary.connString(m.picketDir, resyncOptions),
-		"--slot", slotName(m.view.Self), "--checkpoint=fast", "--no-password", "--no-manifest"}, more...)...)
+		"--slot", slotName(m.view.Self), "--checkpoint=fast", "--no-password", "--no-manifest", "--label", ownBackupLabel}, more...)...)
 	return err
 }

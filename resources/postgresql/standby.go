@@ -44,7 +44,8 @@ type standbyState struct {
 	lastProgressAt time.Time // when there was last a reason to expect WAL
 	lastReplayed   int64
 
-	resync         *task[struct{}]
+	resync         *task[string] // Its result is the directory in which old data is kept.
+	resyncOrdered  bool          // an operator has requested it
 	resyncEpoch    ids.Epoch
 	resyncReason   string
 	resyncProgress *atomic.Pointer[string]
@@ -161,8 +162,7 @@ func (d *Database) handleStandbyStartFailure(v resources.View, o *primaryInfo) r
 		d.reinitialized = d.resync != nil
 		return c
 	}
-	return failedStatus(fmt.Errorf("%w; if the data files are damaged, picket reinitializes the replica after you run: mv %s %[2]s.old",
-		d.startErr, d.dataDir))
+	return failedStatus(fmt.Errorf("%w; if the data files are damaged, run: %s", d.startErr, reinitAdvice(v)))
 }
 
 // applyPrimaryInfo saves the password and settings that a standby needs from its primary. It fails if the two

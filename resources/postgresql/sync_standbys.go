@@ -50,7 +50,7 @@ func unavailableReason(p resources.Peer) string {
 		return "the node is not sending heartbeats"
 	case p.Copy.Is == state.CopyStopped:
 		return "the replica is stopped"
-	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, p.Copy.Why == whyAhead, p.Copy.Why == whyDiverged:
+	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, p.Copy.Why == whyAhead, p.Copy.Why == whyDiverged, p.Copy.Why == whyReinit:
 		return p.Copy.Why
 	}
 	return ""

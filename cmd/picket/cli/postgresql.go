@@ -20,6 +20,9 @@ func (r *runner) postgresqlCommand() *cobra.Command {
 	return parentCommand("postgresql", "act", "Inspect and maintain a replicated PostgreSQL database",
 		r.postgresqlStatusCommand(),
 		r.postgresqlRestartCommand(),
+		r.postgresqlReinitCommand(),
+		r.postgresqlRecoverCommand(),
+		r.postgresqlAcceptArchiveGapCommand(),
 		r.postgresqlAcknowledgeSlotsCommand(),
 	)
 }

@@ -101,7 +101,7 @@ func specimens() []specimen {
 		resourceSpecimen("- drbd: r0"),
 		resourceSpecimen("- postgresql: 15/main", "  max_loss: 16MB"),
 		resourceSpecimen("- postgresql: 18/main", "  data_dir: /srv/data", "  config_dir: /srv/etc", "  bin_dir: /opt/pg/bin",
-			"  parameters: {work_mem: 8MB}", "  pg_hba: [host all all 10.0.0.0/8 md5]", "  may_differ: [shared_buffers]"),
+			"  parameters: {work_mem: 8MB}", "  pg_hba: [host all all 10.0.0.0/8 md5]", "  may_differ: [shared_buffers]", "  restore_backup: pgbackrest restore"),
 		resourceSpecimen("- follow: https://127.0.0.1:8008/primary", "  ca: /etc/picket/ca.pem", "  expect: primary"),
 		groupSpecimen("nodes: [node1, node2]", "checks:", "  - tcp: 127.0.0.1:80", "    precondition: true"),
 		groupSpecimen("nodes: [node1, node2]", "client_check:", "  tcp: 192.168.60.200:80", "  grace: 10s"),

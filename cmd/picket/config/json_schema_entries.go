@@ -92,8 +92,9 @@ func resourceJSONSchema() *jsonSchema {
 			"bin_dir":    jsonPath("The directory that contains the programs postgres and pg_ctl, if it is not the distribution's default."),
 			"parameters": jsonMap("PostgreSQL parameters for all nodes.", jsonPattern("", `^[A-Za-z_][\w.]*$`, "the name of a parameter"),
 				jsonType("string", "number", "boolean"), postgresql.MaxDeclared).orEmpty(),
-			"pg_hba":     jsonTexts("Rules that precede those in each node's pg_hba.conf.", 0, postgresql.MaxDeclared),
-			"may_differ": jsonTexts("The parameters and extensions that may differ between nodes without a warning.", 0, postgresql.MaxDeclared),
+			"pg_hba":         jsonTexts("Rules that precede those in each node's pg_hba.conf.", 0, postgresql.MaxDeclared),
+			"restore_backup": jsonText("A shell command that restores a base backup into $PGDATA, to rebuild a standby."),
+			"may_differ":     jsonTexts("The parameters and extensions that may differ between nodes without a warning.", 0, postgresql.MaxDeclared),
 		}),
 		"follow": resource(jsonProperties{
 			"follow": jsonPattern("A URL or a script that succeeds only on the node where the group should run.", httpURLSyntax+`|^/`,

@@ -24,6 +24,7 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 		"libvirt":          {"qemu+ssh://h/system?keyfile=/canary", "qemu+ssh://a:canary@h/system"},
 		"params":           {"{password_file: /canary}", "{identity_file: /canary}", "{a: {file: /canary}}", "{community: canary}", "{o: 'cred=/canary,ro'}"},
 		"parameters":       {"{archive_command: 'push --password=canary %p'}", "{app.secret: canary}"},
+		"restore_backup":   {"fetch --password=canary"},
 		"pg_hba":           {"['host all all all ldap ldapbindpasswd=canary']", "['host all all all radius radiussecrets=canary']"},
 		"options":          {"password=canary", "ro,credentials=/canary"},
 		"args":             {"[--token, canary]", "[--password-file, /canary]"},

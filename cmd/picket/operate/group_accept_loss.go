@@ -51,14 +51,21 @@ from shortly before the reported time.`,
 }
 
 // runAcceptLoss makes an outdated replica authoritative. It refuses to do so while an online node has usable
-// replicas with every write.
+// replicas with every write. With op.Force, the operator has deliberately replaced the data of op.Resource with a backup.
 func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	v, err := r.View(ctx)
 	if err != nil {
 		return control.Answer{}, err
 	}
 	s, name, node := r.State(), ids.Group(op.Group), ids.Node(op.Node)
-	if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
+	accept := state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorNameWithReason(op)}
+	if op.Force {
+		accept.Restored = ids.Resource(op.Resource)
+		if err := checkRestoredLoss(&s, accept); err != nil {
+			return control.Answer{}, err
+		}
+		accept.Loss, _ = s.DataLoss(accept.Restored, node)
+	} else if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
 		_, behind := s.OutOfSyncResource(g, node)
 		if behind == nil && isLossAccepted(&s, g, op.Loss) {
 			return r.answerUnchanged(ctx, op, fmt.Sprintf("the data loss of group %s has already been accepted, and %s is in sync", name, node)), nil
@@ -70,7 +77,24 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 		}
 	}
 	text := fmt.Sprintf("group %s will use the data on %s; writes that exist only on other nodes will be overwritten", name, node)
-	return r.commit(ctx, op, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorNameWithReason(op)}, text)
+	return r.commit(ctx, op, accept, text)
+}
+
+// checkRestoredLoss refuses to choose restored data unless the group is stopped and no other resource would lose writes.
+func checkRestoredLoss(s *state.State, accept state.ReplicaAccept) error {
+	g, why := s.Config.Group(accept.Group), "see: picket why "+string(accept.Group)
+	if g == nil || g.Resource(accept.Restored) == nil || s.Replica(accept.Restored) == nil {
+		return control.Usage("the group has no such replicated resource")
+	}
+	if !s.Group(g.Name).Stopped {
+		return control.Refused("", fmt.Sprintf("group %s must be stopped before restored data is chosen", g.Name), why)
+	}
+	for _, res := range g.Resources {
+		if res.Copies == state.Promoted && res.ID != accept.Restored && !slices.Contains(s.Replica(res.ID).Complete, accept.Node) {
+			return control.Refused("", fmt.Sprintf("%s would also lose writes of %s, which has not been restored", accept.Node, res.ID), why)
+		}
+	}
+	return nil
 }
 
 // isLossAccepted reports whether an operator has accepted a data loss of g since the log entry that the number

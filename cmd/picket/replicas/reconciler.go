@@ -223,6 +223,9 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan, stop bool) 
 		if err := rec.stopReplica(ctx); err != nil {
 			return failed(err)
 		}
+		if o, ok := x.(resources.StoppedObserver); ok {
+			return o.ObserveStopped(ctx, v)
+		}
 		return resources.ReplicaStatus{Is: state.CopyStopped}
 	}
 	rec.update(func(m *localReplica) { m.halted, m.passive = false, v.Passive })

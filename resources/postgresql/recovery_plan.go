@@ -87,6 +87,8 @@ func (s *diskState) planRecovery(v resources.View, o RecoveryOptions) (RecoveryP
 		p.Target = fmt.Sprintf("%s = '%s'", parameter, value)
 	}
 	command, timeline := cmp.Or(o.RestoreCommand, s.restoreCommand()), cmp.Or(o.Timeline, s.localSettings["recovery_target_timeline"])
+	// In a backup, the default value may be left from an earlier recovery.
+	timelineChosen := o.Timeline != "" || timeline != "" && (timeline != "latest" || strings.HasPrefix(s.dataFile(stampFile), recoveryStamp))
 	switch done := s.recoveredTo(); {
 	case o.Target != "" && !slices.Contains(recoveryTargets, parameter):
 		return p, fmt.Errorf("%q is not a recovery target", parameter)
@@ -111,7 +113,7 @@ func (s *diskState) planRecovery(v resources.View, o RecoveryOptions) (RecoveryP
 		command = "case %f in *.history) ;; *) exit 1;; esac; " + cmp.Or(command, "false")
 	case command == "" && value == "":
 		p.Target = "the end of the WAL in the directory"
-	case timeline == "" && command != "" && parameter != "recovery_target":
+	case !timelineChosen && command != "" && parameter != "recovery_target":
 		if err := s.checkSingleHistory(v, cmp.Or(parseInt(label["START TIMELINE"]), s.control.timeline)); err != nil {
 			return p, err
 		}

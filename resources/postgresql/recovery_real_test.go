@@ -124,6 +124,7 @@ func TestPointInTimeRecovery(t *testing.T) {
 	t.Log("a second recovery reaches a later target, and accepting the loss first does not remove its settings")
 	p.stopGroup()
 	a.restoreBaseBackup(`as touch recovery.signal; echo "recovery_target_name = '3'" >>postgresql.auto.conf`)
+	a.appendToConf("recovery_target_timeline = latest")
 	p.acceptLoss()
 	p.mustFailWith(a.db.Start(p.ctx(), a.View().Epoch, false), "restored")
 	p.mustFailWith(a.recoverTo("", ""), "--target-timeline 1 ")

@@ -43,7 +43,12 @@ var commandsTestedElsewhere = map[string]string{
 	"witness overrule": "TestTwoMachinesAndTheirBMCs of integration/e2e",
 	"web":              "it opens a port of this machine",
 
-	"postgresql acknowledge-slots": "it needs a database; TestSlotsThatDoNotMove of resources/postgresql sends its request",
+	"postgresql acknowledge-slots":  "it needs a database; TestSlotsThatDoNotMove of resources/postgresql sends its request",
+	"postgresql status":             "TestPostgreSQL of integration/e2e",
+	"postgresql restart":            "TestPostgreSQL of integration/e2e",
+	"postgresql recover":            "TestPostgreSQLBackups of integration/e2e",
+	"postgresql reinit":             "TestPostgreSQLBackups of integration/e2e",
+	"postgresql accept-archive-gap": "TestPostgreSQLBackups of integration/e2e",
 }
 
 // reviewedRemedies lists every reason code that has a remedy, by the kind of remedy. Add a new code only after
@@ -77,6 +82,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere,
 		reason.ReadSourceStopped,
 		reason.DatabaseSlotLost, reason.DatabaseSlotStale,
+		reason.DatabaseNodesDiffer, reason.DatabaseRestartPending, reason.DatabaseArchiveGap, reason.DatabaseRestored, reason.NoStandbyProof,
 		reason.ClientCheckFailedHere, reason.ClientCheckExhausted, reason.ClientCheckBlocked,
 		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,
 	},
@@ -121,7 +127,8 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.PingLost, reason.PingRefused, reason.PlaceTaken, reason.PowerSupplyOff, reason.ReachesLess,
 		reason.ReadOnPrimary, reason.ReadUnfit,
 		reason.DatabaseSlotAbandoned, reason.DatabaseSlotAtRisk, reason.DatabaseSlotInvalid, reason.DatabaseSlotLags,
-		reason.DatabaseSlotNotSynced, reason.DatabaseSubscriptionAsync,
+		reason.DatabaseSlotNotSynced, reason.DatabaseSubscriptionAsync, reason.DatabaseArchiveFailing, reason.WaitsForDetach,
+		reason.DatabaseConfigInvalid, reason.DatabaseSettingOverridden, reason.DatabaseSettingRemoved, reason.DatabaseSettingsRejected,
 		reason.ClientCheckFailed, reason.ClientCheckUnconfirmed, reason.ClientCheckUnavailable,
 		reason.RefusedInvariant, reason.RefusedIrreversible, reason.RefusedNotFinal, reason.RefusedOlder,
 		reason.ResourceAdvancing, reason.ResourceInTheWay, reason.RestartLasts, reason.ResourceKilled,
@@ -148,6 +155,8 @@ var warningsWithoutRemedy = map[reason.Code]string{
 	reason.FenceTrusted:      "it was decided in the cluster file",
 	reason.LinkLate:          "it is well again, or dead, within a second",
 	reason.NoLeader:          "it lasts for a second; what lasts longer is LEADERLESS",
+
+	reason.DatabaseArchiveGapAccepted: "an operator has decided it",
 }
 
 // renderRemedy returns the remedy of a catalogue entry, filled in with the given node and group.

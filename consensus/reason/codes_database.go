@@ -6,6 +6,7 @@ const (
 	DatabaseFileChanged       Code = "DATABASE_FILE_CHANGED"
 	DatabaseNodesDiffer       Code = "DATABASE_NODES_DIFFER"
 	DatabaseRestartPending    Code = "DATABASE_RESTART_PENDING"
+	DatabaseSessionsEnded     Code = "DATABASE_SESSIONS_ENDED"
 	DatabaseSettingOverridden Code = "DATABASE_SETTING_OVERRIDDEN"
 	DatabaseSettingRemoved    Code = "DATABASE_SETTING_REMOVED"
 	DatabaseSettingsRejected  Code = "DATABASE_SETTINGS_REJECTED"
@@ -14,8 +15,8 @@ const (
 
 var databaseCatalogue = []Entry{
 	{DatabaseConfigInvalid, Warning,
-		"{resource} may fail to reload, restart or take over on {node}, because its configuration files are invalid: {what}",
-		"correct the files on {node}"},
+		"{resource} may fail to reload, restart or take over on {node}, because its configuration is invalid: {what}",
+		"correct it on {node}"},
 	{DatabaseFileChanged, Info, "on {node}, picket has {what} in {file}; the original file is kept as {copy}", ""},
 	{DatabaseNodesDiffer, Warning,
 		"{resource} may behave differently after a failover, because its nodes differ in {what}",
@@ -24,6 +25,8 @@ var databaseCatalogue = []Entry{
 	{DatabaseRestartPending, Info,
 		"{resource} has changes that take effect only after a restart on {what}",
 		"to restart the servers one at a time, run: picket postgresql restart {group} --pending"},
+	{DatabaseSessionsEnded, Info,
+		"on {node}, picket has ended {count} of the sessions of {resource}, because queries blocked WAL replay during a change of the primary", ""},
 	{DatabaseSettingOverridden, Warning,
 		"settings of {resource} on {node} have no effect: {settings}",
 		"set parameters for all nodes under 'parameters' in the cluster configuration"},

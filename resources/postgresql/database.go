@@ -99,7 +99,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 		return d.tendLostReplica(ctx, v, why)
 	}
 	if !d.node.Shadow {
-		if err := cmp.Or(d.recordCheckpointPosition(ctx, v), d.maintainStamp()); err != nil {
+		if err := cmp.Or(d.recordCheckpointPosition(ctx, v), d.maintainStamp(), d.recordWALDir()); err != nil {
 			d.node.Log.Warn("failed to record the WAL position of the replica",
 				"code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 		}
@@ -213,6 +213,8 @@ type serverStatus struct {
 	// primary, and paused if someone has paused its replay. received and replayed are WAL positions.
 	drained, streaming, hasSlots, paused bool
 	received, replayed                   int64
+	// blocked is set while replay waits for a query.
+	blocked bool
 	// refusal is set if an unresponsive server refuses every session for a reason that waiting does not remove.
 	refusal error
 }
@@ -228,7 +230,9 @@ func (d *Database) queryStatus(ctx context.Context) serverStatus {
 			and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
 		exists (select from pg_stat_wal_receiver where status = 'streaming'),
 		exists (select from pg_replication_slots where `+ownSlotsCondition+`),
-		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end`)
+		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end,
+		exists (select from pg_stat_activity where backend_type = 'startup'
+			and (wait_event_type in ('Lock', 'BufferPin') or wait_event like 'RecoveryConflict%'))`)
 	if err != nil {
 		server := serverDown
 		if postmasterPID(d.processes()) != 0 {
@@ -239,7 +243,7 @@ func (d *Database) queryStatus(ctx context.Context) serverStatus {
 	f := r[0]
 	return serverStatus{
 		server: serverResponsive, primary: f[0] == "f",
-		drained: f[3] == "t", streaming: f[4] == "t", hasSlots: f[5] == "t", paused: f[6] == "t",
+		drained: f[3] == "t", streaming: f[4] == "t", hasSlots: f[5] == "t", paused: f[6] == "t", blocked: f[7] == "t",
 		received: max(parseInt(f[1]), parseInt(f[2])), replayed: parseInt(f[2]),
 	}
 }

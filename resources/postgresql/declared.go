@@ -187,7 +187,7 @@ func (s *diskState) startupProblem(all settings) string {
 			}
 		}
 	}
-	return ""
+	return s.socketDirProblem(all["unix_socket_directories"])
 }
 
 // lacksLibrary reports whether a loadable module is certainly not installed.

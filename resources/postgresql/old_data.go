@@ -45,17 +45,22 @@ func (s *diskState) versionDirs(locations ...string) (list []string) {
 	return list
 }
 
-// unlinkedTablespaces returns the data in the primary's tablespace locations to which the data directory has no link. It
-// is left from an interrupted copy, or belongs to a data directory that was emptied, moved or is being restored.
-func (m *resyncJob) unlinkedTablespaces() []string {
+// unlinkedData returns the data in the primary's tablespace locations and in this node's WAL directory to which the data
+// directory has no link. It is left from an interrupted copy, or belongs to a data directory that was emptied, moved or is
+// being restored.
+func (m *resyncJob) unlinkedData() []string {
 	linked := m.tablespaceLocations()
-	return m.versionDirs(slices.DeleteFunc(slices.Clone(m.primary.Tablespaces), func(dir string) bool { return slices.Contains(linked, dir) })...)
+	list := m.versionDirs(slices.DeleteFunc(slices.Clone(m.primary.Tablespaces), func(dir string) bool { return slices.Contains(linked, dir) })...)
+	if m.rec.WAL != m.externalWALDir() && slices.ContainsFunc(listDir(m.rec.WAL), func(name string) bool { return name != "lost+found" }) {
+		list = append(list, m.rec.WAL)
+	}
+	return list
 }
 
 // checkTablespaces fails if a base backup would be refused, or would need an operator's decision.
 func (m *resyncJob) checkTablespaces() error {
-	if list := m.unlinkedTablespaces(); len(list) > 0 && !m.hasUnfinishedResync() && !m.isRequested() {
-		return fmt.Errorf("%s contains tablespace files that may belong to another data directory; to replace them, run: %s", list[0], reinitAdvice(m.view))
+	if list := m.unlinkedData(); len(list) > 0 && !m.hasUnfinishedResync() && !m.isRequested() {
+		return fmt.Errorf("%s contains files that may belong to another data directory; to replace them, run: %s", list[0], reinitAdvice(m.view))
 	}
 	for _, dir := range m.primary.Tablespaces {
 		if others := slices.DeleteFunc(listDir(dir), func(name string) bool { return name == "lost+found" }); len(others) > len(m.versionDirs(dir)) {
@@ -68,7 +73,7 @@ func (m *resyncJob) checkTablespaces() error {
 // mustKeepOldData reports whether the node has data that picket did not put there, and may not delete.
 func (m *resyncJob) mustKeepOldData() bool {
 	return !m.request.Discard && (m.restoreEvidence() != "" || m.hasForeignData(m.primary) || m.hasOtherDatabase() && m.control.hadUserObjects ||
-		!m.hasUnfinishedResync() && len(m.unlinkedTablespaces()) > 0)
+		!m.hasUnfinishedResync() && len(m.unlinkedData()) > 0)
 }
 
 func (m *resyncJob) hasOtherDatabase() bool {
@@ -101,7 +106,7 @@ for link in pg_tblspc/*; do
 	to=tablespace-${link#*/}; mkdir -p "$to"; ln -sfn "../$to" "$link"
 	for dir in "$from/$link"/PG_*; do if [ -d "$dir" ]; then cp -a "$dir" "$to"; fi; done
 done
-for dir; do mkdir -p "unlinked$dir"; cp -aT "$dir" "unlinked$dir"; done
+for dir; do mkdir -p "unlinked$dir"; find "$dir" -mindepth 1 -maxdepth 1 ! -name lost+found -exec cp -a -t "unlinked$dir" {} +; done
 sync -f .`
 
 // copyOldData saves data that is worth keeping before it is overwritten in place, if that leaves room for size bytes. It
@@ -110,7 +115,7 @@ func (m *resyncJob) copyOldData(ctx context.Context, size int64) (string, error)
 	if !m.mustKeepOldData() && !m.predatesRecovery() {
 		return "", nil
 	}
-	next, unlinked := m.dataDir+".picket-old", m.unlinkedTablespaces()
+	next, unlinked := m.dataDir+".picket-old", m.unlinkedData()
 	if err := os.RemoveAll(next); err != nil {
 		return "", err
 	}
@@ -141,6 +146,15 @@ func (s *diskState) externalWALDir() string {
 		return wal
 	}
 	return ""
+}
+
+// recordWALDir saves the target of pg_wal, so that the WAL returns to its volume after the data directory has been lost.
+func (s *diskState) recordWALDir() error {
+	wal := s.externalWALDir()
+	if !exists(s.walDir() + "/.") { // Someone is emptying the data directory, or the volume is not mounted.
+		return nil
+	}
+	return s.updateRecord(func(r *replicaRecord) { r.WAL = wal })
 }
 
 // deleteOldData empties the data directory, the WAL directory and the tablespaces.

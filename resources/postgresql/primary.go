@@ -202,6 +202,7 @@ func (d *Database) requestPromotion(ctx context.Context) error {
 			_, err = d.runAsPostgres(ctx, d.id, d.programPath("pg_ctl"), "promote", "--no-wait", "--pgdata", d.dataDir)
 		}
 		requested = err == nil
+		d.endReplayConflicts(ctx, st)
 		return st.isResponsive() && st.primary
 	})
 	return err

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -130,7 +129,7 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 	}
 	o.unreachableReason = "port " + o.Port + " of " + string(v.Owner) + " is not reachable over any link"
 	for _, a := range v.Node(v.Owner).Addrs {
-		err := o.tryReplicationConnection(ctx, a)
+		err := o.tryConnection(ctx, a.String(), "replication=true")
 		if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
 			o.unreachableReason = string(v.Owner) + " reports: " + e.Message
 		} else if err == nil {
@@ -141,9 +140,9 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 	return &o, nil
 }
 
-// tryReplicationConnection opens and closes a replication connection to the primary at the given address.
-func (o *primaryInfo) tryReplicationConnection(ctx context.Context, a netip.Addr) error {
-	conf, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=%s password=none replication=true", a, parseInt(o.Port), remoteRole))
+// tryConnection opens and closes a connection to the primary at the given address. target ends the connection string.
+func (o *primaryInfo) tryConnection(ctx context.Context, host, target string) error {
+	conf, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=%s password=none %s", host, parseInt(o.Port), remoteRole, target))
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ type replicaRecord struct {
 	AbandonedSlots []string `json:"abandoned_slots,omitempty"`
 	// Settings holds the primary's values of limitDefaults and inheritedSettings.
 	Settings settings `json:"settings"`
-	// WAL is the target of pg_wal if that is a symbolic link. It is saved because an in-place reinitialization
+	// WAL is the target of pg_wal if that is a symbolic link. It is saved because emptying the data directory
 	// deletes the link.
 	WAL string `json:"wal,omitempty"`
 	// Stamp is the content of stampFile, or "" if that has not been written yet.

@@ -213,7 +213,7 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if c := m.control; rewind && !m.predatesRecovery() && c.rewindable && (m.Version >= 16 || c.minRecoveryTimeline <= c.timeline) {
 		m.emitResyncEvent("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.FormatBytes(ahead)+" of WAL) are discarded, "+
 			"and later changes are copied")
-		if err = m.rewind(ctx); err == nil || ctx.Err() != nil || errors.Is(err, errDataChanged) {
+		if err = m.rewind(ctx, parseInt(out)); err == nil || ctx.Err() != nil || errors.Is(err, errDataChanged) {
 			return err
 		}
 		m.why, m.seen = err.Error(), m.dataFingerprint()
@@ -271,14 +271,6 @@ func (m *resyncJob) guardDataOverwrite(ctx context.Context, change func() error)
 		return err
 	}
 	return os.RemoveAll(filepath.Join(m.picketDir, savedFilesName))
-}
-
-func (m *resyncJob) rewind(ctx context.Context) error {
-	return m.guardDataOverwrite(ctx, func() error {
-		_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
-			"--source-server", m.primary.connString(m.picketDir, resyncOptions, "dbname=postgres"))
-		return err
-	})
 }
 
 // reinitialize takes a base backup into a directory next to the data directory and swaps the two, or overwrites
@@ -374,7 +366,7 @@ func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more
 		}
 	}()
 	_, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir,
-		"--dbname", m.primary.connString(m.picketDir, resyncOptions),
+		"--dbname", m.primary.connString(m.picketDir, resyncOptions+m.noTimeouts()),
 		"--slot", slotName(m.view.Self), "--checkpoint=fast", "--no-password", "--no-manifest", "--label", ownBackupLabel}, more...)...)
 	return err
 }

@@ -131,7 +131,7 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 		r.Primary, r.Version, r.StartedAt, r.Streaming = row[0] == "f", row[1], row[2], row[3] == "t"
 	}
 	r.ConfigErrors = slices.Concat(query(configErrorsQuery)...)
-	if problem := s.startupProblem(s.localSettings); problem != "" {
+	if problem := cmp.Or(s.dataDirProblem(), s.startupProblem(s.localSettings)); problem != "" {
 		r.ConfigErrors = append(r.ConfigErrors, problem)
 	}
 	r.Details = &serverDetails{

@@ -18,8 +18,20 @@ import (
 
 // sessionOptions keeps other people's settings from affecting picket's statements, and keeps those statements
 // out of the server's log.
-const sessionOptions = "-c search_path=pg_catalog -c statement_timeout=0 -c default_transaction_read_only=off " +
+const sessionOptions = "-c search_path=pg_catalog -c default_transaction_read_only=off " +
 	"-c default_transaction_isolation=read\\\\ committed -c log_statement=none -c log_min_duration_statement=-1"
+
+// noTimeouts returns further options that exempt a session from the timeouts that are meant for applications.
+func (p instanceConfig) noTimeouts() string {
+	flags := " -cstatement_timeout=0 -clock_timeout=0 -cidle_in_transaction_session_timeout=0"
+	if p.Version >= 14 {
+		flags += " -cidle_session_timeout=0"
+	}
+	if p.Version >= 17 {
+		flags += " -ctransaction_timeout=0"
+	}
+	return flags
+}
 
 // queryTimeout limits a query that only reads the server's state.
 const queryTimeout = 3 * time.Second
@@ -40,7 +52,7 @@ func (s *diskState) connect(ctx context.Context) (*pgconn.PgConn, error) {
 		return nil, err
 	}
 	return pgconn.Connect(ctx, fmt.Sprintf("host='%s' port=%s user=%s password=none dbname=postgres application_name=picket options='%s'",
-		dir, port, localRole, sessionOptions))
+		dir, port, localRole, sessionOptions+s.noTimeouts()))
 }
 
 // sqlState returns the SQLSTATE code of a server error, or "" for any other error.
@@ -125,7 +137,7 @@ func (s *diskState) psql(ctx context.Context, sql string) (rows [][]string, err 
 		return nil, err
 	}
 	out, err := s.runAsPostgres(ctx, s.id, s.programPath("psql"), "-XqAtw", "-c", sql,
-		fmt.Sprintf("host='%s' port=%s dbname=postgres options='%s'", dir, port, sessionOptions))
+		fmt.Sprintf("host='%s' port=%s dbname=postgres options='%s'", dir, port, sessionOptions+s.noTimeouts()))
 	// Blank output is trimmed, so always return at least one row, padded to more fields than any query has.
 	for line := range strings.SplitSeq(strings.TrimSpace(out), "\n") {
 		rows = append(rows, append(strings.Split(line, "|"), make([]string, 8)...))

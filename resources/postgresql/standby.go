@@ -140,6 +140,9 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	case st.hasSlots && v.Owner != v.Self:
 		_, _ = d.reconcileSlots(ctx, nil) // Slots left from a time as the primary are unused, and would retain WAL.
 	}
+	if o != nil && d.rec.Epoch != v.Epoch {
+		d.endReplayConflicts(ctx, st)
+	}
 	c := d.streamOrResyncStandby(v, o, st, recoveryStalled)
 	c.Score = cmp.Or(st.received, d.control.minRecoveryEnd)
 	if c.Score != 0 {
@@ -154,7 +157,9 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 // can never start, so it is reinitialized, once. For any other cause, such as a wrong setting, a
 // reinitialization could take hours and would fix nothing.
 func (d *Database) handleStandbyStartFailure(v resources.View, o *primaryInfo) resources.ReplicaStatus {
-	switch {
+	switch problem := d.dataDirProblem(); {
+	case problem != "":
+		return failedStatus(errors.New(problem))
 	case o == nil || o.host == "" || v.Node(v.Self).Complete:
 		return failedStatus(d.startErr)
 	case d.lacksWAL && !d.reinitialized:

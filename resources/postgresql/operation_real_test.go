@@ -128,3 +128,21 @@ func TestUnusableDirectories(t *testing.T) {
 		}
 	})
 }
+
+// A rolling restart reaches the primary only if a standby that already has the new port can rejoin the in-sync set.
+func TestChangePort(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	p.b.appendToConf("port = 5440")
+	p.must(p.b.db.stopServer(p.ctx()))
+	p.must(p.a.Exclude(p.ctx(), "b", "its restart is slow", 0))
+	p.tendUntil("the difference is reported", func() bool { return strings.Contains(p.b.tend().Why, "uses port 5440") })
+	p.a.appendToConf("port = 5440")
+	p.awaitInSync()
+	p.switchOver(p.a, p.a)
+	if got := p.a.sql("show port"); got != "5440" {
+		t.Fatalf("the primary uses port %s", got)
+	}
+}

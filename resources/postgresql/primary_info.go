@@ -41,6 +41,8 @@ type primaryInfo struct {
 	Rules    map[string][]string `json:"rules"`
 	// Connected is set if the requesting standby is receiving WAL.
 	Connected bool `json:"connected"`
+	// NextPort is the port in the primary's files, if they set one. It differs from Port until a pending restart.
+	NextPort string `json:"next_port,omitempty"`
 	// Tablespaces lists the locations of the primary's tablespaces.
 	Tablespaces []string `json:"tablespaces,omitempty"`
 
@@ -92,7 +94,7 @@ func (d *Database) answerReplicationRequest(ctx context.Context, from ids.Node, 
 	for _, name := range inheritedSettings {
 		o.Settings[name] = own[name]
 	}
-	o.Settings["port"] = o.Port
+	o.Settings["port"], o.NextPort = o.Port, s.localSettings["port"]
 	for name, value := range s.standbyLimits() {
 		o.Settings[name] = strconv.FormatInt(value, 10)
 	}

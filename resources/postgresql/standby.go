@@ -171,9 +171,9 @@ func (d *Database) handleStandbyStartFailure(v resources.View, o *primaryInfo) r
 }
 
 // applyPrimaryInfo saves the password and settings that a standby needs from its primary. It fails if the two
-// use different ports, unless this node is in the in-sync set.
+// use different ports, unless this node is in the in-sync set or the primary changes to the same port at its next restart.
 func (d *Database) applyPrimaryInfo(v resources.View, o *primaryInfo) error {
-	if port := cmp.Or(d.localSettings["port"], o.Settings["port"], "5432"); o.Port != port && !v.Node(v.Self).Complete {
+	if port := cmp.Or(d.localSettings["port"], o.Settings["port"], "5432"); o.Port != port && o.NextPort != port && !v.Node(v.Self).Complete {
 		return fmt.Errorf("the standby uses port %s, but the primary uses port %s: set port = %[2]s in %s",
 			port, o.Port, cmp.Or(d.files.last("port").file, d.configDir+"/postgresql.conf"))
 	}

@@ -204,6 +204,11 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if err := m.refreshControlData(ctx); !m.isRequested() && (err != nil || m.restoreEvidence() != "") {
 		return cmp.Or(err, errDataChanged)
 	}
+	if m.hasOtherDatabase() { // Whoever created that database has chosen where the WAL belongs now.
+		if err := m.recordWALDir(); err != nil {
+			return err
+		}
+	}
 	m.warnIfNotRetained(m.saveUnarchivedWAL(ctx))
 	if m.isRequested() && m.request.From != FromPrimary {
 		return m.rebuildFromBackup(ctx, parseInt(out))

@@ -2,11 +2,13 @@ package postgresql
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/resources"
 )
@@ -114,4 +116,43 @@ func mergeRules(text string, own, declared, primary []string) string {
 		}
 	}
 	return b.String()
+}
+
+// isValidHBA reports whether the running server accepts text, the current content of its pg_hba.conf. A mistake must not be
+// copied to the standbys, because none of them would start again.
+func (d *Database) isValidHBA(ctx context.Context, s *diskState, text string) bool {
+	if valid := d.validHBA.Load(); valid != nil && *valid == text {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	rows, err := s.queryOnce(ctx, "select count(*) from pg_hba_file_rules where type is null")
+	if again, _ := readFileIn(s.accessRulesFile(hbaFile)); err != nil || rows[0][0] != "0" || again != text {
+		return false
+	}
+	d.validHBA.Store(&text)
+	return true
+}
+
+// networkRulesDigest returns a value that is equal for two texts of pg_hba.conf that admit the same network clients. The order
+// of adjacent rules with the same method does not matter. Rules for replication are often specific to a node.
+func networkRulesDigest(text string) string {
+	var rules []string
+	var method string
+	run := 0
+	for _, rule := range parseRules(text) {
+		fields, problem := parseHBARule(rule)
+		if problem != "" || fields[0] == "local" || fields[1] == "replication" {
+			continue
+		}
+		at := 4 + slices.IndexFunc(fields[4:], func(f string) bool { return slices.Contains(hbaMethods, f) })
+		if m := strings.Join(fields[at:], " "); m != method {
+			method, run = m, len(rules)
+		}
+		if !slices.Contains(rules, rule) {
+			rules = append(rules, rule)
+			slices.Sort(rules[run:])
+		}
+	}
+	return fmt.Sprintf("%d rules %s", len(rules), digest(strings.Join(rules, "\n")))
 }

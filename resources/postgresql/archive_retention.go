@@ -132,7 +132,7 @@ func (m *resyncJob) saveUnarchivedWAL(ctx context.Context) error {
 	if l.System == "" || m.dataLossReason() != "" {
 		return nil
 	}
-	err := m.linkUnarchivedWAL(l)
+	m.warnIfNotRetained(m.linkUnarchivedWAL(l)) // A damaged pg_wal must not prevent the resynchronization.
 	h := walHistory{m.primary.Timeline, m.primary.Ends, m.primary.Made}
 	for _, name := range listDir(m.linkedWALDir()) {
 		f, ok := l.parse(name)
@@ -140,7 +140,7 @@ func (m *resyncJob) saveUnarchivedWAL(ctx context.Context) error {
 			creator != 0 && creator != h.made[f.timeline] || f.segment != historySegment && f != l.fileOf(f.segment, h) {
 			continue // The file is not part of the history that the primary has inherited.
 		}
-		if _, free := diskSpace(filepath.Dir(m.dataDir)); free < 8*l.SegmentSize {
+		if size, free := diskSpace(filepath.Dir(m.dataDir)); free < max(8*l.SegmentSize, min(size/10, 2*lowSpaceBytes)) {
 			return errors.New("the disk is almost full")
 		}
 		if e := cmp.Or(makePostgresDir(m.savedWALDir(), 0o700), m.runScript(ctx, `cp "$1" "$2.new"; sync "$2.new"; mv "$2.new" "$2"`,
@@ -148,7 +148,7 @@ func (m *resyncJob) saveUnarchivedWAL(ctx context.Context) error {
 			return e
 		}
 	}
-	return cmp.Or(err, os.RemoveAll(m.linkedWALDir())) // pg_rewind would write through the links.
+	return os.RemoveAll(m.linkedWALDir()) // pg_rewind would write through the links.
 }
 
 // retainedPath returns the path of an intact copy of a file, or "" if this node has none.

@@ -46,8 +46,9 @@ type Database struct {
 	// The following fields are used on a primary.
 	trackers            map[ids.Node]*standbyTracker
 	primarySnapshot     atomic.Pointer[primarySnapshot]
-	promotionCheckpoint *task[int64] // the first checkpoint after a promotion
-	monitorFailed       bool         // the latest health check failed
+	validHBA            atomic.Pointer[string] // the last text of pg_hba.conf that the server has parsed without an error
+	promotionCheckpoint *task[int64]           // the first checkpoint after a promotion
+	monitorFailed       bool                   // the latest health check failed
 	subscriptions       subscriptionCheck
 
 	// The following fields are used on a standby. standbySnapshot is a copy of the diskState at the last Tend,

@@ -110,6 +110,10 @@ func (d *Database) applyParameters(ctx context.Context) error {
 // applyHBA lets the running server parse the declared rules before it is told to load them. A server does not start with
 // an invalid rule, so rules that it rejects are taken out again.
 func (d *Database) applyHBA(ctx context.Context, v resources.View, st serverStatus) error {
+	remaining := slices.DeleteFunc(slices.Clone(d.applied.HBA), func(rule string) bool { return !slices.Contains(d.declared.HBA, rule) })
+	if !st.isRunning() && d.startErr != nil && len(remaining) < len(d.applied.HBA) { // A removed rule may be what prevents the start.
+		return d.updateApplied(func(a *appliedSettings) { a.HBA = remaining })
+	}
 	if slices.Equal(d.declared.HBA, d.applied.HBA) || !st.isResponsive() {
 		return nil
 	}
@@ -126,6 +130,28 @@ func (d *Database) applyHBA(ctx context.Context, v resources.View, st serverStat
 	}
 	w.writeAccessRules(v, nil, d.applied.HBA)
 	return cmp.Or(err, w.err)
+}
+
+// dropUnusableSettings resets the inherited settings in offered to their previous values if this node could not start with
+// them. They come from the primary's files, which the primary may not have loaded yet.
+func (d *Database) dropUnusableSettings(offered settings) {
+	changed := settings{}
+	for _, name := range inheritedSettings {
+		if name != "port" && offered[name] != "" && offered[name] != d.rec.Settings[name] {
+			changed[name] = offered[name]
+		}
+	}
+	if r := d.refusedSettings; r.settings != changed.format() || time.Since(r.at) > rejectionRetryDelay {
+		ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+		defer cancel()
+		if problem, _ := d.validateParameters(ctx, changed); problem == "" {
+			return
+		}
+		d.refusedSettings = rejection{settings: changed.format(), at: time.Now()}
+	}
+	for name := range changed { // The primary reports its own mistake, or else that the nodes differ.
+		offered[name] = d.rec.Settings[name]
+	}
 }
 
 // validationMessage matches a line in which the server rejects a parameter.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os/user"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -52,4 +53,19 @@ func (s *diskState) socketDirProblem(list string) string {
 		}
 	}
 	return ""
+}
+
+// checkDataDirLocation fails if picket must not create the data directory or hand it to the user postgres, because that user
+// has chosen a location in postgresql.conf to which it has no access.
+func (s *diskState) checkDataDirLocation() error {
+	if s.DataDir != "" || s.files.last("data_directory").name == "" || s.dataDir == s.rec.DataDir {
+		return nil
+	}
+	var st unix.Stat_t
+	for dir := s.dataDir; dir != "/"; dir = filepath.Dir(dir) {
+		if unix.Stat(dir, &st) == nil && !isOtherUser(st.Uid) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s does not belong to the user postgres; if it is the right data directory, run: install -d -m 700 -o postgres -g postgres %[1]s", s.dataDir)
 }

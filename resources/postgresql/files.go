@@ -33,29 +33,39 @@ func readFileIn(dir, name string) (string, error) {
 	return string(b), err
 }
 
-// readServerFile returns the contents of a configuration file. The user postgres can include any path, so it refuses a
-// file that this user could not read.
-func readServerFile(path string) (string, error) {
+// openServerFile opens a configuration or log file. The user postgres can name any path, so it refuses a file that this
+// user could not read.
+func openServerFile(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	if unix.Fstat(int(f.Fd()), &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG || !isReadableByPostgres(st) {
+		return nil, errors.Join(fs.ErrPermission, f.Close())
+	}
+	return f, nil
+}
+
+func isReadableByPostgres(st unix.Stat_t) bool {
+	if st.Mode&0o004 != 0 {
+		return true
+	}
+	u, err := user.Lookup("postgres")
+	if err != nil || parseInt(u.Uid) == int64(st.Uid) {
+		return err == nil
+	}
+	groups, _ := u.GroupIds()
+	return st.Mode&0o040 != 0 && slices.Contains(groups, fmt.Sprint(st.Gid))
+}
+
+// readServerFile returns the contents of a file that openServerFile accepts.
+func readServerFile(path string) (string, error) {
+	f, err := openServerFile(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	var st unix.Stat_t
-	if err := unix.Fstat(int(f.Fd()), &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return "", cmp.Or(err, fs.ErrInvalid)
-	}
-	if st.Mode&0o004 == 0 {
-		u, err := user.Lookup("postgres")
-		if err != nil {
-			return "", err
-		}
-		if parseInt(u.Uid) != int64(st.Uid) {
-			if groups, _ := u.GroupIds(); st.Mode&0o040 == 0 || !slices.Contains(groups, fmt.Sprint(st.Gid)) {
-				return "", fs.ErrPermission
-			}
-		}
-	}
 	b, err := io.ReadAll(io.LimitReader(f, maxFileSize))
 	return string(b), err
 }
@@ -65,7 +75,10 @@ func makePostgresDir(dir string, mode os.FileMode) error {
 	if entries, _ := os.ReadDir(dir); slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" }) {
 		return nil
 	}
-	return cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, mode), chownToPostgres(dir))
+	if err := cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, mode)); err != nil {
+		return err
+	}
+	return chownToPostgres(dir)
 }
 
 // appendFileIn is like writeFileIn, but appends text to a private file.

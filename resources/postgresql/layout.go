@@ -129,6 +129,9 @@ func (s *diskState) createPostgresCluster(ctx context.Context, port string) erro
 			"/usr/bin/pg_createcluster", "--start-conf=manual", "--port="+port, strconv.Itoa(s.Version), s.Name)
 		return errors.Join(err, s.load(ctx))
 	}
+	if err := s.checkDataDirLocation(); err != nil {
+		return err
+	}
 	if err := makePostgresDir(s.dataDir, 0o700); err != nil {
 		return err
 	}

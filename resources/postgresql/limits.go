@@ -159,6 +159,15 @@ func (d *Database) recordLimits(ctx context.Context, options settings) error {
 	return cmp.Or(err, d.createStandbySignal(), d.refreshControlData(ctx))
 }
 
+// forgetInheritedLimits drops the previous primary's limits after a promotion. pg_control has those that are in use, and
+// any higher one may be the mistake that kept the previous primary from starting.
+func (d *Database) forgetInheritedLimits() {
+	_ = d.updateRecord(func(r *replicaRecord) { // The next promotion tries again.
+		r.Settings = maps.Clone(r.Settings)
+		maps.DeleteFunc(r.Settings, func(name, _ string) bool { return d.control.limits[name] != "" })
+	})
+}
+
 // hasInsufficientLimits reports whether the standby has replayed a limit that is higher than its own. It then pauses its
 // replay until it is restarted.
 func (d *Database) hasInsufficientLimits(ctx context.Context, st serverStatus) bool {

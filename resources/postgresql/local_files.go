@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/picket-ha/picket/consensus/reason"
 )
@@ -87,23 +90,41 @@ func (s *diskState) restoreLocalFiles() error {
 		return err
 	}
 	defer root.Close()
+	// The user postgres controls both the saved files and the path of the directory.
+	info, err := root.Stat(".")
+	if err != nil {
+		return err
+	}
+	owner := info.Sys().(*syscall.Stat_t)
+	if isOtherUser(owner.Uid) {
+		return fmt.Errorf("%s does not belong to the user postgres", s.dataDir)
+	}
 	for name, f := range files {
-		if err := root.RemoveAll(name); err != nil { // This also refuses a name that leads out of the directory.
-			return err
-		}
-		if err = makePostgresDir(filepath.Dir(filepath.Join(s.dataDir, name)), 0o700); err != nil {
-			return err
-		}
-		if f.Target != "" {
-			err = root.Symlink(f.Target, name)
-		} else {
-			_, err = writeFileIn(s.dataDir, name, string(f.Content), 0o600)
-		}
-		if err != nil {
+		if err := f.restore(root, name, int(owner.Uid), int(owner.Gid)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// restore durably creates the file and its parent directories below root.
+func (f savedFile) restore(root *os.Root, name string, uid, gid int) error {
+	if name = filepath.Clean(name); !filepath.IsLocal(name) {
+		return fmt.Errorf("%s is outside the data directory", name)
+	}
+	err := cmp.Or(root.RemoveAll(name), root.MkdirAll(filepath.Dir(name), 0o700))
+	if err == nil && f.Target != "" {
+		err, name = root.Symlink(f.Target, name), filepath.Dir(name)
+	} else if err == nil {
+		err = root.WriteFile(name, f.Content, 0o600)
+	}
+	for last := false; err == nil && !last; name, last = filepath.Dir(name), name == "." {
+		var file *os.File
+		if file, err = root.Open(name); err == nil {
+			err = errors.Join(file.Chown(uid, gid), file.Sync(), file.Close())
+		}
+	}
+	return err
 }
 
 // savedLogsName, in picketDir, is the server's log directory during a resynchronization. After a failover, the old primary's

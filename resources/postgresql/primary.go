@@ -61,6 +61,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if err := d.updateRecord(func(r *replicaRecord) { r.Epoch, r.PrimaryEpoch, r.Promoted, r.DataDir = epoch, epoch, true, d.dataDir }); err != nil {
 		return err
 	}
+	d.forgetInheritedLimits()
 	if v = d.cluster.View(); v.Epoch == epoch {
 		d.tendPrimary(ctx, v) // The next Tend reports any problem.
 	}
@@ -217,6 +218,7 @@ func (d *Database) awaitSyncStandbyConfig(ctx context.Context, names []ids.Node)
 		active, _, err := d.querySyncStandbys(ctx)
 		return err == nil && formatStandbyNames(active) == formatStandbyNames(names)
 	}) {
+		d.reloaded = false // A mistake in any file makes the server ignore a reload, so repeat it until that is corrected.
 		return fmt.Errorf("the server has not applied %s/%s: run 'select * from pg_file_settings' and look for an error or for a "+
 			"later file that overrides it", d.picketDir, confFile)
 	}

@@ -101,6 +101,9 @@ func (d *Database) answerReplicationRequest(ctx context.Context, from ids.Node, 
 	for name := range ownAccessRules(v) {
 		text, e := readFileIn(s.accessRulesFile(name))
 		o.Rules[name], err = append([]string{}, parseRules(text)...), cmp.Or(err, e)
+		if name == hbaFile && !d.isValidHBA(ctx, &s.diskState, text) {
+			delete(o.Rules, name) // The standbys keep the rules that they have copied earlier.
+		}
 	}
 	if err != nil {
 		return "", 0, err

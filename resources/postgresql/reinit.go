@@ -191,6 +191,12 @@ func (m *resyncJob) runRestoreBackup(ctx context.Context) error {
 	if err := m.checkRestoredDatabase(ctx); err != nil {
 		return err
 	}
+	if m.rec.WAL != "" && m.externalWALDir() == "" { // Backup programs restore pg_wal as a plain directory.
+		if err := m.runScript(ctx, `find "$2" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -r {} +
+			find "$1" -mindepth 1 -maxdepth 1 -exec mv -t "$2" {} +; rmdir "$1"; ln -s "$2" "$1"`, m.walDir(), m.rec.WAL); err != nil {
+			return err
+		}
+	}
 	_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("initdb"), "--sync-only", "--pgdata", m.dataDir)
 	return err
 }

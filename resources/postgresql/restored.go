@@ -52,6 +52,8 @@ func (s *diskState) restoreEvidence() string {
 		return "" // A stray or deleted file must not take a running server out of service.
 	case s.hasFile(recoverySignal):
 		return "it contains " + recoverySignal
+	case unfinished && s.rec.Stamp == "" && !exists(filepath.Join(s.picketDir, savedFilesName)) && label["LABEL"] == "pg_basebackup base backup":
+		// picket 0.2.0 began this base backup, and gave it no label.
 	case foreignLabel && (unfinished || !s.isManaged() || s.rec.Checkpoint != 0):
 		return "it contains " + backupLabel
 	case unfinished:

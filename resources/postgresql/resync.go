@@ -187,7 +187,7 @@ func (m *resyncJob) emitResyncEvent(how, cost string) {
 // and otherwise, or if pg_rewind fails, a base backup.
 func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	programs, err := m.node.Programs()
-	if err != nil {
+	if err = cmp.Or(err, m.checkDataDirLocation()); err != nil {
 		return err
 	}
 	if err := programs.TerminateAll(ctx, m.supervisorID()); err != nil { // A daemon that was killed may have left programs running.
@@ -209,7 +209,10 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 			return err
 		}
 	}
-	m.warnIfNotRetained(m.saveUnarchivedWAL(ctx))
+	if err := m.saveUnarchivedWAL(ctx); err != nil && !m.request.Discard {
+		return fmt.Errorf("the archive may lack WAL that only this node has, and it cannot be saved (%w); repair the archive, or run: %s --discard",
+			err, reinitAdvice(m.view))
+	}
 	if m.isRequested() && m.request.From != FromPrimary {
 		return m.rebuildFromBackup(ctx, parseInt(out))
 	}
@@ -355,7 +358,11 @@ func (m *resyncJob) reinitializeInPlace(ctx context.Context, size int64) error {
 
 // baseBackup runs pg_basebackup into dir with the additional arguments in more, and reports its progress.
 func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more ...string) error {
-	if err := cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700), chownToPostgres(dir)); err != nil {
+	if err := cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
+		return err
+	}
+	// pg_basebackup keeps the mode of an existing directory, such as a new mount point, even if the server would refuse it.
+	if err := cmp.Or(chownToPostgres(dir), m.runScript(ctx, `chmod g-w,o= "$1"`, dir)); err != nil {
 		return err
 	}
 	counting, stop := context.WithCancel(ctx)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -48,7 +49,7 @@ func (p instanceConfig) runProgram(ctx context.Context, j process.Job, argv ...s
 		return process.Outcome{}, err
 	}
 	j.Path, j.Args = argv[0], argv[1:]
-	j.Env = append(j.Env, "PATH="+process.SearchPath, "LC_ALL=C.UTF-8", "PGPASSFILE="+filepath.Join(p.picketDir, passwordFile))
+	j.Env = append(j.Env, "PATH="+process.SearchPath, "LC_ALL=C.UTF-8")
 	return programs.Run(ctx, j)
 }
 
@@ -101,7 +102,12 @@ func (s *diskState) startServerWith(ctx context.Context, overrides settings) err
 	if s.rec.System != "" {
 		_ = s.updateRecord(func(r *replicaRecord) { r.DataDir = s.dataDir }) // A full disk must not prevent the start.
 	}
-	_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "start", Service: true},
+	u, err := user.Lookup("postgres")
+	if err != nil {
+		return err
+	}
+	env := []string{"HOME=" + u.HomeDir, "USER=postgres", "LOGNAME=postgres"} // Archive commands and ~/.pgpass depend on them.
+	_, err = s.runJob(ctx, process.Job{Resource: s.id, Action: "start", Service: true, Env: env},
 		append([]string{"/bin/sh", "-c", awaitPidFileScript, pidFile}, s.serverCommand(overrides)...)...)
 	if err != nil {
 		return fmt.Errorf("%w; %w", err, s.notRunningError())

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -32,7 +31,7 @@ func (s *diskState) logFile() string {
 func (s *diskState) notRunningError() error {
 	path := s.logFile()
 	var tail []byte
-	if f, err := os.OpenInRoot(filepath.Split(path)); err == nil {
+	if f, err := openServerFile(path); err == nil {
 		defer f.Close()
 		_, _ = f.Seek(-8192, io.SeekEnd) // If the file is shorter, the seek fails and the whole file is read.
 		tail, _ = io.ReadAll(io.LimitReader(f, maxFileSize))

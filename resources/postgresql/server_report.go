@@ -155,6 +155,9 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 			r.PendingRestart = append(r.PendingRestart, name)
 		}
 	}
+	if text, err := readFileIn(s.accessRulesFile(hbaFile)); err == nil {
+		r.Details.Values[hbaFile] = networkRulesDigest(text)
+	}
 	collations, _ := execSQL(ctx, c, collationsQuery) // A build without ICU fails, and then differs from one that has it.
 	for _, row := range collations {
 		r.Details.Values[row[0]] = row[1]

@@ -159,3 +159,29 @@ func FuzzServerReports(f *testing.F) {
 		}
 	})
 }
+
+func TestNetworkRulesDigest(t *testing.T) {
+	const a, b, reject = "host a all all md5\n", "host b all 10.0.0.0 255.0.0.0 md5\n", "host all eve all reject\n"
+	for text, same := range map[string]bool{
+		reject + b + a + "local all all peer\nhost replication all all reject\n" + a: true, a + b + reject: false, reject + a: false,
+	} {
+		if (networkRulesDigest(text) == networkRulesDigest(reject+a+b)) != same {
+			t.Errorf("%q: want equal digests: %t", text, same)
+		}
+	}
+}
+
+func TestSavedFilesStayInside(t *testing.T) {
+	dir := writeTree(t, "data/x", "outside/x:kept")
+	root, err := os.OpenRoot(dir + "/data")
+	if err != nil || root.Symlink("../outside", "link") != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	for name, allowed := range map[string]bool{"missing/../../outside/x": false, "link/x": false, "a/b/c.conf": true} {
+		err := savedFile{Content: []byte("new")}.restore(root, name, os.Getuid(), os.Getgid())
+		if text, _ := readFileIn(dir, "outside/x"); (err == nil) != allowed || text != "kept" {
+			t.Errorf("%s: %v; the file outside has %q", name, err, text)
+		}
+	}
+}

@@ -19,7 +19,8 @@ import (
 // sessionOptions keeps other people's settings from affecting picket's statements, and keeps those statements
 // out of the server's log.
 const sessionOptions = "-c search_path=pg_catalog -c default_transaction_read_only=off " +
-	"-c default_transaction_isolation=read\\\\ committed -c log_statement=none -c log_min_duration_statement=-1"
+	"-c default_transaction_isolation=read\\\\ committed -c log_statement=none -c log_min_duration_statement=-1 " +
+	"-c log_duration=off -c log_min_duration_sample=-1 -c log_transaction_sample_rate=0"
 
 // noTimeouts returns further options that exempt a session from the timeouts that are meant for applications.
 func (p instanceConfig) noTimeouts() string {

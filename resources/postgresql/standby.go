@@ -37,12 +37,15 @@ type standbyState struct {
 	infoErr         error        // why the latest request failed
 	history         *historyCheck
 
-	startedAt      time.Time // zero once the server has responded after its start
-	startErr       error
-	lacksWAL       bool      // the result of lacksCheckpointWAL after the last failed start
-	lastBusyAt     time.Time // when the unresponsive server was last seen busy
-	lastProgressAt time.Time // when there was last a reason to expect WAL
-	lastReplayed   int64
+	startedAt        time.Time // zero once the server has responded after its start
+	startErr         error
+	lacksWAL         bool      // the result of lacksCheckpointWAL after the last failed start
+	lastBusyAt       time.Time // when the unresponsive server was last seen busy
+	lastProgressAt   time.Time // when there was last a reason to expect WAL
+	hadInvalidConfig bool
+	// refusedSettings holds the last inherited settings that this node's PostgreSQL has rejected.
+	refusedSettings rejection
+	lastReplayed    int64
 
 	resync         *task[string] // Its result is the directory in which old data is kept.
 	resyncOrdered  bool          // an operator has requested it
@@ -177,6 +180,7 @@ func (d *Database) applyPrimaryInfo(v resources.View, o *primaryInfo) error {
 		return fmt.Errorf("the standby uses port %s, but the primary uses port %s: set port = %[2]s in %s",
 			port, o.Port, cmp.Or(d.files.last("port").file, d.configDir+"/postgresql.conf"))
 	}
+	d.dropUnusableSettings(o.Settings)
 	return errors.Join(d.writePassword(o.Password), d.updateRecord(func(r *replicaRecord) {
 		if r.Settings = o.Settings; r.Epoch == o.Epoch {
 			r.Made = o.Made
@@ -237,7 +241,14 @@ func (d *Database) restartStandby(ctx context.Context) serverStatus {
 // resync if the standby cannot follow.
 func (d *Database) streamOrResyncStandby(v resources.View, o *primaryInfo, st serverStatus, recoveryStalled bool) resources.ReplicaStatus {
 	attached, complete := d.rec.Epoch == v.Epoch, v.Node(v.Self).Complete
-	if !attached || o == nil || o.host == "" || o.Connected || st.replayed != d.lastReplayed || d.lastProgressAt.IsZero() {
+	// A standby does not reconnect while its replay waits, or while it cannot load its configuration.
+	invalidConfig := len(d.monitors.configuration.result.own.ConfigErrors) > 0
+	if d.hadInvalidConfig && !invalidConfig {
+		d.reloaded = false
+	}
+	d.hadInvalidConfig = invalidConfig
+	hindered := st.paused || st.blocked || invalidConfig
+	if !attached || hindered || o == nil || o.host == "" || o.Connected || st.replayed != d.lastReplayed || d.lastProgressAt.IsZero() {
 		d.lastProgressAt, d.lastReplayed = time.Now(), st.replayed
 	}
 	switch {
@@ -248,6 +259,8 @@ func (d *Database) streamOrResyncStandby(v resources.View, o *primaryInfo, st se
 		return readyStatus()
 	case attached && time.Since(d.lastProgressAt) > noWALTimeout:
 		return d.startResync(v, o, "the primary no longer has the WAL that the standby needs", 0)
+	case attached && st.paused && !complete:
+		return busyStatus(warnReplayPaused)
 	case attached || o == nil:
 	case recoveryStalled:
 		return d.startResync(v, o, whyAhead, 0)

@@ -114,13 +114,16 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 			w.barrier.stop()
 			w.barrier = nil
 		}
-		if p.Complete && !named && d.MaxLoss == 0 {
+		unawaited := p.Complete && !named && d.MaxLoss == 0 || slices.Contains(d.rec.Unawaited, p.Name)
+		if unawaited {
 			why = cmp.Or(why, "commits were not configured to wait for this standby")
 		}
-		switch counts := p.Complete || named; {
+		switch counts := p.Complete || named || unawaited; {
 		case counts && why != "":
 			if !d.tryExcludeFromInSyncSet(ctx, p.Name, why, c.Lag[p.Name]) {
-				if named { // Adding a missing name would hide that commits have not waited for the node.
+				// Omitting the name would release the waiting commits. Without the record, though, the name would hide
+				// that other commits have not waited for the node.
+				if named || unawaited && d.recordUnawaited(p.Name, true) == nil {
 					names = append(names, p.Name)
 				}
 			} else if s.connected && named && unavailableReason(p) == "" {
@@ -182,14 +185,32 @@ func (d *Database) hasAllEarlierCommits(w *standbyTracker, s walSender) bool {
 func (d *Database) tryExcludeFromInSyncSet(ctx context.Context, n ids.Node, why string, lacks int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	return d.cluster.Exclude(ctx, n, why, lacks) == nil
+	if d.cluster.Exclude(ctx, n, why, lacks) != nil {
+		return false
+	}
+	_ = d.recordUnawaited(n, false) // If this fails, the node is excluded once more.
+	return true
+}
+
+// recordUnawaited adds a node to replicaRecord.Unawaited, or removes it.
+func (d *Database) recordUnawaited(n ids.Node, unawaited bool) error {
+	if slices.Contains(d.rec.Unawaited, n) == unawaited {
+		return nil
+	}
+	return d.updateRecord(func(r *replicaRecord) {
+		if r.Unawaited = slices.DeleteFunc(slices.Clone(r.Unawaited), func(o ids.Node) bool { return o == n }); unawaited {
+			r.Unawaited = append(r.Unawaited, n)
+		}
+	})
 }
 
 // querySyncStandbys returns the nodes that commits wait for, according to the server. On a primary, it also
-// returns the position up to which WAL has been flushed.
+// returns the position up to which WAL has been flushed. A synchronous_commit that picket's session has from a role or
+// a database says nothing about the server's, which confFile determines.
 func (d *Database) querySyncStandbys(ctx context.Context) (nodes []ids.Node, position int64, err error) {
 	r, err := d.query(ctx, `select current_setting('synchronous_standby_names'),
-		current_setting('synchronous_commit') in ('on', 'remote_apply'),
+		case when current_setting('synchronous_commit') in ('on', 'remote_apply') then true else
+			(select source in ('global', 'database', 'user', 'database user') from pg_settings where name = 'synchronous_commit') end,
 		case when not pg_is_in_recovery() then pg_current_wal_flush_lsn() - '0/0' end`)
 	if err != nil {
 		return nil, 0, err
@@ -203,8 +224,14 @@ func (d *Database) querySyncStandbys(ctx context.Context) (nodes []ids.Node, pos
 // reconcileSlots ensures that the given peers, and no other nodes, have a replication slot that retains WAL. It
 // returns the status of the peers that already had one.
 func (d *Database) reconcileSlots(ctx context.Context, peers []resources.Peer) (map[ids.Node]walSender, error) {
+	confirmed := "flush_lsn"
+	if d.MaxLoss == 0 && d.localSettings["synchronous_commit"] == "remote_apply" {
+		// Commits wait for the replay. While none is waiting, the replay may rightly stop before an incomplete record.
+		confirmed = `case when sync_state <> 'sync' or exists (select from pg_stat_activity where wait_event = 'SyncRep')
+			then least(flush_lsn, replay_lsn) else flush_lsn end`
+	}
 	rows, err := d.query(ctx, `select slot_name, active, wal_status = 'lost' or restart_lsn is null, application_name, state,
-		coalesce(flush_lsn, restart_lsn) - '0/0', flush_lsn is not null
+		coalesce(`+confirmed+`, restart_lsn) - '0/0', flush_lsn is not null
 		from pg_replication_slots left join pg_stat_replication on pid = active_pid where `+ownSlotsCondition)
 	if err != nil {
 		return nil, err

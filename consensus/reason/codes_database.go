@@ -24,7 +24,7 @@ var databaseCatalogue = []Entry{
 			"to see all differences, run: picket postgresql status {group}"},
 	{DatabaseRestartPending, Info,
 		"{resource} has changes that take effect only after a restart on {what}",
-		"to restart the servers one at a time, run: picket postgresql restart {group} --pending"},
+		"when you can accept a short interruption of the database, run: picket postgresql restart {group} --pending"},
 	{DatabaseSessionsEnded, Info,
 		"on {node}, picket has ended {count} of the sessions of {resource}, because queries blocked WAL replay during a change of the primary", ""},
 	{DatabaseSettingOverridden, Warning,

@@ -89,6 +89,7 @@ func TestPostgreSQLBackups(t *testing.T) {
 		restored, other := s.standby, s.primary
 		s.runPicket("node3", "group", "stop", "db")
 		s.runScript(restored, "while test -e $D/postmaster.pid; do sleep 0.1; done; as "+pgBackRest+"restore --delta --type=time --target='"+target+"'")
+		s.assertOutput(4, "picket postgresql recover db --node "+restored, "", "group", "start", "db")
 		command := s.followAdvice("recover")
 		if out := s.runPicket("node3", append(command, "--dry-run")...); !strings.Contains(out, target) || !strings.Contains(out, "discarded") {
 			s.Error(out)

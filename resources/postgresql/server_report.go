@@ -28,6 +28,8 @@ type ServerReport struct {
 	DataDir   string `json:"data_dir,omitempty"`
 	ConfigDir string `json:"config_dir,omitempty"`
 	BinDir    string `json:"bin_dir,omitempty"`
+	// Restored says why the data directory seems to have been restored from a backup.
+	Restored string `json:"restored,omitempty"`
 	// Streaming is set on a standby that is receiving WAL.
 	Streaming bool `json:"streaming"`
 	// Applying is set while the node has not yet processed a change of the cluster configuration.
@@ -102,6 +104,9 @@ func (s diskState) inspectServer(ctx context.Context, v resources.View) ServerRe
 		Node: v.Self, DataDir: s.dataDir, ConfigDir: s.configDir, BinDir: s.binDir,
 		Overrides: s.findOverrides(settings{}.addFromText(managed)),
 		Applying:  v.Config.Other != nil && !v.Passive && string(v.Config.Other.Settings) != s.rejected.settings,
+	}
+	if v.Founded {
+		r.Restored = s.restoreEvidence()
 	}
 	if s.rejected.err != nil {
 		r.Rejected = s.rejected.err.Error()

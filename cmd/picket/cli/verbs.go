@@ -70,6 +70,9 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 					return err
 				}
 			}
+			if err := r.refuseStartAfterRestore(cmd.Context(), op); err != nil {
+				return err
+			}
 			slotWarnings := r.warnOfSlotLoss(cmd.Context(), op)
 			a, err := r.sendOperation(cmd, op)
 			if err != nil {

@@ -19,6 +19,10 @@ var groupStart = Verb{
 		Short:  "Start a stopped or failed group",
 		Long: `Allows GROUP to run again and clears its recorded failures. If the cluster configuration has
 "start: false" for the group, remove that line and run "picket apply FILE" instead.`,
+		Flags: func(f Flags, op *control.Operation) func() error {
+			f.BoolVar(&op.Force, "force", false, "start a PostgreSQL database without the backup that was restored on one of its nodes")
+			return nil
+		},
 	},
 	already: func(op control.Operation) string { return "group " + op.Group + " is already set to run" },
 	waits: func(o *prediction, op control.Operation) []wait {

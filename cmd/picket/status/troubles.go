@@ -38,7 +38,16 @@ func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCo
 	cannotStart := slices.IndexFunc(conditions, func(c timedCondition) bool {
 		return c.Reason.Code == reason.CannotStartThere && c.Reason.Get("group") == string(t.Groups[0])
 	})
+	restored := slices.IndexFunc(conditions, func(c timedCondition) bool {
+		return c.Reason.Code == reason.DatabaseRestored && c.Subject == string(t.Groups[0])
+	})
 	switch {
+	case restored >= 0 && slices.Contains([]reason.Code{reason.WaitsForNewer, reason.CopyFailed, reason.CopyBehind}, t.Code):
+		// Accepting the loss on another node would ignore the restore.
+		why := conditions[restored].Reason
+		if t.Action = why.Advice(); t.Code == reason.WaitsForNewer {
+			t.Cause = why.Text() + "; " + t.Cause
+		}
 	case t.Code == reason.NoCandidate && !t.Down && t.Summary != "" && cannotStart >= 0:
 		// The planner's cause comes from a forecast, and reads as if the start had already failed.
 		why := conditions[cannotStart].Reason

@@ -29,11 +29,16 @@ type dbCluster struct {
 // newDBCluster creates a cluster in which node1 runs a populated database, node2 runs Debian's empty default
 // database, and node3 has none. The group db will use the given nodes.
 func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
+	return newDBClusterWith(t, func(*cluster.Options) {}, nodes...)
+}
+
+// newDBClusterWith is like newDBCluster, but lets adjust change the options of the cluster.
+func newDBClusterWith(t *testing.T, adjust func(*cluster.Options), nodes ...string) *dbCluster {
 	version, err := pgtest.Version()
 	if err != nil {
 		t.Skip(err)
 	}
-	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() })
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() }, adjust)
 	db := &dbCluster{testCluster: tc, version: version, dbNodes: nodes}
 	const create = `pg_createcluster $V main -- --no-sync; `
 	done := make(chan error)

@@ -73,7 +73,7 @@ type rejection struct {
 	err      error
 }
 
-// rejectionRetryDelay is how often rejected settings are tried again, because the node may have been repaired.
+// rejectionRetryDelay is how often rejected settings are retried, because the node may have been repaired.
 const rejectionRetryDelay = 10 * time.Second
 
 // applyDeclared makes the declared settings the applied ones if PostgreSQL accepts them. The next call of configure puts
@@ -107,7 +107,7 @@ func (d *Database) applyParameters(ctx context.Context) error {
 	return d.updateApplied(func(a *appliedSettings) { a.Parameters = d.declared.Parameters })
 }
 
-// applyHBA lets the running server parse the declared rules before it is told to load them. A server does not start with
+// applyHBA lets the running server parse the declared rules before it loads them. A server does not start with
 // an invalid rule, so rules that it rejects are taken out again.
 func (d *Database) applyHBA(ctx context.Context, v resources.View, st serverStatus) error {
 	remaining := slices.DeleteFunc(slices.Clone(d.applied.HBA), func(rule string) bool { return !slices.Contains(d.declared.HBA, rule) })

@@ -75,7 +75,7 @@ func detectLayout(o options, root string) layout {
 	return l
 }
 
-// isInside reports whether path is dir or lies below it.
+// isInside reports whether path is dir or is below it.
 func isInside(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
 func (l layout) programPath(name string) string { return filepath.Join(l.binDir, name) }

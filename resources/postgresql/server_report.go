@@ -20,7 +20,7 @@ import (
 // ServerReport describes the configuration of one node's server. It is the response to RequestReport.
 type ServerReport struct {
 	Node ids.Node `json:"node"`
-	// Error says why the server could not be inspected. The other fields may then be missing.
+	// Error is the reason why the server could not be inspected. The other fields may then be missing.
 	Error     string `json:"error,omitempty"`
 	Primary   bool   `json:"primary"`
 	Version   string `json:"version,omitempty"`
@@ -28,7 +28,7 @@ type ServerReport struct {
 	DataDir   string `json:"data_dir,omitempty"`
 	ConfigDir string `json:"config_dir,omitempty"`
 	BinDir    string `json:"bin_dir,omitempty"`
-	// Restored says why the data directory seems to have been restored from a backup.
+	// Restored is the reason why the data directory seems to have been restored from a backup.
 	Restored string `json:"restored,omitempty"`
 	// Streaming is set on a standby that is receiving WAL.
 	Streaming bool `json:"streaming"`
@@ -38,7 +38,7 @@ type ServerReport struct {
 	PendingRestart []string `json:"pending_restart,omitempty"`
 	// ConfigErrors lists the mistakes with which the server would not start.
 	ConfigErrors []string `json:"config_errors,omitempty"`
-	// Rejected says why the node does not use the parameters or the pg_hba rules of the cluster configuration.
+	// Rejected is the reason why the node does not use the parameters or the pg_hba rules of the cluster configuration.
 	Rejected string `json:"rejected,omitempty"`
 	// MissingLocales lists the locales that a database uses and the operating system lacks.
 	MissingLocales []string   `json:"missing_locales,omitempty"`

@@ -23,7 +23,7 @@ var clientCheckMutants = []mutant{
 	{"client check: a brief recovery resets the limit", []sourceEdit{
 		{"plan/client_check.go", "return x.For >= state.ClientFailureRetention", "return x.For >= 10*time.Second"}}, 8, caughtByClientCheck},
 	{"client check: a group fails back to a node on which it was unreachable", []sourceEdit{
-		{"state/client_check.go", "return gc != nil && gc.Failback && n != g.Owner.Node", "return gc != nil && false"}}, 8, caughtByClientCheck},
+		{"state/client_check.go", "return gc != nil && gc.MovesBack() && n != g.Owner.Node", "return gc != nil && false"}}, 8, caughtByClientCheck},
 	{"client check: the result of an earlier start counts", []sourceEdit{
 		{"plan/client_check.go", "x.Group == name && x.Run == run &&", "x.Group == name &&"}}, 0, caughtByPlan},
 	{"client check: a group moves although its owner has noticed the fault", []sourceEdit{

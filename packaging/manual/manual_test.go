@@ -58,7 +58,7 @@ func TestManPagesMatchHelp(t *testing.T) {
 	out = regexp.MustCompile(".\x08").ReplaceAll(out, nil) // Remove the overstriking that represents bold and underlined text.
 	words := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	pages := map[string]string{}
-	heads := regexp.MustCompile(`(?m)^(PICKET\S*)\(\d\) .* PICKET\S*\(\d\)$`)
+	heads := regexp.MustCompile(`(?m)^(PICKET\S*)\(\d\) .*$`) // mandoc does not repeat a long title at the right margin.
 	at := heads.FindAllStringSubmatchIndex(string(out), -1)
 	for i, m := range at {
 		end := len(out)

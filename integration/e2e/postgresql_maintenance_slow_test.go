@@ -50,7 +50,11 @@ func TestPostgreSQLSettings(t *testing.T) {
 	db.runDBScenario("lower", testDBLowerLimit)
 	db.runDBScenario("backend-crash-after-lowering", func(s *dbScenario) {
 		s.runScript(s.primary, `kill -9 $(as psql -XAtc "select pid from pg_stat_activity where backend_type = 'walwriter'")`)
-		s.awaitEvent("is now read-only")
+		// The wording of the failure depends on how far the crash recovery has come at the health check.
+		s.awaitEvent("of group db failed on " + s.primary)
+		s.awaitEvent("acquired PostgreSQL")
+		s.awaitInSync()
+		s.awaitSettingEverywhere("max_connections", "60")
 	})
 }
 

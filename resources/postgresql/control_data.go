@@ -132,7 +132,13 @@ func (s *diskState) readTimelineHistory() (newest int64, ends map[int64]int64) {
 	text, _ := readFileIn(filepath.Join(s.dataDir, "pg_wal"), name)
 	for line := range strings.Lines(text) {
 		if f := strings.Fields(line); len(f) >= 2 && parseInt(f[0]) > 0 {
-			ends[parseInt(f[0])] = parseLSN(f[1])
+			// A recovery that stops before it has reached its target timeline still lists that timeline's whole history,
+			// so a later line can take back the end of an earlier one.
+			end := parseLSN(f[1])
+			for earlier := range ends {
+				ends[earlier] = min(ends[earlier], end)
+			}
+			ends[parseInt(f[0])] = end
 		}
 	}
 	return newest, ends

@@ -199,3 +199,14 @@ func TestConnectionsSetTCPTimeoutOnPrimary(t *testing.T) {
 		}
 	}
 }
+
+// TestHistoryAfterEarlyTarget reads the history of a recovery that stopped on timeline 1 while it followed timeline 3.
+func TestHistoryAfterEarlyTarget(t *testing.T) {
+	s := diskState{dataDir: writeTree(t, "pg_wal/00000005.history:1\t0/70\tx\n\n2\t0/80\tx\n\n3\t0/50\tbefore\n\n4\t0/60\tx\n")}
+	newest, ends := s.readTimelineHistory()
+	for position, want := range map[int64]int64{0x50: 1, 0x51: 4, 0x61: 5, 0x75: 5} {
+		if got := timelineAt(position, newest, ends); got != want {
+			t.Errorf("position %X is on timeline %d, want %d", position, got, want)
+		}
+	}
+}

@@ -66,6 +66,11 @@ func TestUnit(t *testing.T) {
 			t.Errorf("After lists %s, which delays the daemon at boot; it belongs in picket-resources.target", u)
 		}
 	}
+	for _, denied := range lists["SystemCallFilter"] {
+		if name := strings.TrimPrefix(denied, "~"); name == "bpf" || name == "@privileged" {
+			t.Errorf("SystemCallFilter denies %s, which the address deadline needs", name)
+		}
+	}
 	for k := range directives {
 		if strings.HasPrefix(k, "Private") || strings.HasPrefix(k, "Protect") || strings.HasPrefix(k, "Read") || strings.HasPrefix(k, "Inaccessible") ||
 			strings.HasPrefix(k, "Bind") || strings.HasPrefix(k, "Root") || strings.HasPrefix(k, "Mount") || k == "TemporaryFileSystem" || k == "DynamicUser" {

@@ -80,8 +80,13 @@ func (p ndpProbe) parseReply(b []byte) string {
 // icmpv6Checksum returns the checksum over both addresses, the length, the protocol and the message (RFC 8200
 // 8.1).
 func icmpv6Checksum(addrs, msg []byte) uint16 {
+	return checksum(addrs, []byte{0, 0, byte(len(msg) >> 8), byte(len(msg)), 0, 0, 0, 58}, msg)
+}
+
+// checksum returns the Internet checksum of parts that have even lengths (RFC 1071).
+func checksum(parts ...[]byte) uint16 {
 	var sum uint32
-	for _, part := range [][]byte{addrs, {0, 0, byte(len(msg) >> 8), byte(len(msg)), 0, 0, 0, 58}, msg} {
+	for _, part := range parts {
 		for i := 0; i+1 < len(part); i += 2 {
 			sum += uint32(binary.BigEndian.Uint16(part[i:]))
 		}

@@ -1,0 +1,120 @@
+// Package addrfilter makes the kernel stop answering for an IP address at a deadline, without help from the process
+// that set the deadline. An eBPF program on every interface compares the boot-time clock with the times in a map.
+//
+// A Filter belongs to the network namespace in which Open was called, and must be used from that namespace.
+package addrfilter
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// A Block drops the packets of Addr while From <= now < Until. The times are readings of CLOCK_BOOTTIME in the calling
+// process.
+type Block struct {
+	Addr        netip.Addr
+	From, Until time.Duration
+}
+
+var errClosed = errors.New("the address filter is closed")
+
+// A Filter controls the programs and their map. It is safe for concurrent use.
+type Filter struct {
+	table *table
+
+	// mu is held while waiting for the kernel's network configuration lock, so Set and Clear must not take it.
+	mu    sync.Mutex
+	hooks []*hook // nil after Close
+}
+
+// Open loads and tests the programs, and attaches them to every interface. The blocks of an earlier process in this
+// network namespace stay in force throughout, even if Open fails. The error explains to an administrator why the filter
+// is unavailable.
+//
+// Open waits for the network configuration lock, and for two RCU grace periods per interface that has no program yet.
+func Open() (*Filter, error) {
+	if err := checkSupport(); err != nil {
+		return nil, err
+	}
+	t, err := openTable()
+	if err != nil {
+		return nil, explain(err)
+	}
+	f := &Filter{table: t}
+	if err := f.install(); err != nil {
+		_ = f.Close()
+		return nil, explain(err)
+	}
+	return f, nil
+}
+
+func (f *Filter) install() error {
+	for _, d := range directions {
+		h, err := loadHook(d, f.table.kernel)
+		if err != nil {
+			return err
+		}
+		f.hooks = append(f.hooks, h)
+	}
+	if err := f.selfTest(); err != nil {
+		return fmt.Errorf("the eBPF program failed its self-test: %w", err)
+	}
+	return eachInterface(f.Cover)
+}
+
+// Set adds or replaces the blocks, each one atomically, in one system call. It never lowers the Until of an address, and
+// never waits for the network configuration lock. After an error, some of the blocks may have been set.
+func (f *Filter) Set(blocks []Block) error { return f.table.set(blocks) }
+
+// Clear removes the blocks of those addresses that have one. It never waits for the network configuration lock.
+func (f *Filter) Clear(addrs []netip.Addr) error { return f.table.clear(addrs) }
+
+// Cover makes sure that the programs are the first ones on an interface. It waits for the network configuration lock.
+func (f *Filter) Cover(ifindex int) error {
+	return f.eachHook(func(h *hook) error { return h.attachFirst(ifindex) })
+}
+
+// Close releases the file descriptors. The programs and their blocks stay in the kernel.
+func (f *Filter) Close() error {
+	err := f.table.close()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return errors.Join(err, f.closeHooks())
+}
+
+// Remove detaches the programs from every interface, which ends all blocks, and closes the filter.
+func (f *Filter) Remove() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.hooks == nil {
+		return errClosed
+	}
+	return errors.Join(eachInterface(detachAll), f.closeHooks(), f.table.close())
+}
+
+func (f *Filter) eachHook(do func(*hook) error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.hooks == nil {
+		return errClosed
+	}
+	var first error
+	for _, h := range f.hooks {
+		if err := do(h); first == nil {
+			first = err
+		}
+	}
+	return first
+}
+
+func (f *Filter) closeHooks() error {
+	var err error
+	for _, h := range f.hooks {
+		err = errors.Join(err, h.close())
+	}
+	f.hooks = nil
+	return err
+}

@@ -1,0 +1,163 @@
+package addrfilter
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/btf"
+	"golang.org/x/sys/unix"
+)
+
+const maxAddresses = 1 << 16
+
+// key is an IPv6 or IPv4-mapped address. Other versions of picket adopt the map, so key and window must never change.
+type key = [16]byte
+
+// window is the map's value. Its times are on the kernel's clock, which has no time namespace offset.
+type window struct {
+	From, Until time.Duration
+	Lock, Pad   uint32
+}
+
+// The layout of window, in bytes.
+const (
+	fromOffset  = 0
+	untilOffset = 8
+	lockOffset  = 16
+	windowSize  = 24
+)
+
+// table is the map of blocks.
+type table struct {
+	kernel *ebpf.Map
+	clock  clock
+
+	mu    sync.Mutex
+	until map[key]time.Duration // for every key that may be in the kernel's map; nil after close
+}
+
+// mapSpec describes the map. The kernel finds the spin lock through the type information.
+func mapSpec(name string) *ebpf.MapSpec {
+	u8, u32 := &btf.Int{Name: "u8", Size: 1}, &btf.Int{Name: "u32", Size: 4}
+	s64 := &btf.Int{Name: "s64", Size: 8, Encoding: btf.Signed}
+	lock := &btf.Struct{Name: "bpf_spin_lock", Size: 4, Members: []btf.Member{{Name: "val", Type: u32}}}
+	return &ebpf.MapSpec{
+		Name: name, Type: ebpf.Hash, Flags: unix.BPF_F_NO_PREALLOC,
+		MaxEntries: maxAddresses, KeySize: 16, ValueSize: windowSize,
+		Key: &btf.Array{Index: u32, Type: u8, Nelems: 16},
+		Value: &btf.Struct{Name: "window", Size: windowSize, Members: []btf.Member{
+			{Name: "from", Type: s64, Offset: 8 * fromOffset},
+			{Name: "until", Type: s64, Offset: 8 * untilOffset},
+			{Name: "lock", Type: lock, Offset: 8 * lockOffset},
+		}},
+	}
+}
+
+// openTable adopts the map of this network namespace, or creates it.
+func openTable() (*table, error) {
+	c, err := readClock()
+	if err != nil {
+		return nil, err
+	}
+	name, err := mapName()
+	if err != nil {
+		return nil, err
+	}
+	m, err := findMap(name)
+	if err != nil {
+		return nil, fmt.Errorf("cannot look for the eBPF map of an earlier daemon: %w", err)
+	}
+	if m == nil {
+		if m, err = ebpf.NewMap(mapSpec(name)); err != nil {
+			return nil, fmt.Errorf("cannot create the eBPF map: %w", err)
+		}
+	}
+	t := &table{kernel: m, clock: c, until: map[key]time.Duration{}}
+	if err := t.load(); err != nil {
+		_ = t.close()
+		return nil, fmt.Errorf("cannot read the eBPF map: %w", err)
+	}
+	return t, nil
+}
+
+// load reads the existing blocks, and removes those that have ended.
+func (t *table) load() error {
+	var (
+		k     key
+		w     window
+		ended []netip.Addr
+	)
+	now := t.clock.toKernel(bootTime())
+	entries := t.kernel.Iterate()
+	for entries.Next(&k, &w) {
+		t.until[k] = w.Until
+		if w.Until <= now {
+			ended = append(ended, netip.AddrFrom16(k))
+		}
+	}
+	return errors.Join(entries.Err(), t.clear(ended))
+}
+
+func (t *table) set(blocks []Block) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.until == nil {
+		return errClosed
+	}
+	if len(blocks) == 0 {
+		return nil
+	}
+	keys, windows := make([]key, len(blocks)), make([]window, len(blocks))
+	for i, b := range blocks {
+		if !b.Addr.IsValid() || b.Addr.Unmap().IsUnspecified() {
+			return fmt.Errorf("cannot set a deadline for the address %q", b.Addr)
+		}
+		k := b.Addr.As16()
+		until := max(t.until[k], t.clock.toKernel(b.Until))
+		t.until[k] = until
+		keys[i], windows[i] = k, window{From: t.clock.toKernel(b.From), Until: until}
+	}
+	// UpdateLock changes an entry in place. Without it, a packet could miss an entry that is being replaced.
+	if _, err := t.kernel.BatchUpdate(keys, windows, &ebpf.BatchOptions{ElemFlags: uint64(ebpf.UpdateLock)}); err != nil {
+		return fmt.Errorf("cannot store address deadlines in the eBPF map: %w", err)
+	}
+	return nil
+}
+
+func (t *table) clear(addrs []netip.Addr) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.until == nil {
+		return errClosed
+	}
+	var keys []key
+	for _, a := range addrs {
+		if _, ok := t.until[a.As16()]; ok {
+			keys = append(keys, a.As16())
+		}
+	}
+	for len(keys) > 0 {
+		done, err := t.kernel.BatchDelete(keys, nil)
+		if errors.Is(err, ebpf.ErrKeyNotExist) {
+			done++ // the batch stopped at the missing key
+		} else if err != nil {
+			return fmt.Errorf("cannot remove address deadlines from the eBPF map: %w", err)
+		}
+		for _, k := range keys[:done] {
+			delete(t.until, k)
+		}
+		keys = keys[done:]
+	}
+	return nil
+}
+
+func (t *table) close() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.until = nil
+	return t.kernel.Close()
+}

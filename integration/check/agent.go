@@ -57,6 +57,9 @@ type AgentConfig struct {
 	Own []netip.Addr `json:"own"`
 	// Every is the time between polls while the node has a VIP. The default is 5 ms.
 	Every time.Duration `json:"every,omitempty"`
+	// Wire, if not nil, probes the node's public link. A VIP with a limited lifetime then counts as absent while it is
+	// shown to be silent. Otherwise every listed VIP counts as present.
+	Wire *DirectProber `json:"wire,omitempty"`
 }
 
 // heldVIP is the agent's state for a VIP that is currently on this node.
@@ -74,6 +77,9 @@ type agent struct {
 	conn net.Conn
 	nl   *netlink.Handle
 	held map[netip.Addr]*heldVIP
+
+	silence *silenceTest // nil without cfg.Wire
+	listed  int          // number of VIPs in the latest poll, including silent ones
 }
 
 // RunAgent watches the addresses of the local node and reports them to the Oracle until ctx is done. While a
@@ -99,6 +105,18 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 		return fmt.Errorf("watch addresses: %w", err)
 	}
 	a := &agent{cfg: cfg, conn: conn, nl: nl, held: make(map[netip.Addr]*heldVIP)}
+	lockOpened := make(chan struct{}, 1)
+	if cfg.Wire != nil {
+		if a.silence, err = newSilenceTest(cfg.Wire, nl); err != nil {
+			return err
+		}
+		defer a.silence.close()
+		watch, err := watchLocks(filepath.Join(cfg.Shared, LockDir), lockOpened)
+		if err != nil {
+			return err
+		}
+		defer watch.Close()
+	}
 	tick := time.NewTimer(0)
 	defer tick.Stop()
 	var notBefore time.Time // earliest time of the next poll
@@ -110,24 +128,25 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 			if !ok {
 				events = nil // the subscription failed (ENOBUFS); the timer keeps polling
 			}
-			if left := time.Until(notBefore); left > 0 {
-				tick.Reset(left)
-				continue
-			}
+		case <-lockOpened:
 		case <-tick.C:
+		}
+		if left := time.Until(notBefore); left > 0 {
+			tick.Reset(left)
+			continue
 		}
 		busy, err := a.pollAddresses()
 		if err != nil {
 			return err
 		}
-		if n := len(a.held); n > throttleThreshold {
+		if n := a.listed; n > throttleThreshold {
 			notBefore = time.Now().Add(time.Duration(n) * pollPausePerVIP)
 		}
 		interval := cmp.Or(cfg.Every, pollInterval)
 		switch {
 		case busy:
 			interval = lockPollInterval
-		case len(a.held) == 0 && events != nil:
+		case a.listed == 0 && events != nil:
 			interval = idlePollInterval
 		}
 		tick.Reset(max(interval, time.Until(notBefore)))
@@ -147,12 +166,23 @@ func (a *agent) pollAddresses() (busy bool, err error) {
 		return false, fmt.Errorf("list addresses: %w", err)
 	}
 	present := make(map[netip.Addr]bool)
+	var expiring []netip.Addr
 	for _, l := range list {
 		ip, ok := netip.AddrFromSlice(l.IP)
 		ip = ip.Unmap()
 		if ok && a.isVIP(ip, l.Flags) {
 			present[ip] = true
+			if a.silence != nil && l.Flags&unix.IFA_F_PERMANENT == 0 {
+				expiring = append(expiring, ip)
+			}
 		}
+	}
+	a.listed = len(present)
+	if len(expiring) > 0 {
+		for _, ip := range a.silence.silent(expiring) {
+			delete(present, ip)
+		}
+		to = Now()
 	}
 	var ips []netip.Addr
 	for ip := range present {

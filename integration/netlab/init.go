@@ -272,5 +272,8 @@ func agentMain() error {
 	if err := json.Unmarshal([]byte(os.Args[2]), &cfg); err != nil {
 		return fmt.Errorf("read the agent's configuration: %w", err)
 	}
+	if cfg.Wire != nil {
+		cfg.Wire.Socket = os.Stdin
+	}
 	return check.RunAgent(context.Background(), cfg)
 }

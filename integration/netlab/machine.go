@@ -307,24 +307,40 @@ func (m *machine) spawn(l *instance, req initRequest, logName string) (*task, er
 		return nil, err
 	}
 	defer null.Close()
+	return m.spawnWithInput(l, req, logName, null)
+}
+
+func (m *machine) spawnWithInput(l *instance, req initRequest, logName string, stdin *os.File) (*task, error) {
 	out, err := os.OpenFile(filepath.Join(m.dir, logName), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("open the log of %s: %w", m.name, err)
 	}
 	defer out.Close()
-	return l.startProgram(req, []*os.File{null, out, out})
+	return l.startProgram(req, []*os.File{stdin, out, out})
 }
 
 // startAddressAgent starts the address agent (see check.RunAgent). The agent is a child of the init process, so it
 // dies with the node.
 func (m *machine) startAddressAgent(l *instance) error {
 	cfg := check.AgentConfig{Node: m.name, Boot: l.bootID, Shared: nodeShared, Every: m.lab.opt.EchoEvery, Own: m.lab.opt.addressesOf(m.index)}
+	if m.lab.opt.Privileged {
+		var err error
+		if cfg.Wire, err = m.openPortProber(); err != nil {
+			return fmt.Errorf("prepare the agent on %s: %w", m.name, err)
+		}
+		defer cfg.Wire.Socket.Close()
+	}
 	b, err := json.Marshal(cfg)
 	if err != nil {
 		return fmt.Errorf("encode the agent's configuration: %w", err)
 	}
 	req := initRequest{Self: true, Argv: []string{"picket-lab-agent", argAgent, string(b), m.lab.dir}, Env: []string{"PATH=" + nodePath}}
-	t, err := m.spawn(l, req, "console.log")
+	var t *task
+	if cfg.Wire != nil {
+		t, err = m.spawnWithInput(l, req, "console.log", cfg.Wire.Socket)
+	} else {
+		t, err = m.spawn(l, req, "console.log")
+	}
 	if err != nil {
 		return fmt.Errorf("start the agent on %s: %w", m.name, err)
 	}

@@ -3,9 +3,9 @@
 // on a public, a heartbeat and a management network, and a simulated BMC that really kills and boots it. A
 // client and an observer are attached to the public network as well.
 //
-// Everything belongs to one supervisor process, which is pid 1 of a pid namespace inside a user namespace.
-// However the supervisor exits, the kernel removes the whole lab with it. Nothing that the lab does can affect
-// the host's network, mounts or processes.
+// Everything belongs to one supervisor process, which is pid 1 of a pid namespace, by default inside a user
+// namespace. However the supervisor exits, the kernel removes the whole lab with it. Nothing that the lab does
+// affects the host's network, mounts or processes.
 package netlab
 
 import (
@@ -125,6 +125,9 @@ type Options struct {
 	// Rootless requires a user namespace. Without this option the lab still uses one if the kernel allows it,
 	// but root may fall back to running without one.
 	Rootless bool `json:"rootless,omitempty"`
+	// Privileged runs the lab without a user namespace, so that the daemons can load eBPF programs for the address
+	// deadline. A user other than root, or Rootless, still gets the user namespace, as Status.UserNS shows.
+	Privileged bool `json:"privileged,omitempty"`
 	// Detach lets the lab outlive the process that started it, as "picket-lab up" requires. Otherwise the lab
 	// stops when that process exits, even if the process is killed.
 	Detach bool `json:"detach,omitempty"`

@@ -42,6 +42,11 @@ func Start(ctx context.Context, o Options) (*Lab, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+	if o.Privileged && os.Getuid() == 0 && !o.Rootless {
+		if l, err := launchSupervisor(ctx, o, false); !errors.Is(err, ErrUnsupported) {
+			return l, err
+		}
+	}
 	l, err := launchSupervisor(ctx, o, true)
 	if errors.Is(err, ErrUnsupported) && os.Getuid() == 0 && !o.Rootless {
 		// If the kernel forbids user namespaces, root can run without one. The other namespaces still isolate
@@ -128,7 +133,11 @@ func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{theirs}
 	cmd.SysProcAttr = supervisorProcAttr(userNS, len(o.Own) > 0)
-	if err := cmd.Start(); err != nil {
+	start := (*exec.Cmd).Start
+	if !userNS {
+		start = startWithoutHostCapabilities
+	}
+	if err := start(cmd); err != nil {
 		ours.Close()
 		return nil, namespaceError(err)
 	}

@@ -111,6 +111,7 @@ func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener,
 	}
 	s := &supervisor{stopped: make(chan struct{}), vips: make(map[netip.Addr]bool), userNS: h.UserNS}
 	s.opt, s.dir, s.log = h.Options, h.Options.Dir, log
+	s.opt.Privileged = s.opt.Privileged || !h.UserNS // the daemons can load eBPF programs in either case
 	s.tools = &netTools{log: os.Stderr}
 	var err error
 	if s.rec, err = check.NewRecorder(recordDir); err != nil {

@@ -38,7 +38,7 @@ type Options struct {
 	// witness node.
 	Lab netlab.Options
 	// File is the text of the cluster configuration to apply. If it is empty, Form generates one with
-	// ConfigText.
+	// ConfigText. If it has "proof: expiry", Form sets Lab.Privileged.
 	File string
 	// Timing is the timing profile of the generated configuration. It is ignored if File is set.
 	Timing string
@@ -105,6 +105,7 @@ func WithTiming(file, timing string) string {
 // On failure, Form closes the lab but keeps its directory, and appends the last lines of the daemons' logs to
 // the error.
 func Form(ctx context.Context, o Options) (*Cluster, error) {
+	o.Lab.Privileged = o.Lab.Privileged || strings.Contains(o.File, "proof: expiry")
 	c, err := StartUnformed(ctx, o)
 	if err != nil {
 		return nil, err

@@ -15,20 +15,49 @@ import (
 // even if they have not missed the leader yet.
 //
 // Stand does nothing if Raft has heard from a leader within minSilence, or if this node is not a voter, is not
-// a follower, has its votes held, or is stalled.
+// a follower, has its votes held, or is stalled. Unless minSilence is 0, it also does nothing while another
+// election is beginning, or after several elections in quick succession.
 func (n *Node) Stand(minSilence time.Duration) bool {
-	servers, _, err := n.Servers()
-	voter := err == nil && slices.ContainsFunc(servers, func(s Server) bool { return s.Name == n.opts.Name && s.Voter })
-	if !voter || n.VotesHeld() || n.raft.State() != raft.Follower || n.Unheard() < minSilence || n.trans.isUnfitToLead() {
-		return false
+	return n.canStand(minSilence) &&
+		(minSilence == 0 || n.trans.elections.tryCampaign(time.Now(), n.trans.timing.Load(), n.opts.Name)) && n.spawn(n.campaign)
+}
+
+// canStand reports whether this node is a follower that could lead, and has not heard from a leader for minSilence.
+func (n *Node) canStand(minSilence time.Duration) bool {
+	return n.raft.State() == raft.Follower && n.Unheard() >= minSilence && n.canCampaign()
+}
+
+// canCampaign reports whether this node is a voter that may request votes and is fit to lead.
+func (n *Node) canCampaign() bool {
+	return slices.Contains(n.voters(), n.opts.Name) && !n.VotesHeld() && !n.trans.isUnfitToLead()
+}
+
+// campaign makes Raft request votes in a new term.
+//
+// Only a follower acts on TimeoutNow. A candidate is therefore first sent a vote request for the next term, which
+// makes any Raft server a follower. The request names an empty log, so it gets no vote.
+func (n *Node) campaign() {
+	deliver := func(request any) {
+		n.trans.deliverToRaft(raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
 	}
-	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	return n.spawn(func() {
-		select {
-		case n.trans.requests <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
-		case <-n.quit:
+	if n.raft.State() == raft.Candidate {
+		deliver(&raft.RequestVoteRequest{RPCHeader: n.trans.ownHeader(), Term: n.Term() + 1, LeadershipTransfer: true})
+	}
+	deliver(&raft.TimeoutNowRequest{RPCHeader: n.trans.ownHeader()})
+}
+
+// ownHeader returns the header of this node's requests.
+func (t *transport) ownHeader() raft.RPCHeader { return t.newHeartbeat(0).RPCHeader }
+
+// callVoter is like callHedged, but repeats a call that fails promptly. Connections between followers lie unused
+// between elections, so each of those in the pool may lead to a process that has since exited.
+func callVoter[R any](t *transport, target raft.ServerAddress, resp *R, call func(raft.ServerAddress, *R) error) error {
+	for start, failures := time.Now(), 0; ; failures++ {
+		err := callHedged(t, target, 0, resp, call)
+		if err == nil || failures == poolPerPeer || time.Since(start) >= electionGrace(t.timing.Load()) {
+			return err
 		}
-	})
+	}
 }
 
 // Unheard returns how long it has been since Raft last heard from a leader other than this node.

@@ -47,6 +47,7 @@ func (t *transport) filterRequests() {
 		case <-t.done:
 			return
 		case rpc := <-in:
+			t.recordElectionSigns(rpc)
 			if q, ok := rpc.Command.(*raft.RequestVoteRequest); ok && !t.votes.isClosed() {
 				t.spawn(func() {
 					t.checkNotRolledBack(ids.Node(q.ID))
@@ -92,7 +93,7 @@ func (t *transport) filterRequest(rpc raft.RPC) {
 		}
 		t.treatCandidateAsVoter(&q.RPCHeader)
 	case *raft.RequestPreVoteRequest:
-		if t.refusesCandidate(q.LastLogTerm) && denyElectionRequest(rpc) {
+		if t.refusesCandidate(q.LastLogTerm) && denyElectionRequest(rpc) || t.answerPreVote(rpc, q) {
 			return
 		}
 		t.treatCandidateAsVoter(&q.RPCHeader)
@@ -182,6 +183,7 @@ func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 // handleHeartbeat responds to one heartbeat. If this node's votes are held, it marks the response by setting
 // NoRetryBackoff, so that the leader does not count it in a verification round.
 func (t *transport) handleHeartbeat(handler func(raft.RPC), rpc raft.RPC) {
+	t.recordElectionSigns(rpc)
 	held, respChan, answer := t.votes.isClosed(), rpc.RespChan, make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answer
 	r := t.raft.Load()

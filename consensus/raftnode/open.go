@@ -53,6 +53,7 @@ func openLocked(o Options, lock *os.File) (*Node, error) {
 	}
 	fatals.release()
 	n.spawn(n.reportLeadershipChanges)
+	n.spawn(n.pollWhileLeaderless)
 	return n, nil
 }
 
@@ -131,6 +132,8 @@ func (n *Node) startRaft() error {
 		failIfDiverged:   n.failIfDiverged,
 		isCompacted:      n.isCompacted,
 		refusesCandidate: n.refusesCandidate,
+		supports:         n.supports,
+		elections:        electionClock{leaderAt: time.Now()},
 		storeCalls:       &n.store.calls,
 		commits:          n.commits,
 		isLoopStalled:    n.opts.StandsStill,

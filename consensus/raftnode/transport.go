@@ -45,6 +45,8 @@ type transport struct {
 	storedTerm       *maxTerm                     // store.highestTerm
 	snapshotBoundary *atomic.Pointer[logPosition] // snapshotStore.boundary
 	acks             ackTracker
+	elections        electionClock
+	supports         func(*raft.RequestPreVoteRequest) bool // Node.supports
 	transfer         transferState
 	witness          heldWitnessVotes
 	peerTerm         maxTerm // highest term in a follower's response
@@ -112,6 +114,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	if t.isUnfitToLead() {
 		return errStalled
 	}
+	t.elections.recordLeader(time.Now())
 	to := ids.Node(id)
 	// This is how Raft's own transport recognizes a heartbeat (net_transport.go).
 	heartbeat := req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
@@ -221,6 +224,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req
 	if t.isUnfitToLead() {
 		return errStalled // The node would win back the leadership that it has just given up.
 	}
+	t.elections.recordElection(time.Now(), req.Term)
 	if id == witnessVoteID {
 		resp.Term, resp.Granted, err = t.requestWitnessVote(req.Term)
 		return err
@@ -231,7 +235,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req
 	if !t.checkNotRolledBack(ids.Node(id)) {
 		return errRolledBack
 	}
-	return callHedged(t, target, 0, resp, func(a raft.ServerAddress, r *raft.RequestVoteResponse) error {
+	return callVoter(t, target, resp, func(a raft.ServerAddress, r *raft.RequestVoteResponse) error {
 		return t.NetworkTransport.RequestVote(id, a, req, r)
 	})
 }
@@ -249,7 +253,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	if t.votes.isClosed() {
 		return errVotesHeld
 	}
-	return callHedged(t, target, 0, resp, func(a raft.ServerAddress, r *raft.RequestPreVoteResponse) error {
+	return callVoter(t, target, resp, func(a raft.ServerAddress, r *raft.RequestPreVoteResponse) error {
 		return t.NetworkTransport.RequestPreVote(id, a, req, r)
 	})
 }

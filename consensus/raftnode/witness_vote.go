@@ -79,8 +79,9 @@ func (n *Node) recheckWitnessVote() {
 		h.changed = nil
 	}
 	h.mu.Unlock()
-	if n.Holds() {
-		n.Stand(n.trans.timing.Load().Dead / 2)
+	if n.Holds() && n.canStand(n.trans.timing.Load().Dead/2) {
+		n.trans.elections.recordElection(time.Now(), n.Term()+1)
+		n.spawn(n.campaign)
 	}
 }
 

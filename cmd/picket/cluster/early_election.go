@@ -17,8 +17,8 @@ import (
 // withholds its vote until it has missed the leader too.
 //
 // Only one node campaigns: all nodes evaluate the same heartbeats, so they choose the same successor. If its
-// campaign fails, Raft's own timeouts apply as usual. They also apply if the missing leader was elected only
-// recently, because machines that are too busy for one leader are too busy for the next.
+// campaign fails, or the leader is lost in a way that heartbeats do not show, raftnode's poll of the voters starts
+// the election instead. Raft.Stand limits the rate of both.
 //
 // No safety guarantee depends on when an election begins.
 type EarlyElection struct {
@@ -37,24 +37,19 @@ type EarlyElection struct {
 
 	mu         sync.Mutex
 	beats      map[ids.Node]heartbeat.Beat
-	term       uint64 // the latest known term, first seen at termSince
-	termSince  time.Time
-	campaigned bool // whether this node has campaigned against the leader of term
+	term       uint64 // the latest known term
+	campaigned bool   // whether this node has campaigned against the leader of term
 
 	leader, previousLeader ids.Node // the last two known leaders
 	leaderSince            time.Time
 }
-
-// minTenureFactor is how long a term must have lasted, as a multiple of Dead, before its leader is replaced by
-// an early election.
-const minTenureFactor = 8
 
 // refreshTermAndLeader updates the recorded term and leader from Raft, and returns the current leader. The caller must
 // hold s.mu.
 func (s *EarlyElection) refreshTermAndLeader() ids.Node {
 	leader, term := s.Raft.Leader()
 	if term != s.term {
-		s.term, s.termSince, s.campaigned = term, time.Now(), false
+		s.term, s.campaigned = term, false
 	}
 	if leader != "" && leader != s.leader {
 		s.leader, s.previousLeader, s.leaderSince = leader, s.leader, time.Now()
@@ -107,7 +102,7 @@ func (s *EarlyElection) MaybeCampaign() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	leader := s.refreshTermAndLeader()
-	if leader == "" || leader == s.Self || s.campaigned || time.Since(s.termSince) < minTenureFactor*s.Dead() {
+	if leader == "" || leader == s.Self || s.campaigned {
 		return
 	}
 	servers, _, err := s.Raft.Servers()

@@ -67,7 +67,7 @@ func (r *fakeRaft) Stand(time.Duration) bool {
 }
 
 // TestCampaignsOncePerTerm checks that a node campaigns once for each failed leader, but not while Raft still
-// hears the leader or while the term is new.
+// hears the leader.
 func TestCampaignsOncePerTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &fakeRaft{leader: "a", term: 3, hearsLeader: true}
@@ -89,9 +89,9 @@ func TestCampaignsOncePerTerm(t *testing.T) {
 		hear(1, "the leader is gone")
 		hear(1, "the same one")
 		r.term++
-		hear(1, "its successor is gone at once")
+		hear(2, "its successor is gone at once")
 		time.Sleep(time.Minute)
-		hear(2, "its successor is gone after a while")
+		hear(2, "the same successor after a while")
 	})
 }
 

@@ -18,6 +18,7 @@ var components = map[string]string{
 	"lifecycle":    "lifecycle",
 	"owner":        "owner",
 	"watchdog":     "watchdog",
+	"deadline":     "addressDeadline",
 	"exec":         "executor",
 	"lead":         "leader",
 	"connectivity": "connectivityTracker",

@@ -55,6 +55,8 @@ type Options struct {
 	// Inspects is true if the caller delivers Inspected events while this node is the leader. A failback then
 	// waits for such an event.
 	Inspects bool
+	// FiltersAddresses is true if the caller performs EnableAddressFilter and SetAddressDeadlines.
+	FiltersAddresses bool
 }
 
 // Core is the state machine of one node. It is not safe for concurrent use.
@@ -196,6 +198,13 @@ func (c *Core) handleOtherEvent(ev Event) {
 	case Servers:
 		c.servers, c.vote = e.List, e.Vote
 		c.lead.pruneStaleServers()
+		c.lead.recordConfigurationChange()
+	case EarlierRounds:
+		c.lead.sendEarlierRounds(e)
+	case AddressFilterState:
+		c.owner.deadline.handleFilterState(e)
+	case SuspendAddressDeadline:
+		c.owner.deadline.suspend(e.For)
 	case Consulted:
 		if j, ok := c.witness.handleStoreJobResult(e); ok {
 			c.lead.handleStoreJobResult(j, e)
@@ -373,6 +382,8 @@ func (c *Core) handleMessage(e Received) {
 		c.lead.handleRenewal(e.From, *m.Renew)
 	case m.Renewed != nil:
 		c.owner.handleRenewed(*m.Renewed)
+	case m.EarlierRounds != nil:
+		c.lead.handleEarlierRounds(e.From, *m.EarlierRounds)
 	case m.Ask != nil:
 		c.lead.handlePermissionRequest(e.From, *m.Ask)
 	case m.Stand != nil:

@@ -57,6 +57,7 @@ type leader struct {
 	termState    // reset in every term
 	times        entryTimes
 	leaseStamps  lease.Stamps
+	earlier      earlierRounds
 	confirmation confirmationTimer
 	startedAt    time.Duration // when this process started, shifted by its delays
 	// leaderSeenAt is when this node last knew of a leader. leaderless is how long it had no leader before the
@@ -127,6 +128,7 @@ func (d *leader) handleBarrierDone(e BarrierDone) {
 	}
 	d.ready, d.readyAt, d.settledAt = true, d.now, max(d.now, d.settledAt)
 	d.leaseStamps.RecordLeadership(d.clock())
+	d.concludeEarlierRounds()
 	d.requestReplan()
 	d.markStaleServers()
 }

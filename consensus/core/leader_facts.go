@@ -251,8 +251,7 @@ func (d *leader) facts() plan.Facts {
 			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: g.Name, Age: ageOrStartTimer(d.times.revoke, g.Name, d.now)})
 		}
 		if g.LapseAt != 0 {
-			f.Lapses = append(f.Lapses, plan.LapseFact{Group: g.Name,
-				Age: d.leaseStamps.SinceEntry(d.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt)})
+			f.Lapses = append(f.Lapses, plan.LapseFact{Group: g.Name, Age: d.lapseAge(g)})
 		}
 		for _, fl := range g.Failures {
 			if fl.ExcludesNode() {

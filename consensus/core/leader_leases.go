@@ -71,8 +71,8 @@ func (d *leader) grantRound(r *leaseRound) {
 		}
 		d.leaseStamps.RecordGrant(d.now, x.Inc, x.Renewal.K)
 		d.emit(Send{n, Message{Renewed: &Renewed{Inc: x.Inc, K: x.Renewal.K, Index: r.commit}}})
-		if x.Applied < r.commit && n != d.opt.Self && d.hasUnstartedGrant(x.Inc) {
-			d.emit(NotifyCommit{}) // The owner has a group to start, but has not applied r.commit yet.
+		if x.Applied < r.commit && n != d.opt.Self && (d.hasUnstartedGrant(x.Inc) || d.st.Node(n).AddressDeadline.After > 0) {
+			d.emit(NotifyCommit{}) // The owner has a group to start or a deadline to move, but has not applied r.commit yet.
 		}
 	}
 }
@@ -116,8 +116,11 @@ func (d *leader) hasUnstartedGrant(inc ids.Incarnation) bool {
 // handleRenewal queues a renewal for the next round. It ignores the renewal unless the sender may be granted a
 // lease and shows that it is receiving its lease grants (rule 20).
 func (d *leader) handleRenewal(from ids.Node, r Renew) {
-	if r.Inc.Node != from || !d.isReady() || !d.canLease(r.Inc) {
+	if r.Inc.Node != from || !d.isLeader() || !d.canLease(r.Inc) {
 		return
+	}
+	if !d.ready && d.st.Node(from).AddressDeadline.After == 0 {
+		return // Only an owner with a deadline cannot afford to resend. Its round begins once this leader is ready.
 	}
 	if !d.leaseStamps.IsReceivingGrants(d.now, r.Inc, r.Renewal, d.timing.Lease) {
 		return

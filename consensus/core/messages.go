@@ -20,6 +20,8 @@ type Message struct {
 	Ready    *Ready               `json:"ready,omitempty"`
 	Vote     *VoteReport          `json:"vote,omitempty"`
 	Checksum *Checksum            `json:"checksum,omitempty"`
+	// EarlierRounds is sent once to each new leader. Its loss only lengthens a wait.
+	EarlierRounds *EarlierRounds `json:"earlier_rounds,omitempty"`
 	// ClientCheck is sent to every node, and only while the configuration has a client check.
 	ClientCheck *ClientCheckMessage `json:"client_check,omitempty"`
 	// Cleans lists the groups that a starting node is still stopping. The node repeats the message as long as

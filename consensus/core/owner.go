@@ -16,7 +16,10 @@ type owner struct {
 	*shared
 	reports  *reportQueue
 	watchdog *watchdog
+	deadline *addressDeadline
 	lease    lease.Owner
+	// renewedWith is the leader and term for which the newest renewal was sent.
+	renewedWith Leadership
 	groupSet
 	dirty          dirtyGroups
 	pacing         pacing
@@ -41,11 +44,15 @@ func newOwner(s *shared, r *reportQueue) *owner {
 		l.grace = e.Grace
 		o.put(l)
 	}
+	o.deadline = newAddressDeadline(o, r)
 	return o
 }
 
 func (o *owner) applyTiming() {
 	t := o.timing
+	if o.deadline.inEffect() > 0 {
+		t.Renew = t.DeadlineRenewInterval()
+	}
 	o.lease.SetConfig(lease.Config{Renew: t.Renew, Retry: t.Retry, Lease: t.Lease, Budget: t.StopBudget})
 }
 
@@ -61,8 +68,9 @@ func (o *owner) step() {
 	o.syncWithLog()
 	o.watchdog.step()
 	o.renewLease()
-	o.extendExpiringResources()
 	o.trackAppliedLease()
+	o.deadline.step(o.servingCache.leaseStart, o.servingCache.hasLease)
+	o.extendExpiringResources()
 	o.wakeAt(o.lease.Deadlines()...)
 	o.stopBeforeLeaseEnds()
 	o.releaseGroupsIfWatchdogMissing()
@@ -199,9 +207,12 @@ func (o *owner) renewLease() {
 		o.lease.EndStreak()
 	}
 	due := o.lease.IsRenewalDue(o.now) || o.inHeartbeatStep && o.lease.IsRenewalDueWithin(o.now, o.timing.Interval/2)
+	current := Leadership{o.leader, o.term}
+	due = due || o.deadline.inEffect() > 0 && o.renewedWith != current
 	if o.leader == "" || !(due || (o.lease.NeedsRenewalSince(newest) && o.lease.NumUnanswered() < maxFreshRenewals)) {
 		return
 	}
+	o.renewedWith = current
 	activities := o.activities()
 	o.emit(Send{o.leader, Message{Renew: &Renew{
 		Inc:      o.inc,
@@ -337,6 +348,7 @@ func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 				l.serial = o.nextID()
 			}
 			r.Right = l.right
+			o.deadline.beforeRun(l, &conf, &r)
 			o.emit(Run{Serial: l.serial, Resource: conf, Request: r})
 		}
 	}
@@ -351,6 +363,7 @@ func (o *owner) handleRunDone(e RunDone) {
 		if l.state.hasBegunStop() && l.firstStoppedAt == 0 && e.Result.Op == resources.OpStop && e.Result.Err == "" {
 			l.firstStoppedAt = o.now
 		}
+		o.deadline.afterRun(l, &e.Result)
 		o.emitRuns(l, l.runner.HandleResult(o.now, e.Result))
 	}
 }
@@ -386,7 +399,7 @@ func (o *owner) leaseView() *LeaseView {
 // groupViews returns the groups on this node for the status.
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
-		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.isStopped(), o.addressExpiredFor(l) > 0,
+		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.isStopped(), o.areAddressesSilent(l),
 			l.runner.Resources()})
 	}
 	return out

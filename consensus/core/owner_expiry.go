@@ -25,7 +25,7 @@ func (o *owner) extendExpiringResources() {
 	for _, l := range o.byName {
 		g := o.st.Group(l.name)
 		if l.extendedRenewal == at || !l.state.holdsGrant() || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
-			g.LapseAt != 0 || !hasExpiringResource(l) {
+			g.LapseAt != 0 || o.maySkipExtension(l, at) || !hasExpiringResource(l) {
 			continue
 		}
 		if l.extendedRenewal = at; o.now <= at+extensionWindow(l.held) {
@@ -43,9 +43,26 @@ func (o *owner) extendExpiringResources() {
 // had already expired, it logs that.
 func (o *owner) recordExtension(l *localGroup) {
 	if expired := o.addressExpiredFor(l); expired > 0 {
-		o.journal("group", 0, o.selfReason(reason.AddressesExpired, "group", string(l.name), "for", formatMillis(expired)), string(l.name), "")
+		o.journalExpiredAddresses(l, expired)
 	}
 	l.extendedAt = o.now
+}
+
+func (o *owner) journalExpiredAddresses(l *localGroup, span time.Duration) {
+	o.journal("group", 0, o.selfReason(reason.AddressesExpired, "group", string(l.name), "for", formatMillis(span)), string(l.name), "")
+}
+
+// maySkipExtension reports whether the lifetimes of the group's addresses outlast the deadline of the renewal that was sent at
+// the given time anyway. A deadline makes renewals more frequent, and each extension costs a system call for each address.
+func (o *owner) maySkipExtension(l *localGroup, at time.Duration) bool {
+	since := at - l.extendedRenewal
+	return o.deadline.inEffect() > 0 && l.steady && l.extendedAt >= l.extendedRenewal &&
+		since < o.timing.Renew-o.timing.DeadlineRenewInterval()/2 && since+o.deadline.inEffect() <= l.serving.lifetime
+}
+
+// areAddressesSilent reports whether the addresses of a running group are past their lifetime or their deadline.
+func (o *owner) areAddressesSilent(l *localGroup) bool {
+	return o.addressExpiredFor(l) > 0 || l.deadline != 0 && l.deadline < o.now && l.runner.Phase() == resources.PhaseRunning
 }
 
 // addressExpiredFor returns how long an address of a running group has been past its lifetime, or 0. That can happen

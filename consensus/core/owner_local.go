@@ -69,6 +69,8 @@ type localGroup struct {
 	extendedRenewal time.Duration
 	// extendedAt is when a lease grant last arrived in time to extend the addresses, or 0 if none has.
 	extendedAt time.Duration
+	// deadline is when the kernel stops, or has stopped, answering for the addresses. It is 0 if they have no deadline.
+	deadline time.Duration
 	// monitoredAt is when health checks of the group were last begun, or 0 if none have been.
 	monitoredAt time.Duration
 }

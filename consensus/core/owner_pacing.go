@@ -45,6 +45,9 @@ func (o *owner) handleRenewed(r Renewed) {
 	o.lease.RecordGrant(r.K, r.Index)
 	if at, ok := o.lease.LeaseStart(); ok && at != was {
 		o.pacing.renewalLatency = o.now - at
+		if w := &o.servingCache.awaited; w.index == 0 {
+			w.sent, w.index = at, r.Index
+		}
 	}
 	o.watchdog.feed()
 }

@@ -88,6 +88,12 @@ type servingCache struct {
 	// was committed before it. A newer grant whose entries are still missing does not invalidate it.
 	leaseStart time.Duration
 	hasLease   bool
+	// awaited is a newer lease grant whose entries this node has yet to apply, if its index is not 0. A node that constantly
+	// lags behind a busy log never catches up with the newest grant, but does catch up with this one.
+	awaited struct {
+		sent  time.Duration
+		index uint64
+	}
 }
 
 func (o *owner) serving() *Serving {
@@ -113,6 +119,7 @@ func (o *owner) servedGroup(l *localGroup) ServedGroup {
 		span := o.timing.Lease - o.timing.StopBudget // The owner then begins to stop the group.
 		if g.Expires {
 			span = min(span, lease.ServingWindow(l.serving.lifetime))
+			span = lease.EnforcedDeadline(span, o.deadline.inEffect())
 		}
 		g.Until = c.leaseStart + span
 	}
@@ -122,6 +129,9 @@ func (o *owner) servedGroup(l *localGroup) ServedGroup {
 // trackAppliedLease records a new lease grant once this node has applied the entries that precede it. Those entries
 // include any Lapse from which another node is measuring its wait.
 func (o *owner) trackAppliedLease() {
+	if c := &o.servingCache; c.awaited.index != 0 && o.st.Index >= c.awaited.index {
+		c.leaseStart, c.hasLease, c.awaited.index = max(c.leaseStart, c.awaited.sent), true, 0
+	}
 	if at, ok := o.lease.AppliedLeaseStart(o.st.Index); ok {
 		o.servingCache.leaseStart, o.servingCache.hasLease = at, true
 	}

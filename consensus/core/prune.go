@@ -69,6 +69,7 @@ func (d *leader) prune(a liveKeys) {
 	retainKeys(d.times.expiry, expiries)
 	retainKeys(d.times.failure, fails)
 	retainKeys(d.times.grant, a.nodes)
+	retainKeys(d.earlier.reports, a.nodes)
 	retainKeys(d.times.revoke, groups)
 	retainKeys(d.times.outage, groups)
 	retainKeys(d.permittedAt, a.attempts)

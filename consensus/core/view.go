@@ -55,6 +55,8 @@ type View struct {
 	Reach Connectivity
 	// Lease is this node's own lease, or nil if it has none.
 	Lease *LeaseView
+	// AddressDeadline is the deadline that this node enforces, or 0 if there is none.
+	AddressDeadline time.Duration
 	// Ticks holds, for each node, the age of the newest lease that this process granted to its current boot. It
 	// also holds the age of this node's own lease.
 	Ticks map[ids.Node]time.Duration
@@ -119,7 +121,10 @@ func (c *Core) ViewWithCachedPlan() View {
 		Reach:      c.connectivity.localConnectivity(),
 		LeaveWaits: c.lifecycle.formatAwaitedGroups(),
 		Lease:      own,
-		Local:      c.owner.groupViews(),
+
+		AddressDeadline: c.owner.deadline.inEffect(),
+
+		Local: c.owner.groupViews(),
 	}
 }
 

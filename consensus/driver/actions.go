@@ -18,9 +18,9 @@ const (
 	sendQueueLen   = 256
 )
 
-// execute carries out one action and reports whether the driver may continue. Only core.Record blocks the loop:
-// it writes to memory-backed storage, and must finish before the next action. If it fails, execute returns
-// false, because a resource that cannot be recorded must not be started.
+// execute carries out one action and reports whether the driver may continue. Only core.Record and
+// core.SetAddressDeadlines block the loop: they write to memory, and must finish before the next action. If either
+// fails, execute returns false, because no resource may be started without its record and its deadline.
 func (d *Driver) execute(a core.Action) bool {
 	switch a := a.(type) {
 	case core.Propose:
@@ -44,6 +44,11 @@ func (d *Driver) execute(a core.Action) bool {
 		d.enqueueMessage(a)
 	case core.Record:
 		if err := d.machine.Record(a.Entries); err != nil {
+			d.machine.Fatal(err)
+			return false
+		}
+	case core.SetAddressDeadlines:
+		if err := d.opts.AddressFilter.Set(a); err != nil {
 			d.machine.Fatal(err)
 			return false
 		}
@@ -107,6 +112,8 @@ func (d *Driver) executeInline(a core.Action) {
 		d.machine.Reset(a.Why)
 	case core.Hold:
 		d.machine.Hold(a)
+	case core.EnableAddressFilter:
+		d.opts.AddressFilter.Enable(a)
 	case core.ExtendAddresses:
 		d.machine.Extend(a.Until, a.Groups)
 	}

@@ -26,7 +26,9 @@ type Options struct {
 	Core core.Options
 	// Watchdog is the machine's watchdog. If it is nil, the driver reports its absence to the core.
 	Watchdog Watchdog
-	Logger   *slog.Logger
+	// AddressFilter may be nil. The node then declares no address deadline.
+	AddressFilter AddressFilter
+	Logger        *slog.Logger
 	// Clock reads CLOCK_BOOTTIME.
 	Clock func() time.Duration
 	// Wall returns the wall-clock time in Unix milliseconds.
@@ -111,6 +113,7 @@ type Driver struct {
 // New returns a driver that is not running yet. Applied and Restored may be called before Start.
 func New(o Options) *Driver {
 	ctx, stop := context.WithCancel(context.Background())
+	o.Core.FiltersAddresses = o.AddressFilter != nil
 	d := &Driver{
 		opts:           o,
 		core:           core.New(o.Core),
@@ -194,6 +197,7 @@ func (d *Driver) Stop() {
 // step passes one event to the core and executes the resulting actions. It must run in the event loop.
 func (d *Driver) step(ev core.Event) {
 	if _, becameLeader := ev.(core.BarrierDone); becameLeader {
+		d.pollServers()
 		d.pollResponsivePeers() // The core starts deciding now, including which nodes it can afford to power off.
 	}
 	d.trace("in", ev)

@@ -61,6 +61,18 @@ type Log interface {
 	StepDown(ctx context.Context, to ids.Node) error
 }
 
+// RoundHistory is an optional interface of a Log. It lets the wait for a failed leader's addresses begin before the election.
+type RoundHistory interface {
+	// SinceEarlierRounds returns the value of core.EarlierRounds.Ago for the given term.
+	SinceEarlierRounds(term uint64) time.Duration
+}
+
+// AddressFilter is the kernel's packet filter that enforces address deadlines. Its methods must not block.
+type AddressFilter interface {
+	Enable(core.EnableAddressFilter)
+	Set(core.SetAddressDeadlines) error
+}
+
 // Network delivers messages to other nodes.
 type Network interface {
 	// Send delivers one message. An error means that the message may not have arrived.

@@ -165,6 +165,9 @@ func (d *Driver) pollLeader() {
 	if l := (core.Leadership{Leader: n, Term: term}); l != d.leader {
 		d.leader = l
 		d.step(l)
+		if h, ok := d.log.(RoundHistory); ok {
+			d.step(core.EarlierRounds{Term: term, Ago: h.SinceEarlierRounds(term)})
+		}
 		if d.vote.Epoch != 0 {
 			d.pollResponsivePeers()
 		}

@@ -18,8 +18,11 @@ type stamp struct {
 	index uint64
 }
 
-// maxStamps limits the number of stamps per node in Stamps.grants, and the size of Stamps.entries.
+// maxStamps limits the number of stamps per node in Stamps.grants.
 const maxStamps = 64
+
+// maxWaits limits the size of Stamps.entries. Every group and every fence can have a wait at the same time.
+const maxWaits = 512
 
 // ClockReading is a simultaneous reading of the two clocks that measure a wait for proof (consensus/DESIGN.md,
 // "The watchdog bound"). A wait has elapsed only when it has elapsed on both. CLOCK_BOOTTIME can be slewed by
@@ -144,13 +147,19 @@ func (s *Stamps) SinceEntry(now ClockReading, n ids.Node, b ids.Boot, index uint
 	return s.entries[index].elapsed(now)
 }
 
+// SinceRenewal returns a lower bound on the time since node n sent any renewal that was or may yet be granted. This process must be
+// the leader, and no earlier leader may have granted a renewal that was sent after earlierLeaders.
+func (s *Stamps) SinceRenewal(now ClockReading, n ids.Node, earlierLeaders ClockReading) time.Duration {
+	return newStamp(earlierLeaders).latest(s.possibleFeeds[n]).elapsed(now)
+}
+
 // storeWaitStart stores the start of the wait for the entry at index.
 func (s *Stamps) storeWaitStart(index uint64, m stamp) {
 	if s.entries == nil {
 		s.entries = map[uint64]*stamp{}
 	}
 	// Evict the oldest entry. If it is needed again, its wait starts over, which can only lengthen it.
-	if len(s.entries) >= maxStamps {
+	if len(s.entries) >= maxWaits {
 		oldest := index
 		for x := range s.entries {
 			oldest = min(oldest, x)

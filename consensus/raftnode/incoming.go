@@ -67,6 +67,7 @@ func (t *transport) filterRequest(rpc raft.RPC) {
 	if t.votes.isClosed() && denyElectionRequest(rpc) || t.rejectStaleTerm(rpc) {
 		return
 	}
+	t.roundHistory.recordConfiguration(rpc.Command)
 	switch q := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		if t.failIfDiverged(q) {
@@ -186,6 +187,9 @@ func (t *transport) handleHeartbeat(handler func(raft.RPC), rpc raft.RPC) {
 	t.recordElectionSigns(rpc)
 	held, respChan, answer := t.votes.isClosed(), rpc.RespChan, make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answer
+	if q, is := rpc.Command.(*raft.AppendEntriesRequest); is && q.Term >= t.storedTerm.Load() {
+		t.roundHistory.record(q.Term)
+	}
 	r := t.raft.Load()
 	switch q, is := rpc.Command.(*raft.AppendEntriesRequest); {
 	case is && t.rejectStaleTerm(rpc):

@@ -141,6 +141,7 @@ func (n *Node) startRaft() error {
 		snapshotBoundary: &snaps.boundary,
 		requests:         make(chan raft.RPC),
 		done:             make(chan struct{}),
+		roundHistory:     roundHistory{latest: time.Now()},
 		followers:        map[ids.Node]*followerState{},
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: n.layer, MaxPool: poolPerPeer, Logger: hl,

@@ -42,7 +42,8 @@ type transport struct {
 	loopWasStalled   atomic.Bool             // previous result of isLoopStalled
 	hedges           atomic.Int64
 	votes            voteGate
-	storedTerm       *maxTerm                     // store.highestTerm
+	storedTerm       *maxTerm // store.highestTerm
+	roundHistory     roundHistory
 	snapshotBoundary *atomic.Pointer[logPosition] // snapshotStore.boundary
 	acks             ackTracker
 	elections        electionClock

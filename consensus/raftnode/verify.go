@@ -122,6 +122,7 @@ func (n *Node) startTally() (*termTally, error) {
 	if term == 0 {
 		return nil, ErrNotLeader
 	}
+	n.trans.roundHistory.record(term)
 	var others []ids.Node
 	voters, own := 0, 0
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {

@@ -157,7 +157,8 @@ func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 		return // A paused daemon can finish a promotion late. Rule 28 covers that primary too.
 	}
 	for _, o := range w.machines {
-		if run := o.running[a.Request.Resource]; o != p.m && o.isOn() && run != nil && !w.isFormerPrimary(a.Request.Resource, run.epoch) {
+		if run := o.running[a.Request.Resource]; o != p.m && o.isOn() && run != nil && !o.isBlocked(a.Request.Resource) &&
+			!w.isFormerPrimary(a.Request.Resource, run.epoch) {
 			w.violationf("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
 		}
 	}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -16,11 +17,13 @@ type expiringAddresses struct {
 	lifetime    map[ids.Resource]time.Duration
 	generation  map[ids.Resource]int // incremented by each extension, which cancels the earlier expiry timer
 	expired     map[ids.Resource]*runningResource
+	address     map[ids.Resource]netip.Addr
+	blocks      map[netip.Addr]blockPeriod
 }
 
 func newExpiringAddresses() expiringAddresses {
 	return expiringAddresses{map[ids.Group]time.Duration{}, map[ids.Resource]time.Duration{}, map[ids.Resource]int{},
-		map[ids.Resource]*runningResource{}}
+		map[ids.Resource]*runningResource{}, map[ids.Resource]netip.Addr{}, map[netip.Addr]blockPeriod{}}
 }
 
 // maxKernelDelay is the longest time by which the kernel may be late in removing an expired address.
@@ -116,7 +119,7 @@ func (m *machine) extendAddress(r ids.Resource, run *runningResource, until time
 		w.tracef("%s: %s is back", m.name, r)
 	}
 	for _, o := range w.machines {
-		if o != m && o.isOn() && o.running[r] != nil {
+		if o != m && o.isOn() && o.running[r] != nil && !o.isBlocked(r) {
 			w.violationf("TWO OWNERS: %s runs on %s and is extended on %s", r, o.name, m.name)
 		}
 	}
@@ -189,6 +192,7 @@ func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done 
 		case p.m.clock() < until:
 			if a.Resource.IP != nil {
 				p.m.addrs.lifetime[a.Resource.ID] = life
+				p.m.addrs.address[a.Resource.ID] = a.Resource.IP.Prefix.Addr()
 			}
 			why := do()
 			if run := p.m.running[a.Resource.ID]; why == "" && run != nil {
@@ -205,7 +209,8 @@ func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done 
 }
 
 // checkLapsed checks a Lapsed entry, which ends an ownership without a report from the owner. No resource of
-// the group may still run there, except on a reserved disk, or a database whose acknowledgements are checked instead.
+// the group may still run there, except a blocked address, a reserved disk, or a database whose
+// acknowledgements are checked instead.
 func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	w.stats.ByExpiry++
 	g := old.Group(name)
@@ -215,6 +220,10 @@ func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 		return
 	}
 	for _, r := range m.runningResources() {
+		if m.running[r].group == name && m.isBlocked(r) {
+			w.stats.ByDeadline++
+			continue
+		}
 		if m.running[r].group == name && m.running[r].epoch <= g.Epoch && !m.running[r].reserved && !w.isFormerPrimary(r, m.running[r].epoch) {
 			w.violationf("[%d] the addresses of %s count as expired on %s, and %s is there", index, name, m.name, r)
 		}

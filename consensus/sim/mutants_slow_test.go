@@ -78,7 +78,7 @@ func TestMutants(t *testing.T) {
 // dir returns the directory of the package whose tests must detect the mutant.
 func (m mutant) dir() string {
 	switch m.suite {
-	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck:
+	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -108,6 +108,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		}
 	case m.suite == caughtByDetach:
 		tries = [][]string{{"-test.run", "TestFencingByReplication", "-detach-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
+	case m.suite == caughtByDeadline:
+		tries = [][]string{{"-test.run", "TestDeadline", "-test.failfast", "-deadline-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByStatus:
 		tries = [][]string{{"-test.run", "TestStatus$", "-status-seeds", fmt.Sprint(m.seeds)}}
 	case m.suite == caughtByDrain:

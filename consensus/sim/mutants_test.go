@@ -32,6 +32,8 @@ const (
 	caughtByReplicas testSuite = "replicas"
 	// caughtByDetach runs TestFencingByReplication in mutant.seeds worlds.
 	caughtByDetach testSuite = "detach"
+	// caughtByDeadline runs the tests of the address deadline, with mutant.seeds random worlds.
+	caughtByDeadline testSuite = "deadline"
 	// caughtByDivergence runs the tests with a corrupted node.
 	caughtByDivergence testSuite = "divergence"
 	// caughtByConfirmation runs the tests of configurations with a time limit.
@@ -159,5 +161,5 @@ func TestMutantsFollowTheSource(t *testing.T) {
 }
 
 // allMutants lists the mutants that TestMutants runs.
-var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
+var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
 	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, clientCheckMutants)

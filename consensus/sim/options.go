@@ -73,6 +73,8 @@ type Options struct {
 	// Expiry enables failover by address expiry for groups that consist of addresses and reserved disks.
 	// NoFence also removes all fence devices.
 	Expiry, NoFence bool
+	// Deadline gives the kernels the packet filter of rule 29, and makes Raft report earlier rounds (rule 30). It requires Expiry.
+	Deadline bool
 	// Orders adds operator commands that expire automatically: standby, maintenance mode, moves, bans and
 	// unmanaged groups. It also leaves quarantine enabled.
 	Orders bool

@@ -33,6 +33,7 @@ type process struct {
 	answeringSince map[*bmc]time.Duration // since when each device has answered every check
 	lastNoAnswer   map[*bmc]time.Duration // when each device last failed to answer
 	lastToken      uint64
+	filter         core.AddressFilterState
 	ops            map[opID]*operation
 	claims         map[uint64]*pendingClaim
 	audit          processAudit
@@ -110,19 +111,20 @@ func (m *machine) startDaemon() {
 	p.watchdog = newWatchdogLoop(p)
 	p.core = core.New(
 		core.Options{
-			Inspects:     m.w.opt.Inspects,
-			Self:         m.name,
-			Boot:         m.boot,
-			Session:      p.session,
-			Start:        m.startCounter,
-			UUID:         m.readUUID(),
-			Version:      w.daemonVersion(m),
-			Now:          m.clock(),
-			Record:       m.runRecord,
-			HasRecord:    m.hasRunRecord,
-			Held:         m.heldVotes,
-			Stored:       m.disk.snapIndex + uint64(len(m.disk.log)),
-			WatchdogOpen: p.watchdog.inheritsDescriptor(),
+			Inspects:         m.w.opt.Inspects,
+			FiltersAddresses: w.opt.Deadline,
+			Self:             m.name,
+			Boot:             m.boot,
+			Session:          p.session,
+			Start:            m.startCounter,
+			UUID:             m.readUUID(),
+			Version:          w.daemonVersion(m),
+			Now:              m.clock(),
+			Record:           m.runRecord,
+			HasRecord:        m.hasRunRecord,
+			Held:             m.heldVotes,
+			Stored:           m.disk.snapIndex + uint64(len(m.disk.log)),
+			WatchdogOpen:     p.watchdog.inheritsDescriptor(),
 		},
 	)
 	p.audit = processAudit{startedAt: m.clock(), renewalSentAt: map[uint64]time.Duration{}}
@@ -256,6 +258,9 @@ func (p *process) step(ev core.Event) {
 		p.execute(a)
 	}
 	p.scheduleWake()
+	if l, ok := ev.(core.Leadership); ok && w.opt.Deadline {
+		p.raft.reportEarlierRounds(l.Term)
+	}
 }
 
 // execute carries out one action of the core, as the driver does.
@@ -311,6 +316,10 @@ func (p *process) execute(a core.Action) {
 		if w.opt.Watchdog {
 			p.watchdog.enqueue(p.watchdog.disarmOrFeedFreely)
 		}
+	case core.EnableAddressFilter:
+		p.enableAddressFilter(a)
+	case core.SetAddressDeadlines:
+		p.setAddressDeadlines(a)
 	case core.ExtendAddresses:
 		p.extendAddresses(a)
 	case core.SendHeartbeat:

@@ -92,6 +92,7 @@ func (s *raftServer) handleAppend(m appendMsg) (ok bool, match, hint uint64) {
 	if m.term < s.storage.term {
 		return false, 0, last
 	}
+	s.lastRoundAt[m.term] = s.p.m.clock()
 	if (len(m.entries) > 0 || m.snap != nil || m.term > s.storage.term) && !s.p.writeRaftStoreOrExit() {
 		return false, 0, last
 	}

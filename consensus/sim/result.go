@@ -26,6 +26,8 @@ type Stats struct {
 	// Lapsed counts the addresses that a kernel removed, and ByExpiry the ownerships that ended through address
 	// expiry.
 	Lapsed, ByExpiry int
+	// ByDeadline counts the addresses that were still configured, but blocked, when their ownership lapsed.
+	ByDeadline int
 	// FormerPrimaries counts the primaries that were still running when their ownership lapsed.
 	FormerPrimaries int
 	// ShutOut counts mounted file systems whose disk was taken over by another owner.

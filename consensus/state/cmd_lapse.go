@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -37,7 +36,8 @@ func (cmd Lapse) apply(c applyContext) Result {
 		return r
 	}
 	g = c.mutableGroup(cmd.Group)
-	g.LapseAt, g.LapseFor = c.index, lease.ExpiryWait(life)
+	g.LapseDeadline = c.s.armedDeadline(g, life)
+	g.LapseAt, g.LapseFor = c.index, g.lapseWait(life)
 	if g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 		g.Phase, g.RevokeAt, g.RevokeFor = PhaseRevoked, c.index, g.HeldStop
 		g.Why, g.Since = clipReason(cmd.Why), c.at

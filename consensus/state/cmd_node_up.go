@@ -88,6 +88,7 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	// its generations determine how long it may act (rule 8).
 	n.TickK, n.Session, n.Start = 0, cmd.Session, max(n.Start, cmd.Start)
 	n.Up = inc
+	n.AddressDeadline = AddressDeadline{} // The new process may be unable to enforce it (rule 29).
 	n.UUID = uuid
 	n.Version = clip(cmd.Version)
 	n.UpAt = c.at

@@ -71,6 +71,7 @@ func (c applyContext) endOwnership(g *Group, why reason.Reason) {
 	g.Disks = nil
 	g.LapseAt = 0
 	g.LapseFor = 0
+	g.LapseDeadline = 0
 	g.StartedAt = 0
 	g.Why, g.Since = why, c.at
 	g.MonitorSeen, g.Restart, g.RestartAt = 0, "", 0

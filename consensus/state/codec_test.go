@@ -105,6 +105,7 @@ func sampleCommands(t testing.TB) []state.Command {
 		state.NodeDrain{Node: "n1", Step: state.DrainAcquire, Entry: 7, Operator: "root", Keep: true, AllowDown: []ids.Group{"web"}, Revision: 3,
 			Survivors: []ids.Incarnation{{Node: "n2", Boot: "a", Gen: 5}}, Group: "db"},
 		state.ReadReport{Group: "reads", Node: "n1", Boot: inc.Boot, Source: "db", MaxLag: 1 << 24, Is: state.ReadLagging},
+		state.NodeDeadline{Inc: inc, Deadline: state.AddressDeadline{Seq: 2, After: time.Second, Problem: "none"}},
 		state.Renumber{Nodes: []state.NodeAddresses{{Node: "n1", Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.2"}}}}},
 		state.BootstrapInstall{Secret: state.BootstrapSecret{Key: scenario.FakeHash("a"), Endorsement: scenario.FakeHash("b") + scenario.FakeHash("c"), By: "ann"},
 			CA: 2, Founding: scenario.FakeHash("d")[32:]},

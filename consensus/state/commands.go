@@ -82,6 +82,7 @@ var commands = [...]commandKind{
 	56: kindOf[ConfigRollback](9),
 	57: kindOf[NodeDrain](9),
 	58: kindOf[ReadReport](9),
+	59: kindOf[NodeDeadline](9),
 }
 
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.

@@ -63,6 +63,7 @@ import (
 //   - A configuration can be rolled back automatically unless it is confirmed in time.
 //   - The names of removed nodes are recorded.
 //   - A virtual IP can be announced with BGP, or not at all.
+//   - A node can declare an address deadline, which shortens the wait for address expiry.
 //   - A group can drain its connections before a planned stop.
 //   - A group can follow a replica of another group, and nodes report whether their replicas qualify.
 //   - A resource can be a built-in health check.
@@ -187,6 +188,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		if f > format {
 			format, what = f, w
 		}
+	}
+	if c.Timing.AddressDeadline != 0 {
+		needs(9, "address_deadline")
 	}
 	if len(c.Alerts) > 0 {
 		needs(7, "alerts")

@@ -99,6 +99,9 @@ func (g *Group) DescribeExpiring() string {
 
 // LapseFormula returns the calculation of g.LapseFor as text.
 func (g *Group) LapseFormula() string {
+	if g.LapseDeadline > 0 {
+		return lease.DeadlineWaitFormula(g.LapseDeadline)
+	}
 	life, _ := g.ExpiresAfter()
 	return lease.ExpiryWaitFormula(life)
 }
@@ -141,8 +144,9 @@ func checkLapses(s State, violate func(rule, f string, a ...any)) {
 		if g.LapseAt == 0 {
 			continue
 		}
+		checkLapseDeadline(&s, g, violate)
 		life, ok := g.ExpiresAfter()
-		if !ok || !s.FormatEnabled(7) || g.LapseFor != lease.ExpiryWait(life) || g.LapseAt > s.Index ||
+		if !ok || !s.FormatEnabled(7) || g.LapseFor != g.lapseWait(life) || g.LapseAt > s.Index ||
 			g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 			violate(
 				"rule 2",

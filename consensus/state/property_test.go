@@ -312,6 +312,9 @@ func (g generator) command() state.Command {
 		}
 		return state.NodeLinks{Inc: g.inc(), Links: []state.LinkAddr{{Interface: pick(g, "eth0", ""), Addr: pick(g, "10.0.0.1", "10.0.0.9", "10.9.0.1", "::1%"+strings.Repeat("z", 600))}}}
 	case 14, 15:
+		if g.oneIn(4) {
+			return state.NodeDeadline{Inc: g.inc(), Deadline: state.AddressDeadline{Seq: uint64(g.intN(4)), After: pick(g, time.Second, 0, -1, time.Minute, 1<<62), Problem: g.text()}}
+		}
 		return state.NodeWatchdog{Inc: g.inc(), Watchdog: g.watchdog()}
 	case 12, 13:
 		if g.oneIn(8) {

@@ -127,6 +127,8 @@ type Node struct {
 	// which fencing may rely, or nil if it may rely on none.
 	Watchdog *Watchdog `json:"watchdog,omitempty"`
 	Guard    *Guard    `json:"guard,omitempty"`
+	// AddressDeadline is the latest declaration by Up (format 9).
+	AddressDeadline AddressDeadline `json:"address_deadline,omitzero"`
 	// UpAt is the proposer's wall-clock time of the NodeUp, in Unix milliseconds. It is for display only.
 	UpAt int64 `json:"up_at"`
 	// Leaving is set by the first step of a clean shutdown, and Left by the second; see [NodeLeave]. NodeUp
@@ -214,6 +216,8 @@ type Group struct {
 	// LapseFor is how long after the last renewal the group's resources are certain to be harmless.
 	LapseAt  uint64        `json:"lapse_at,omitempty"`
 	LapseFor time.Duration `json:"lapse_for,omitempty"`
+	// LapseDeadline is the address deadline on which LapseFor is based, or 0 if it is based on the lifetime (format 9).
+	LapseDeadline time.Duration `json:"lapse_deadline,omitempty"`
 	// Stopped is set if an operator or the cluster configuration requires that no node runs the group.
 	Stopped bool `json:"stopped,omitempty"`
 	// StoppedBy names the operator who stopped the group. For a group that the configuration keeps stopped, it

@@ -50,6 +50,9 @@ type Timing struct {
 	// Both are 0 in configurations from versions without watchdog support.
 	Watchdog       time.Duration `json:"watchdog,omitempty"`
 	WatchdogMargin time.Duration `json:"watchdog_margin,omitempty"`
+	// AddressDeadline is the configured address deadline, AddressDeadlineOff, or 0 if it follows from the other values; see
+	// [Timing.EffectiveAddressDeadline]. It requires format 9.
+	AddressDeadline time.Duration `json:"address_deadline,omitempty"`
 }
 
 // OwnerLostTimeout returns D_lost = L + 2h, the age of an owner's latest lease renewal at which the owner is
@@ -215,5 +218,5 @@ func CheckTiming(t Timing) error {
 			return fmt.Errorf("timing: the rule %s is violated: %v > %v", r.text, r.a, r.b)
 		}
 	}
-	return nil
+	return checkAddressDeadline(t)
 }

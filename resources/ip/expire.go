@@ -18,10 +18,13 @@ import (
 const grantPollInterval = 2 * time.Millisecond
 
 // configWithLifetime returns config with the address's lifetime, if it has one, and with the deadline until which the
-// latest lease grant allows the address to be added or extended.
-func (a *Address) configWithLifetime(config addrConfig) addrConfig {
+// latest lease grant allows the address to be added or extended on l.
+func (a *Address) configWithLifetime(l link, config addrConfig) addrConfig {
 	if config.lifetime = a.opt.Lifetime; config.lifetime > 0 && a.opt.GrantedUntil != nil {
 		config.notAfter = a.opt.GrantedUntil()
+		if a.opt.MayUseInterface != nil && !a.opt.MayUseInterface(l.index) {
+			config.notAfter = 0
+		}
 	}
 	return config
 }
@@ -30,7 +33,7 @@ func (a *Address) configWithLifetime(config addrConfig) addrConfig {
 // allows that.
 func (a *Address) addWhenLeaseAllows(ctx context.Context, l link, config addrConfig) error {
 	for {
-		err := a.ns.addAddress(l, a.opt.Prefix, a.configWithLifetime(config))
+		err := a.ns.addAddress(l, a.opt.Prefix, a.configWithLifetime(l, config))
 		if !errors.Is(err, deadline.ErrLate) {
 			return err
 		}
@@ -75,7 +78,7 @@ func (v *announcer) extendLifetime() (restored bool) {
 	config, err := a.desiredConfig(v.link)
 	if err == nil {
 		config.replace = true
-		err = a.ns.addAddress(v.link, a.opt.Prefix, a.configWithLifetime(config))
+		err = a.ns.addAddress(v.link, a.opt.Prefix, a.configWithLifetime(v.link, config))
 	}
 	switch {
 	case err == nil:

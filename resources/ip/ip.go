@@ -86,6 +86,8 @@ type Options struct {
 	// GrantedUntil returns the CLOCK_BOOTTIME reading until which the latest lease grant allows an address with
 	// a Lifetime to be added or extended.
 	GrantedUntil func() time.Duration
+	// MayUseInterface is kind.Node.MayUseInterface.
+	MayUseInterface func(index int) bool
 	// MayRepair, if set, reports whether picket may currently undo changes that other programs made to a
 	// started address. It must not call methods of the Address.
 	MayRepair func() bool

@@ -37,6 +37,8 @@ var Kind = kind.Kind{
 			FormerMACs:   on.FormerMACs,
 			Lifetime:     c.IP.Lifetime,
 			GrantedUntil: on.GrantedUntil,
+
+			MayUseInterface: on.MayUseInterface,
 		})
 	},
 }

@@ -203,7 +203,7 @@ func (v *announcer) moveBehindOwnAddresses(l link, current ifAddr) {
 	if !a.enablePromoteSecondaries(l.name) {
 		return
 	}
-	if err := a.ns.moveAddressToEnd(l, a.opt.Prefix, a.configWithLifetime(config)); err != nil {
+	if err := a.ns.moveAddressToEnd(l, a.opt.Prefix, a.configWithLifetime(l, config)); err != nil {
 		a.log.Warn("failed to reorder the addresses of the interface; outgoing connections may use the virtual IP as their source",
 			"code", reason.VIPUpdateFailed, "error", err)
 		return

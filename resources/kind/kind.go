@@ -124,6 +124,9 @@ type Node struct {
 	// that is not allowed at all. Package deadline enforces such a limit. If the resource has a method
 	// Extend(), that method is called after each grant.
 	GrantedUntil func() time.Duration
+	// MayUseInterface, if set, must be called before an expiring address is added or extended on the interface with the
+	// given index. False means that the address must wait, as it does for a lease grant.
+	MayUseInterface func(index int) bool
 	// FormerMACs may be called while the resource is being prepared (see resources.Preparer). It returns the
 	// hardware addresses of the machine that still runs the resource and will release it before it is started
 	// here. It returns none if no machine runs the resource, or if the addresses are unknown.

@@ -59,6 +59,8 @@ func (l Log) Servers() []core.Server {
 	return out
 }
 
+var _ driver.RoundHistory = Log{}
+
 // Answering returns the peers that have responded to this leader within half of Dead. That window is short
 // enough that a node that crashes has left the list by the time its heartbeats are missed. On the follower of a
 // two-node cluster with a witness vote, it returns the leader if Raft has heard from it within the same window.

@@ -52,6 +52,7 @@ func groupSpecimen(body ...string) specimen {
 
 func timingSpecimen() specimen {
 	c, _ := ParseCluster("c.yaml", []byte(specimenNodes))
+	c.Config.Timing.AddressDeadline = c.Config.Timing.EffectiveAddressDeadline()
 	timing, heartbeat := timingKeys(&c.Config.Timing)
 	body := []string{"timing:", "  profile: default"}
 	for _, key := range slices.Sorted(maps.Keys(timing)) {

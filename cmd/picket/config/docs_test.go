@@ -68,6 +68,7 @@ func TestTimingDocument(t *testing.T) {
 			return rows[row][len(rows[row])-len(state.Profiles)+i]
 		}
 		cell := func(row string) string { return cellIn(rows, row) }
+		p.AddressDeadline = p.EffectiveAddressDeadline()
 		tk, hk := timingKeys(&p)
 		for section, keys := range map[string]map[string]*time.Duration{"timing": tk, "heartbeat": hk} {
 			for key, v := range keys {
@@ -95,6 +96,7 @@ func TestTimingDocument(t *testing.T) {
 			fmt.Sprintf("%g s", p.Dead.Seconds()),
 			fmt.Sprintf("%g s", (p.Dead - 2*p.Interval).Seconds()),
 			fmt.Sprintf("%.1f s", bound.Seconds()),
+			fmt.Sprintf("%.1f s", lease.DeadlineWait(p.AddressDeadline).Seconds()),
 			fmt.Sprintf("%.1f s", lease.ExpiryWait(p.AddressLifetime()).Seconds()),
 		}
 		if got := guide[name]; len(got) == 0 || !slices.Equal(got[1:], want) {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -71,6 +72,30 @@ func TestLongLeaseWarnsOfAddressExpiry(t *testing.T) {
 		}
 		if output := strings.Join(got.Warnings, "\n"); strings.Contains(output, "'grant_latency'") != want {
 			t.Errorf("%s: %s", timing, output)
+		}
+	}
+}
+
+// TestAddressDeadline checks the values of address_deadline, and that only an explicit one needs the newest log format.
+func TestAddressDeadline(t *testing.T) {
+	for timing, want := range map[string]string{
+		"fast":                             "1.2s in format 7",
+		"{lease: 30s, grant_latency: 15s}": "16.8s in format 7",
+		"{address_deadline: 2s}":           "2s in format 9",
+		"{address_deadline: off}":          "0s in format 9",
+		"{address_deadline: false}":        "0s in format 9",
+		"{address_deadline: 1s}":           "it must be at least 1.5s",
+		"{address_deadline: 5s}":           "it must be off or at most 3s",
+	} {
+		c, err := ParseCluster("c.yaml", []byte("cluster: prod\ntiming: "+timing+"\nnodes: {node1: , node2: }\ngroups:\n"+
+			"  web: {nodes: [node1, node2], proof: expiry, resources: [{ip: 10.0.0.9/24, interface: eth0}]}\n"))
+		format, _ := state.RequiredFormat(&c.Config)
+		got := fmt.Sprintf("%v in format %d", c.Config.Timing.EffectiveAddressDeadline(), format)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", timing, got, want)
 		}
 	}
 }

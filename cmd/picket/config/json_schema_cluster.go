@@ -121,6 +121,8 @@ var timingDescriptions = map[string]string{
 	"raft_lease":      "The time after which a leader without quorum steps down.",
 	"watchdog":        "The timeout of every node's watchdog, in whole seconds.",
 	"watchdog_margin": "How much later than its timeout a watchdog can fire.",
+
+	"address_deadline": "How long after the last lease renewal the kernel stops answering for a virtual IP that expires, or off.",
 }
 
 // timingJSONSchemas returns the schemas of the sections "timing" and "heartbeat".
@@ -128,6 +130,7 @@ func timingJSONSchemas() (timing, heartbeat *jsonSchema) {
 	byProfile := map[string][]string{}
 	for _, name := range state.Profiles {
 		p, _ := state.Profile(name)
+		p.AddressDeadline = p.EffectiveAddressDeadline()
 		t, h := timingKeys(&p)
 		for _, section := range []map[string]*time.Duration{t, h} {
 			for key, d := range section {
@@ -151,6 +154,8 @@ func timingJSONSchemas() (timing, heartbeat *jsonSchema) {
 	}
 	t, h := timingKeys(&state.Timing{})
 	values := jsonMapping("", properties(t))
+	deadline := values.Properties["address_deadline"]
+	values.Properties["address_deadline"] = &jsonSchema{Description: deadline.Description, AnyOf: []*jsonSchema{deadline, {Enum: []any{"off", false}}}}
 	values.Properties["profile"] = jsonEnumOrBlank("The profile that supplies the values that are not given.", state.Profiles...).withDefault("default")
 	timing = &jsonSchema{
 		Description: "A timing profile, or a mapping of individual values. Faster profiles fail over sooner, but tolerate shorter pauses.",

@@ -15,7 +15,7 @@ func timingKeys(t *state.Timing) (timing, heartbeat map[string]*time.Duration) {
 	return map[string]*time.Duration{"renew": &t.Renew, "lease": &t.Lease, "stop_budget": &t.StopBudget,
 			"restart_grace": &t.RestartGrace, "drain": &t.Drain, "raft_heartbeat": &t.RaftHeartbeat, "raft_election": &t.RaftElection,
 			"raft_lease": &t.RaftLease, "disk_stall": &t.DiskStall, "grant_latency": &t.GrantLatency, "retry": &t.Retry,
-			"watchdog": &t.Watchdog, "watchdog_margin": &t.WatchdogMargin},
+			"watchdog": &t.Watchdog, "watchdog_margin": &t.WatchdogMargin, "address_deadline": &t.AddressDeadline},
 		map[string]*time.Duration{"interval": &t.Interval, "warn": &t.Warn, "dead": &t.Dead, "initial_dead": &t.InitialDead}
 }
 
@@ -85,7 +85,9 @@ func (r *clusterReader) readDurations(fields []field, subject string, m map[stri
 		if f.name == "drain" {
 			lo = 0
 		}
-		if f.name == "watchdog" {
+		if s, _ := scalarText(f.val); f.name == "address_deadline" && (strings.EqualFold(s, "off") || strings.EqualFold(s, "false")) {
+			*m[f.name] = state.AddressDeadlineOff // Tools that read YAML 1.1 rewrite off as false.
+		} else if f.name == "watchdog" {
 			*m[f.name] = r.readWatchdogSeconds(f, "timing watchdog", *m[f.name])
 		} else {
 			*m[f.name] = r.readDuration(f, subject+" "+f.name, *m[f.name], lo, time.Hour)

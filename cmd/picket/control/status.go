@@ -259,6 +259,8 @@ type NodeStatus struct {
 	Ping *PingStatus `json:"ping,omitempty"`
 	// Watchdog describes the node's watchdog. It is nil if the node has not declared one.
 	Watchdog *WatchdogStatus `json:"watchdog,omitempty"`
+	// AddressDeadline is nil unless the node may run a group whose failover an address deadline would shorten.
+	AddressDeadline *AddressDeadlineStatus `json:"address_deadline,omitempty"`
 	// Fence lists the fence devices that can power off the node.
 	Fence []FenceStatus `json:"fence"`
 
@@ -285,6 +287,17 @@ type NodeStatus struct {
 	Behind *uint64 `json:"behind,omitempty"`
 	// Version is the picket version that the node runs, or "" if it is unknown.
 	Version string `json:"version,omitempty"`
+}
+
+// AddressDeadlineStatus says how soon a node's kernel stops answering for expiring virtual IPs after the node has failed.
+type AddressDeadlineStatus struct {
+	// Armed is true if the Raft log records a deadline for the node. DeadlineMS is that deadline in milliseconds.
+	Armed      bool  `json:"armed"`
+	DeadlineMS int64 `json:"deadline_ms,omitempty"`
+	// WaitMS is how long a failover waits after the node's last lease renewal, with or without a deadline.
+	WaitMS int64 `json:"wait_ms"`
+	// Why explains why no deadline is armed.
+	Why string `json:"why,omitempty"`
 }
 
 // LinkStatus is the state of the heartbeat link between a local network interface and a peer.

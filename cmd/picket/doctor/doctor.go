@@ -198,6 +198,8 @@ type FenceFacts struct {
 	Held     []string
 	Watchdog bool // whether the cluster configuration gives the node a watchdog
 	Devices  []FenceDevice
+	// AddressDeadline is nil if the node has no use for one, or if the cluster configuration disables it.
+	AddressDeadline *control.AddressDeadlineStatus
 }
 
 // FenceDevice describes one fence device. State is its state according to the leader: "ok", "failed",

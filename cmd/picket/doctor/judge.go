@@ -51,6 +51,7 @@ var checks = []struct {
 	{"sleep", (*checker).checkSuspendSettings},
 	{"uuid", (*checker).checkUUID},
 	{"fence-devices", (*checker).checkFenceDevices},
+	{"address-deadline", (*checker).checkAddressDeadline},
 	{"passwords", (*checker).checkPasswords},
 	{"bmc-network", (*checker).checkBMCNetwork},
 	{"watchdog", (*checker).checkWatchdog},

@@ -118,3 +118,23 @@ func (j *checker) checkBMCNetwork() {
 	}
 	j.reportOKIfNoFindings("no BMC shares a network with this node's only heartbeat link")
 }
+
+func (j *checker) checkAddressDeadline() {
+	if j.facts.NoFence != "" {
+		j.reportSkipped(j.facts.NoFence)
+		return
+	}
+	for _, x := range j.facts.Fence {
+		switch d := x.AddressDeadline; {
+		case d == nil:
+		case d.Armed:
+			j.report(x.Node, OK, fmt.Sprintf("%s has armed an address deadline, so a failover of its virtual IPs waits %.1fs", x.Node, float64(d.WaitMS)/1000), "")
+		default:
+			j.report(x.Node, Warn,
+				fmt.Sprintf("%s has no address deadline, so a failover waits %.1fs for its virtual IPs to expire: %s", x.Node, float64(d.WaitMS)/1000, d.Why),
+				"remove the cause, and run picket reload on "+x.Node+" if the warning remains; the longer wait is safe, "+
+					"and 'address_deadline: off' under 'timing' accepts it for all nodes (see docs/concepts/address-deadline.md)")
+		}
+	}
+	j.reportOKIfNoFindings("the cluster configuration does not use an address deadline")
+}

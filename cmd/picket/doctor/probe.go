@@ -155,7 +155,11 @@ func collectFenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 	}
 	type deviceKey struct{ node, device string }
 	known := map[deviceKey]control.FenceStatus{}
+	deadlines := map[string]*control.AddressDeadlineStatus{}
 	for _, n := range s.Nodes {
+		if cl.Config.Timing.EffectiveAddressDeadline() > 0 {
+			deadlines[n.Name] = n.AddressDeadline
+		}
 		for _, d := range n.Fence {
 			if s.Source == control.SourceLeader {
 				known[deviceKey{n.Name, d.Device}] = d
@@ -165,6 +169,7 @@ func collectFenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 	var out []FenceFacts
 	for _, n := range cl.Config.Nodes {
 		x := FenceFacts{Node: string(n.Name), Owns: owns[n.Name], Held: held[n.Name], Watchdog: n.Watchdog != nil}
+		x.AddressDeadline = deadlines[x.Node]
 		for _, d := range n.Fence {
 			k := known[deviceKey{x.Node, d.ID}]
 			info := devices.InfoOf(d)

@@ -39,6 +39,8 @@ type ResourceOptions struct {
 	Ask cluster.CallFunc
 	// Shadow is true in shadow mode. It is passed to resources as kind.Node.Shadow.
 	Shadow bool
+	// Deadlines may be nil.
+	Deadlines *AddressDeadlines
 }
 
 // Resources runs the resources of this node. Unlike an Inspector, it keeps each resource that it creates and
@@ -146,6 +148,9 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 	env.KnownNames = func() []state.Claim { return recordedDiskClaims(r.opts.State(), c) }
 	env.MayRepair = func() bool { return r.mayRepair(x) }
 	env.GrantedUntil = func() time.Duration { return r.grantedUntil(x) }
+	if d := r.opts.Deadlines; d != nil && c.IsExpiringAddress() {
+		env.MayUseInterface = func(index int) bool { return d.mayUseInterface(c.IP.Prefix.Addr(), index) }
+	}
 	env.OnRestored = func(b kind.Restored) { r.reportRestoredAddress(x, b) }
 	env.OnBlocked = func(who string) { r.reportProcessesToKill(x, who) }
 	env.FormerMACs = func(ctx context.Context) []net.HardwareAddr {

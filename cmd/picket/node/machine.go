@@ -61,6 +61,7 @@ type machineParts struct {
 	// runProgram runs programs that do not belong to a resource. It is nil in a shadow cluster.
 	runProgram    func(context.Context, process.Job) (process.Outcome, error)
 	duplicates    *machine.DuplicateDetector // finds local duplicates of resources that other nodes own; nil in a shadow cluster
+	deadlines     *machine.AddressDeadlines  // nil in a shadow cluster
 	realResources *machine.Resources         // nil in a shadow cluster
 	clientNetwork *machine.ClientNetwork
 	links         *machine.Links
@@ -90,6 +91,7 @@ func (n *Node) createMachineComponents() {
 		n.resources, n.inspector = shadow.NoResources{Done: inspector.Close}, shadow.Inspector{Inspector: inspector}
 		device = shadow.NewDryRunDevice
 	} else {
+		o.Deadlines = n.deadlines
 		r := machine.NewResources(o)
 		r.Lend = n.resourceReplicas.OwnerResource
 		n.resources, n.inspector, n.runProgram, n.duplicates, n.realResources = r, r, r.RunProgram, r.Copies, r

@@ -327,6 +327,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("fence device checks", n.fences.RunHealthChecks)
 	run("resource replicas", n.resourceReplicas.RunReconcilers)
 	run("duplicate resource detection", n.duplicates.RunChecks)
+	run("address deadlines", n.deadlines.Run)
 	run("removed resources", n.realResources.RunRemovedResourceCleanup)
 	run("node prerequisite checks", n.examiner.Run)
 	run("TCP link checks", func(ctx context.Context) error { n.caller.RunLinkChecks(ctx, nil); return nil })

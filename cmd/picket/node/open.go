@@ -121,6 +121,11 @@ func (n *Node) openCore() error {
 			return n.inspector.ProbeService(ctx, a)
 		}
 	}
+	if !n.ca.Shadow {
+		n.deadlines = machine.NewAddressDeadlines(n.log, func(e core.Event) { n.driver.Post(e) })
+		o.AddressFilter = n.deadlines
+		n.lifecycle.OnStop("address filter", n.deadlines.Close)
+	}
 	n.driver = driver.New(o)
 	return nil
 }

@@ -64,9 +64,10 @@ type ReloadOptions struct {
 // daemon (rule 5). Unlike a crash, a reload begins only after every check has passed.
 type Reloader struct {
 	ReloadOptions
-	busy     sync.Mutex    // held during Prepare, and forever once Prepare has succeeded
-	prepared chan struct{} // closed when Prepare has succeeded
-	next     config.Node   // the node configuration of the next process; valid once prepared is closed
+	busy      sync.Mutex    // held during Prepare, and forever once Prepare has succeeded
+	prepared  chan struct{} // closed when Prepare has succeeded
+	suspended bool          // the address deadline is suspended; guarded by busy
+	next      config.Node   // the node configuration of the next process; valid once prepared is closed
 }
 
 func newReloader(opts ReloadOptions) *Reloader {
@@ -94,6 +95,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	done := false
 	defer func() {
 		if !done {
+			r.resumeAddressDeadline()
 			r.Turn.Release()
 			r.busy.Unlock()
 		}
@@ -136,6 +138,9 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 		return control.Answer{}, err
 	}
 	if err := r.checkNotFencing(); err != nil {
+		return control.Answer{}, err
+	}
+	if err := r.suspendAddressDeadline(ctx); err != nil {
 		return control.Answer{}, err
 	}
 	if err := r.transferLeadership(ctx); err != nil {
@@ -197,6 +202,34 @@ func (r *Reloader) checkHealthAddress(addr netip.AddrPort) error {
 			"use an address of this node with a free port, then rerun: picket reload; the daemon continues unchanged")
 	}
 	return ln.Close()
+}
+
+// suspendAddressDeadline waits until this node enforces no address deadline, which the next process could miss.
+func (r *Reloader) suspendAddressDeadline(ctx context.Context) error {
+	if s := r.State(); !s.Config.BenefitsFromAddressDeadline(r.Self()) {
+		return nil
+	}
+	r.suspended = true
+	r.Post(core.SuspendAddressDeadline{For: time.Minute})
+	ctx, cancel := context.WithTimeout(ctx, reloadStepTimeout)
+	defer cancel()
+	for {
+		if v, err := r.View(ctx); err == nil && (v.AddressDeadline == 0 || len(v.Local) == 0) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return cluster.NoLeaderError()
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+}
+
+func (r *Reloader) resumeAddressDeadline() {
+	if r.suspended {
+		r.suspended = false
+		r.Post(core.SuspendAddressDeadline{})
+	}
 }
 
 // checkNotFencing returns an error if a fence in progress depends on this process, either because it is

@@ -70,8 +70,19 @@ func TestReloaderPrepare(t *testing.T) {
 	r.Trial = func(context.Context, int) (string, error) { return "9.9", nil }
 	c.SetState(state.State{Fences: []state.Fence{{Target: ids.Incarnation{Node: "node3", Boot: "b", Gen: 1}}}})
 	refuses("currently fencing node3")
-	c.SetState(state.State{})
+	c.SetState(state.State{Config: state.Config{Groups: []state.GroupConfig{
+		{Nodes: []ids.Node{"node1"}, Resources: []state.ResourceConfig{{IP: &state.IPResource{Lifetime: time.Second}}}}}}})
+	suspended, stepDown := false, r.StepDown
+	r.Post = func(e core.Event) { suspended = e.(core.SuspendAddressDeadline).For > 0 }
+	r.StepDown = func(context.Context, ids.Node) error { return errors.New("no successor") }
+	if refuses("no successor"); suspended {
+		t.Error("the address deadline stays suspended after a refusal")
+	}
+	r.StepDown = stepDown
 	a, err := r.Prepare(t.Context())
+	if !suspended {
+		t.Error("the address deadline was not suspended")
+	}
 	if err != nil || !strings.Contains(a.Text, "picket 9.9 is replacing the daemon") || c.Led != "node2" {
 		t.Fatalf("%q, %v; %s leads", a.Text, err, c.Led)
 	}

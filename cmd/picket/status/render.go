@@ -164,6 +164,9 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		Since:       TimeFromLogMillis(x.UpAt),
 		Drained:     v.State.IsDrained(x.Name),
 	}
+	if !r.Shadow {
+		out.AddressDeadline = renderAddressDeadline(&v.State, &x)
+	}
 	if x.Quarantined != 0 {
 		out.Mode = "quarantined"
 	}

@@ -1,0 +1,126 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// blockPeriod is the time, on a machine's clock, during which its kernel drops the packets of an address.
+type blockPeriod struct{ from, until time.Duration }
+
+// isBlocked reports whether r is an address whose deadline has passed.
+func (m *machine) isBlocked(r ids.Resource) bool {
+	b := m.addrs.blocks[m.addrs.address[r]]
+	return b.from <= m.clock() && m.clock() < b.until
+}
+
+// enableAddressFilter opens the filter after a delay, or removes it. Until the faults end, some processes cannot open it.
+func (p *process) enableAddressFilter(a core.EnableAddressFilter) {
+	w := p.m.w
+	if p.filter = (core.AddressFilterState{ID: a.ID}); a.ID == 0 {
+		clear(p.m.addrs.blocks)
+		w.checkUnblockedAddresses(p.m)
+		return
+	}
+	p.after(w.randomDuration(time.Millisecond, 60*time.Millisecond), func() {
+		if p.filter.ID != a.ID {
+			return
+		}
+		if p.filter.Open = !w.dropProposals || w.chance(85); !p.filter.Open {
+			p.filter.Problem = "eBPF is not permitted"
+		}
+		p.step(p.filter)
+	})
+}
+
+func (p *process) setAddressDeadlines(a core.SetAddressDeadlines) {
+	m := p.m
+	if !p.filter.Open {
+		m.w.violationf("rule 29: %s sets deadlines without an open filter", m.name)
+	}
+	for _, addr := range a.Clear {
+		delete(m.addrs.blocks, addr)
+	}
+	for _, addr := range a.Block {
+		m.addrs.blocks[addr] = blockPeriod{a.From, max(a.Until, m.addrs.blocks[addr].until)}
+	}
+	m.w.checkUnblockedAddresses(m)
+}
+
+// checkUnblockedAddresses checks that the machine answers only for expiring addresses that the log assigns to it.
+func (w *World) checkUnblockedAddresses(m *machine) {
+	for _, r := range m.runningResources() {
+		addr, expires := m.addrs.address[r]
+		if g := w.ledger.head.Group(m.running[r].group); expires && !m.isBlocked(r) && (g == nil || g.Epoch != m.running[r].epoch) {
+			w.violationf("rule 29: %s answers for %v again after its ownership has ended", m.name, addr)
+		}
+	}
+}
+
+// reportEarlierRounds tells the core when this server last took part in a round before the given term, as the driver does.
+func (s *raftServer) reportEarlierRounds(term uint64) {
+	last := s.lastRoundAt[0]
+	for t, at := range s.lastRoundAt {
+		if t < term {
+			last = max(last, at)
+		}
+	}
+	s.deferCoreEvent(core.EarlierRounds{Term: term, Ago: s.p.m.clock() - last})
+}
+
+// injectDeadlineFaults subjects one owner to several events in quick succession, so that they overlap with its declarations
+// and with the short wait for its addresses.
+func (w *World) injectDeadlineFaults() {
+	groups := w.ledger.head.Groups
+	if len(groups) == 0 {
+		return
+	}
+	g := groups[w.rng.IntN(len(groups))]
+	m := w.machine(g.Owner.Node)
+	for range 1 + w.rng.IntN(4) {
+		if m == nil || m.proc == nil || !m.isOn() {
+			return
+		}
+		w.injectDeadlineFault(m, g.Name)
+		w.run(w.randomDuration(0, []time.Duration{10 * time.Millisecond, w.timing().Dead, 3 * w.timing().Dead}[w.rng.IntN(3)]))
+	}
+}
+
+func (w *World) injectDeadlineFault(m *machine, group ids.Group) {
+	p, d := m.proc, w.randomDuration(100*time.Millisecond, 2*w.timing().AddressLifetime())
+	switch w.rng.IntN(7) {
+	case 0:
+		w.pauseDaemon(m, d)
+	case 1:
+		w.tracef("fault: %s: picket is killed for %v", m.name, d/4)
+		m.killDaemon()
+		w.after(d/4, m.startDaemon)
+	case 2:
+		w.tracef("%s suspends its address deadline for %v", m.name, d/4)
+		p.step(core.SuspendAddressDeadline{For: d / 4})
+	case 3:
+		c, t := w.baseConfig(), w.timing()
+		c.Timing.AddressDeadline = []time.Duration{0, state.AddressDeadlineOff, t.AddressLifetime(),
+			t.DeadlineRenewInterval() + t.Dead + t.GrantLatency}[w.rng.IntN(4)]
+		w.applyConfig(c)
+	case 4:
+		w.tracef("fault: %s cannot stop %s for %v", m.name, group, d)
+		m.opFaults["stop "+string(group)] = "fail"
+		w.after(d, func() { delete(m.opFaults, "stop "+string(group)) })
+		w.submitOperatorCommand(state.Move{Group: group, To: w.randomOtherMachine(m).name, Operator: "root"})
+	default:
+		peers := w.machines
+		if w.chance(40) {
+			peers = []*machine{w.randomOtherMachine(m)}
+		}
+		w.tracef("fault: %s is cut off from %d machines for %v", m.name, len(peers), d)
+		for _, o := range peers {
+			w.setBlocked(m.name, o.name, true)
+			w.setBlocked(o.name, m.name, true)
+			w.after(d, func() { w.setBlocked(m.name, o.name, false); w.setBlocked(o.name, m.name, false) })
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package sim
+
+// deadlineMutants each remove a part of rule 29 or rule 30.
+var deadlineMutants = []mutant{
+	{"deadline: the short wait applies without a declaration", []sourceEdit{
+		{"state/address_deadline.go", "	return n.AddressDeadline.After\n", "	return s.Config.Timing.EffectiveAddressDeadline()\n"},
+		{"state/address_deadline.go", "if g.LapseDeadline == 0 || g.LapseAt != s.Index {", "if true {"}}, 300, caughtByDeadline},
+	{"deadline: a declaration outlives its process", []sourceEdit{
+		{"state/cmd_node_up.go", "n.AddressDeadline = AddressDeadline{}", "n.AddressDeadline.Seq = 0"}}, 300, caughtByDeadline},
+	{"deadline: a node disarms before the log records that", []sourceEdit{
+		{"core/owner_deadline.go", "lease.EnforcedDeadline(n.AddressDeadline.After, next.After)", "next.After"}}, 300, caughtByDeadline},
+	{"deadline: a node arms only after the log records that", []sourceEdit{
+		{"core/owner_deadline.go", "lease.EnforcedDeadline(n.AddressDeadline.After, next.After)", "n.AddressDeadline.After"}}, 300, caughtByDeadline},
+	{"deadline: the deadline of a lapsed group is moved", []sourceEdit{
+		{"core/owner_deadline.go", " && g.LapseAt == 0\n", "\n"}}, 300, caughtByDeadline},
+	{"deadline: the deadline counts from the moment at which it is written", []sourceEdit{
+		{"core/owner_deadline.go", "return d.leaseStart + d.enforced", "return d.now + d.enforced"}}, 300, caughtByDeadline},
+	{"deadline: a new address gets its deadline only with the next lease grant", []sourceEdit{
+		{"core/owner_deadline.go", "l.deadline = at; d.filter.Open || d.enforced > 0", "l.deadline = at; false"}}, 300, caughtByDeadline},
+	{"deadline: a failed stop lifts the deadline", []sourceEdit{
+		{"core/owner_deadline.go", ` || res.Err != "" {`, " {"}}, 300, caughtByDeadline},
+	{"deadline: the wait does not allow for a slewed clock", []sourceEdit{
+		{"lease/deadline.go", "x := deadline*10/9 + packetAllowance", "x := deadline + packetAllowance"}}, 300, caughtByDeadline},
+	{"deadline: the health endpoint ignores the deadline", []sourceEdit{
+		{"core/owner_serving.go", "			span = lease.EnforcedDeadline(span, o.deadline.inEffect())\n", ""}}, 300, caughtByDeadline},
+	{"deadline: a new leader relies on its own record of earlier rounds", []sourceEdit{
+		{"core/leader_earlier_rounds.go", "at, votes = at.Latest(r.at), votes+1", "votes++"}}, 300, caughtByDeadline},
+	{"deadline: a new leader ignores the renewals that it has accepted itself", []sourceEdit{
+		{"lease/stamps.go", "newStamp(earlierLeaders).latest(s.possibleFeeds[n])", "newStamp(earlierLeaders)"}}, 300, caughtByDeadline},
+}

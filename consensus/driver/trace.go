@@ -107,6 +107,8 @@ func describeMessage(m core.Message) string {
 		return fmt.Sprintf("stand ok=%t", m.Stand.OK)
 	case m.Ready != nil:
 		return fmt.Sprintf("ready for %s", m.Ready.Group)
+	case m.EarlierRounds != nil:
+		return fmt.Sprintf("earlier rounds ago=%s", m.EarlierRounds.Ago)
 	case m.Checksum != nil:
 		return fmt.Sprintf("checksum index=%d", m.Checksum.Index)
 	case m.Reach != nil:

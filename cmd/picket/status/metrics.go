@@ -217,6 +217,14 @@ func (l MeteredLog) Submit(ctx context.Context, data []byte) (func() error, erro
 	}, nil
 }
 
+// SinceEarlierRounds implements driver.RoundHistory. If the wrapped log does not, it returns 0, which shortens no wait.
+func (l MeteredLog) SinceEarlierRounds(term uint64) time.Duration {
+	if h, ok := l.Log.(driver.RoundHistory); ok {
+		return h.SinceEarlierRounds(term)
+	}
+	return 0
+}
+
 // Leader returns the result of the wrapped log's Leader method and counts changes of the leader and the term.
 func (l MeteredLog) Leader() (ids.Node, uint64) {
 	n, term := l.Log.Leader()

@@ -39,6 +39,7 @@ type termState struct {
 	attemptBeganAt   map[attemptKey]time.Duration // when this node began each attempt, in this term
 	configChange     ids.Node                     // the node whose change of the Raft configuration is in progress
 	notices          map[ids.Group]prepareNotice  // the switchovers for which the next owner was asked to prepare
+	expiryNotices    map[Ready]ids.Node           // the same for failovers by address deadline
 	revokeBudget     map[ids.Node]int             // how many more groups the current decision may revoke from each owner
 	replacement      voteReplacement
 }
@@ -163,6 +164,7 @@ func (d *leader) decide() {
 	d.plan = plan.Decide(d.st, d.planFacts)
 	d.recordDecision()
 	d.queue.proposeOps(d.delayRevokesForPrepare(d.plan))
+	d.prepareExpiringGroups()
 	d.probeReplication()
 	d.proposePowerOffWaitStarts()
 	d.proposeConfirmationWait()

@@ -10,7 +10,7 @@ import (
 )
 
 // Ready notifies a node that it will be granted a group whose current owner, under Epoch, is about to be asked
-// to stop it. Until the grant, the node may only make preparations that claim nothing.
+// to stop it, or to lose it by expiry. Until the grant, the node may only make preparations that claim nothing.
 type Ready struct {
 	Group ids.Group `json:"group"`
 	Epoch ids.Epoch `json:"epoch"`
@@ -92,7 +92,11 @@ func (o *owner) prepareSwitchover(r Ready) {
 	if o.stage != lifeUp || g == nil || conf == nil || g.Epoch != r.Epoch || g.Owner.Node == o.opt.Self {
 		return
 	}
+	former := g.Owner.Node
+	if g.LapseAt != 0 {
+		former = "" // This owner will not confirm a stop, so its reply must count as a conflict.
+	}
 	for _, c := range conf.Resources {
-		o.emit(Prepare{c, g.Owner.Node})
+		o.emit(Prepare{c, former})
 	}
 }

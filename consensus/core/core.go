@@ -56,7 +56,8 @@ type Options struct {
 	// waits for such an event.
 	Inspects bool
 	// FiltersAddresses is true if the caller performs EnableAddressFilter and SetAddressDeadlines.
-	FiltersAddresses bool
+	// InheritsAddressFilter is true if an earlier process of this boot has left the filter installed.
+	FiltersAddresses, InheritsAddressFilter bool
 }
 
 // Core is the state machine of one node. It is not safe for concurrent use.

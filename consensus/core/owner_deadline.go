@@ -23,9 +23,9 @@ type AddressFilterState struct {
 	Problem string
 }
 
-// SetAddressDeadlines makes the kernel drop the packets of the addresses in Block between the times From and Until on this
-// node's clock, in place of any earlier period, and lifts the deadlines of the addresses in Clear. The caller must complete
-// it before the next action, and must end the process if it fails.
+// SetAddressDeadlines makes the kernel stop answering for the addresses in Block at the time From on this node's clock, and
+// lifts the deadlines of the addresses in Clear. After Until, the machine may forward another node's packets for a blocked address.
+// The caller must complete the action before the next one, and must end the process if it fails.
 type SetAddressDeadlines struct {
 	Block       []netip.Addr
 	From, Until time.Duration
@@ -41,11 +41,6 @@ func (SetAddressDeadlines) action()   {}
 func (AddressFilterState) event()     {}
 func (SuspendAddressDeadline) event() {}
 
-// blockOverhang is how long an address stays blocked after its lifetime, unless its stop is verified earlier. It covers a
-// kernel that is late in removing the address, which the next owner's probe cannot detect through the filter. The block must
-// end eventually, because a machine whose daemon is gone may have to forward packets to the next owner.
-const blockOverhang = time.Minute
-
 // addressDeadline keeps the kernel's deadlines at least as strict as anything that the log records, or may yet record, about
 // this process (rule 29).
 type addressDeadline struct {
@@ -56,15 +51,16 @@ type addressDeadline struct {
 	filter         AddressFilterState
 	declared       state.AddressDeadline // the newest declaration, which the log may not have yet
 	enforced       time.Duration         // the deadline in effect, or 0
+	declaredBy     uint64                // the generation to which declared belongs
+	mustAdopt      bool                  // an inherited filter has not been opened yet
 	suspendedUntil time.Duration
 	leaseStart     time.Duration
 	hasLease       bool
 	// addrs holds the expiring addresses that may be configured on this machine. stopped lists those that are gone, but
 	// whose deadlines could not be lifted yet.
-	addrs       map[netip.Addr]*guardedAddress
-	stopped     []netip.Addr
-	written     deadlineInputs
-	prolongedAt time.Duration
+	addrs   map[netip.Addr]*guardedAddress
+	stopped []netip.Addr
+	written deadlineInputs
 	// beneficial caches Config.BenefitsFromAddressDeadline for the configuration with the given revision.
 	beneficial bool
 	revision   uint64
@@ -74,6 +70,7 @@ type addressDeadline struct {
 type guardedAddress struct {
 	group    *localGroup
 	lifetime time.Duration
+	startSeq uint64 // the start that has not returned yet, or 0
 	stopSeq  uint64 // the request that is stopping the address, or 0
 }
 
@@ -84,7 +81,7 @@ type deadlineInputs struct {
 }
 
 func newAddressDeadline(o *owner, r *reportQueue) *addressDeadline {
-	d := &addressDeadline{shared: o.shared, owner: o, reports: r, addrs: map[netip.Addr]*guardedAddress{}}
+	d := &addressDeadline{shared: o.shared, owner: o, reports: r, mustAdopt: o.opt.InheritsAddressFilter, addrs: map[netip.Addr]*guardedAddress{}}
 	for _, l := range o.sortedGroups() {
 		for _, r := range slices.Concat(l.dropped, l.held) {
 			if r.IsExpiringAddress() && d.opt.FiltersAddresses {
@@ -96,9 +93,16 @@ func newAddressDeadline(o *owner, r *reportQueue) *addressDeadline {
 }
 
 func (d *addressDeadline) handleFilterState(e AddressFilterState) {
-	if e.ID == d.filter.ID {
-		d.filter = e
+	if e.ID != d.filter.ID {
+		return
 	}
+	if d.filter = e; !e.Open {
+		return
+	}
+	if stopped := slices.DeleteFunc(d.stopped, func(a netip.Addr) bool { return d.addrs[a] != nil }); len(stopped) > 0 {
+		d.emit(SetAddressDeadlines{Clear: stopped})
+	}
+	d.stopped, d.mustAdopt = nil, false
 }
 
 // inEffect returns the deadline that this node enforces, or 0.
@@ -110,13 +114,16 @@ func (d *addressDeadline) suspend(span time.Duration) { d.suspendedUntil = d.now
 // leaseStart is the send time of the newest granted renewal whose preceding entries this node has applied.
 func (d *addressDeadline) step(leaseStart time.Duration, hasLease bool) {
 	d.leaseStart, d.hasLease = leaseStart, hasLease
-	if !d.opt.FiltersAddresses || !d.st.FormatEnabled(9) {
+	if !d.opt.FiltersAddresses {
 		return
 	}
 	d.enableOrRemoveFilter()
 	n := d.st.Node(d.opt.Self)
 	if d.inc.Gen == 0 || n == nil || n.Up != d.inc {
 		return // Until the announcement, the declaration of the previous process applies.
+	}
+	if d.declaredBy != d.inc.Gen {
+		d.declaredBy, d.declared = d.inc.Gen, state.AddressDeadline{}
 	}
 	next := d.declared
 	if n.AddressDeadline.Seq == d.declared.Seq && d.stage == lifeUp {
@@ -128,7 +135,6 @@ func (d *addressDeadline) step(leaseStart time.Duration, hasLease bool) {
 		d.wakeNow()
 	}
 	d.writeDeadlines()
-	d.prolongBlocks()
 	if next != d.declared {
 		next.Seq++
 		d.declared = next
@@ -142,7 +148,7 @@ func (d *addressDeadline) isWanted() bool {
 	if d.revision != d.st.Revision {
 		d.revision, d.beneficial = d.st.Revision, d.st.Config.BenefitsFromAddressDeadline(d.opt.Self)
 	}
-	return d.beneficial && d.timing.EffectiveAddressDeadline() > 0
+	return d.beneficial && d.st.FormatEnabled(9) && d.timing.EffectiveAddressDeadline() > 0
 }
 
 // desired returns what this node should declare now.
@@ -158,16 +164,17 @@ func (d *addressDeadline) desired() (after time.Duration, problem string) {
 	return d.timing.EffectiveAddressDeadline(), ""
 }
 
-// enableOrRemoveFilter keeps the filter installed only while it is of use. A process that has inherited addresses asks for
-// it before its announcement, because their deadlines are running.
+// enableOrRemoveFilter keeps the filter installed only while it is of use. An inherited filter is opened at once, even without
+// quorum, so that the blocks of stopped addresses can be lifted.
 func (d *addressDeadline) enableOrRemoveFilter() {
 	finished := d.stage >= lifeLeaving && !d.owner.mayBeRunning()
 	switch {
 	case d.filter.ID == 0:
-		if !finished && d.isWanted() && (d.inc.Gen != 0 || len(d.addrs) > 0) {
+		if d.mustAdopt || !finished && d.inc.Gen != 0 && d.isWanted() {
 			d.filter = AddressFilterState{ID: d.nextID()}
 			d.emit(EnableAddressFilter{d.filter.ID})
 		}
+	case d.mustAdopt:
 	case finished || d.inc.Gen != 0 && d.enforced == 0 && !d.isWanted() && !d.hasLapsedAddress():
 		d.filter = AddressFilterState{}
 		d.emit(EnableAddressFilter{})
@@ -189,16 +196,11 @@ func (d *addressDeadline) hasLapsedAddress() bool {
 	return false
 }
 
-// writeDeadlines lifts the deadlines of stopped addresses, and moves the others after a lease grant or a change of the
-// enforced deadline.
+// writeDeadlines moves the deadlines after a lease grant or a change of the enforced deadline.
 func (d *addressDeadline) writeDeadlines() {
 	if !d.filter.Open {
 		return
 	}
-	if stopped := slices.DeleteFunc(d.stopped, func(a netip.Addr) bool { return d.addrs[a] != nil }); len(stopped) > 0 {
-		d.emit(SetAddressDeadlines{Clear: stopped})
-	}
-	d.stopped = nil
 	in := deadlineInputs{filter: d.filter.ID, gen: d.inc.Gen, enforced: d.enforced}
 	if d.enforced > 0 {
 		in.leaseStart = d.leaseStart
@@ -218,24 +220,6 @@ func (d *addressDeadline) writeDeadlines() {
 	if len(list) > 0 {
 		slices.SortFunc(list, netip.Addr.Compare)
 		d.emitDeadline(list, d.currentDeadline(), lifetime)
-	}
-}
-
-// prolongBlocks keeps an address blocked whose deadline has passed and whose stop hangs or fails.
-func (d *addressDeadline) prolongBlocks() {
-	if !d.filter.Open || len(d.addrs) == 0 || !d.elapsedOrWake(d.prolongedAt, blockOverhang/4) {
-		return
-	}
-	d.prolongedAt = d.now
-	var list []netip.Addr
-	for addr, a := range d.addrs {
-		if d.enforced > 0 && d.currentDeadline() <= d.now || !d.mayMoveDeadline(a.group) {
-			list = append(list, addr)
-		}
-	}
-	if len(list) > 0 {
-		slices.SortFunc(list, netip.Addr.Compare)
-		d.emitDeadline(list, d.now, 0)
 	}
 }
 
@@ -264,7 +248,7 @@ func (d *addressDeadline) emitDeadline(list []netip.Addr, at, lifetime time.Dura
 		d.emit(SetAddressDeadlines{Clear: list})
 		return
 	}
-	d.emit(SetAddressDeadlines{Block: list, From: at, Until: d.now + lease.ExpiryWait(lifetime) + blockOverhang})
+	d.emit(SetAddressDeadlines{Block: list, From: at, Until: d.now + lease.ExpiryWait(lifetime)})
 }
 
 // beforeRun must be called before each Run action. It gives an address its deadline before the address is added.
@@ -274,10 +258,12 @@ func (d *addressDeadline) beforeRun(l *localGroup, r *state.ResourceConfig, req 
 	}
 	addr := r.IP.Prefix.Addr()
 	switch a := d.addrs[addr]; {
-	case req.Op == resources.OpStop && a != nil && a.group == l:
+	case req.Op == resources.OpStop && a == nil && l.state == localStray && d.opt.InheritsAddressFilter:
+		d.addrs[addr] = &guardedAddress{group: l, stopSeq: req.Seq}
+	case req.Op == resources.OpStop && a != nil && a.group == l && a.startSeq == 0:
 		a.stopSeq = req.Seq
 	case req.Op == resources.OpStart:
-		d.addrs[addr] = &guardedAddress{group: l, lifetime: r.IP.Lifetime}
+		d.addrs[addr] = &guardedAddress{group: l, lifetime: r.IP.Lifetime, startSeq: req.Seq}
 		at := d.now
 		if d.mayMoveDeadline(l) {
 			at = d.currentDeadline()
@@ -288,9 +274,9 @@ func (d *addressDeadline) beforeRun(l *localGroup, r *state.ResourceConfig, req 
 	}
 }
 
-// afterRun forgets an address whose stop has succeeded.
+// afterRun forgets an address whose stop has succeeded, unless an abandoned start could still add it.
 func (d *addressDeadline) afterRun(l *localGroup, res *resources.Result) {
-	if len(d.addrs) == 0 || res.Op != resources.OpStop || res.Err != "" {
+	if len(d.addrs) == 0 || res.Op == resources.OpMonitor {
 		return
 	}
 	for _, list := range [][]state.ResourceConfig{l.held, l.dropped} {
@@ -299,7 +285,11 @@ func (d *addressDeadline) afterRun(l *localGroup, res *resources.Result) {
 				continue
 			}
 			addr := list[i].IP.Prefix.Addr()
-			if a := d.addrs[addr]; a != nil && a.group == l && a.stopSeq == res.Seq {
+			switch a := d.addrs[addr]; {
+			case a == nil || a.group != l:
+			case a.startSeq == res.Seq:
+				a.startSeq = 0
+			case a.stopSeq == res.Seq && res.Err == "":
 				d.forget(addr)
 				l.deadline = 0 // The next lease grant sets it again if the group has other addresses.
 			}
@@ -312,7 +302,7 @@ func (d *addressDeadline) forget(addr netip.Addr) {
 	switch {
 	case d.filter.Open:
 		d.emit(SetAddressDeadlines{Clear: []netip.Addr{addr}})
-	case d.inc.Gen == 0 || d.filter.ID != 0 && d.filter.Problem == "":
-		d.stopped = append(d.stopped, addr) // The previous process may have left a deadline.
+	case d.mustAdopt && !slices.Contains(d.stopped, addr):
+		d.stopped = append(d.stopped, addr)
 	}
 }

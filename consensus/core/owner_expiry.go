@@ -17,6 +17,9 @@ import (
 // consensus/DESIGN.md.
 func (o *owner) extendExpiringResources() {
 	at, ok := o.lease.AppliedLeaseStart(o.st.Index)
+	if !ok && o.deadline.inEffect() > 0 { // The newest grant may be replaced before this node catches up with it.
+		at, ok = o.servingCache.leaseStart, o.servingCache.hasLease
+	}
 	if !ok {
 		return
 	}
@@ -59,6 +62,8 @@ func (o *owner) maySkipExtension(l *localGroup, at time.Duration) bool {
 	return o.deadline.inEffect() > 0 && l.steady && l.extendedAt >= l.extendedRenewal &&
 		since < o.timing.Renew-o.timing.DeadlineRenewInterval()/2 && since+o.deadline.inEffect() <= l.serving.lifetime
 }
+
+func (o *owner) enforcedDeadline() time.Duration { return o.deadline.inEffect() }
 
 // areAddressesSilent reports whether the addresses of a running group are past their lifetime or their deadline.
 func (o *owner) areAddressesSilent(l *localGroup) bool {

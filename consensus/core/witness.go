@@ -151,10 +151,20 @@ func (v *witnessVoter) shouldClaim() bool {
 	// The partner's heartbeats arrive, but Raft makes no progress. A cut cable may also show in Raft first, so
 	// the usual order of claims applies. An owner whose lease has not been renewed for a long time cannot wait
 	// for its turn, however.
-	if lease := v.owner.leaseView(); v.stuckSince != 0 && lease != nil && lease.Left > 0 && v.elapsedOrWake(lease.Sent, v.timing.Renew+2*v.timing.Dead) {
+	if lease := v.owner.leaseView(); v.stuckSince != 0 && lease != nil && lease.Left > 0 && v.elapsedOrWake(lease.Sent, v.ownerPatience()) {
 		return true
 	}
 	return v.stuckSince != 0 && v.elapsedOrWake(v.stuckSince, v.timing.Dead/2+v.claimDelay())
+}
+
+// ownerPatience returns how long an owner can go without a lease grant before it must claim the vote out of turn.
+func (v *witnessVoter) ownerPatience() time.Duration {
+	t := &v.timing
+	patience := t.Renew + 2*t.Dead
+	if d := v.owner.enforcedDeadline(); d > 0 {
+		patience = min(patience, max(d-t.Dead*3/4, t.DeadlineRenewInterval()+t.Dead))
+	}
+	return patience
 }
 
 // claimDelay returns how long this node lets its partner claim the vote first. If only the links between the

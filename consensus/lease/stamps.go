@@ -18,8 +18,8 @@ type stamp struct {
 	index uint64
 }
 
-// maxStamps limits the number of stamps per node in Stamps.grants.
-const maxStamps = 64
+// maxStamps limits the number of stamps per node in Stamps.grants. IsReceivingGrants needs those of a whole lease.
+const maxStamps = 256
 
 // maxWaits limits the size of Stamps.entries. Every group and every fence can have a wait at the same time.
 const maxWaits = 512

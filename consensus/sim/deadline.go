@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -8,44 +9,65 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// blockPeriod is the time, on a machine's clock, during which its kernel drops the packets of an address.
-type blockPeriod struct{ from, until time.Duration }
-
 // isBlocked reports whether r is an address whose deadline has passed.
 func (m *machine) isBlocked(r ids.Resource) bool {
-	b := m.addrs.blocks[m.addrs.address[r]]
-	return b.from <= m.clock() && m.clock() < b.until
+	from, ok := m.addrs.blocks[m.addrs.address[r]]
+	return ok && from <= m.clock()
 }
 
-// enableAddressFilter opens the filter after a delay, or removes it. Until the faults end, some processes cannot open it.
+// enableAddressFilter opens the filter after a delay, or removes it. Until the faults end, some attempts fail.
 func (p *process) enableAddressFilter(a core.EnableAddressFilter) {
-	w := p.m.w
+	w, wasOpen := p.m.w, p.filter.Open
 	if p.filter = (core.AddressFilterState{ID: a.ID}); a.ID == 0 {
-		clear(p.m.addrs.blocks)
+		if wasOpen {
+			p.m.addrs.blocks = nil
+		}
 		w.checkUnblockedAddresses(p.m)
 		return
 	}
-	p.after(w.randomDuration(time.Millisecond, 60*time.Millisecond), func() {
-		if p.filter.ID != a.ID {
-			return
+	p.after(w.randomDuration(time.Millisecond, 60*time.Millisecond), func() { p.openAddressFilter(a.ID) })
+}
+
+func (p *process) openAddressFilter(id uint64) {
+	m := p.m
+	if p.filter.ID != id {
+		return
+	}
+	if m.w.dropProposals && m.w.chance(15) {
+		p.after(10*time.Second, func() { p.openAddressFilter(id) })
+		p.step(core.AddressFilterState{ID: id, Problem: "eBPF is not permitted"})
+		return
+	}
+	kept := map[netip.Addr]time.Duration{}
+	for r := range m.running {
+		if from, ok := m.addrs.blocks[m.addrs.address[r]]; ok {
+			kept[m.addrs.address[r]] = from
 		}
-		if p.filter.Open = !w.dropProposals || w.chance(85); !p.filter.Open {
-			p.filter.Problem = "eBPF is not permitted"
+	}
+	m.addrs.blocks, p.filter.Open = kept, true
+	p.step(p.filter)
+}
+
+// checkNoBlockRemains checks, in a cluster that has recovered, that only configured addresses have a deadline.
+func (w *World) checkNoBlockRemains() {
+	for _, m := range w.machines {
+		if len(m.addrs.blocks) > len(m.running) {
+			w.violationf("NOT ALIVE: %s has deadlines for %v, but runs only %v", m.name, m.addrs.blocks, m.runningResources())
 		}
-		p.step(p.filter)
-	})
+	}
 }
 
 func (p *process) setAddressDeadlines(a core.SetAddressDeadlines) {
 	m := p.m
 	if !p.filter.Open {
 		m.w.violationf("rule 29: %s sets deadlines without an open filter", m.name)
+		return
 	}
 	for _, addr := range a.Clear {
 		delete(m.addrs.blocks, addr)
 	}
 	for _, addr := range a.Block {
-		m.addrs.blocks[addr] = blockPeriod{a.From, max(a.Until, m.addrs.blocks[addr].until)}
+		m.addrs.blocks[addr] = a.From
 	}
 	m.w.checkUnblockedAddresses(m)
 }

@@ -83,6 +83,7 @@ func TestDeadlineSparesAHealthyOwner(t *testing.T) {
 		"the leader freezes":            func(w *World, _ *machine) { w.leader().pause() },
 		"the leader is killed":          func(w *World, _ *machine) { w.leader().m.killDaemon() },
 		"the leadership is handed over": func(w *World, m *machine) { w.leader().raft.transferLeadership(m.name) },
+		"the leader loses only TCP":     func(w *World, _ *machine) { w.leader().m.tcpBlocked = true },
 		"the owner reloads for a second": func(w *World, m *machine) {
 			m.proc.step(core.SuspendAddressDeadline{For: time.Minute})
 			w.runUntil("the deadline is disarmed", func() bool { return m.proc.core.View().AddressDeadline == 0 })
@@ -117,6 +118,20 @@ func TestDeadlineOfManyGroups(t *testing.T) {
 	}
 	m.proc.resume()
 	w.runUntil("the former owner lifts its deadlines", func() bool { return len(m.addrs.blocks) == 0 })
+	w.reportViolations(t, 1)
+}
+
+// TestDeadlineIsLiftedWithoutQuorum checks that starting the daemon is enough to make an address usable by hand again.
+func TestDeadlineIsLiftedWithoutQuorum(t *testing.T) {
+	w, m := newDeadlineWorld(t, 1, Options{}, false)
+	for _, x := range w.machines {
+		x.killDaemon()
+	}
+	m.startDaemon()
+	w.runUntil("the deadlines are lifted", func() bool { return len(m.addrs.blocks) == 0 })
+	if m.boots != 1 || !m.isOn() || len(m.running) > 0 {
+		w.violationf("the machine was reset, or still runs %v", m.runningResources())
+	}
 	w.reportViolations(t, 1)
 }
 

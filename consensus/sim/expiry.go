@@ -18,12 +18,12 @@ type expiringAddresses struct {
 	generation  map[ids.Resource]int // incremented by each extension, which cancels the earlier expiry timer
 	expired     map[ids.Resource]*runningResource
 	address     map[ids.Resource]netip.Addr
-	blocks      map[netip.Addr]blockPeriod
+	blocks      map[netip.Addr]time.Duration // deadlines on the machine's clock; nil unless the filter is installed
 }
 
 func newExpiringAddresses() expiringAddresses {
 	return expiringAddresses{map[ids.Group]time.Duration{}, map[ids.Resource]time.Duration{}, map[ids.Resource]int{},
-		map[ids.Resource]*runningResource{}, map[ids.Resource]netip.Addr{}, map[netip.Addr]blockPeriod{}}
+		map[ids.Resource]*runningResource{}, map[ids.Resource]netip.Addr{}, nil}
 }
 
 // maxKernelDelay is the longest time by which the kernel may be late in removing an expired address.

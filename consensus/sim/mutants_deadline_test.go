@@ -18,7 +18,7 @@ var deadlineMutants = []mutant{
 	{"deadline: a new address gets its deadline only with the next lease grant", []sourceEdit{
 		{"core/owner_deadline.go", "l.deadline = at; d.filter.Open || d.enforced > 0", "l.deadline = at; false"}}, 300, caughtByDeadline},
 	{"deadline: a failed stop lifts the deadline", []sourceEdit{
-		{"core/owner_deadline.go", ` || res.Err != "" {`, " {"}}, 300, caughtByDeadline},
+		{"core/owner_deadline.go", ` && res.Err == "":`, ":"}}, 300, caughtByDeadline},
 	{"deadline: the wait does not allow for a slewed clock", []sourceEdit{
 		{"lease/deadline.go", "x := deadline*10/9 + packetAllowance", "x := deadline + packetAllowance"}}, 300, caughtByDeadline},
 	{"deadline: the health endpoint ignores the deadline", []sourceEdit{

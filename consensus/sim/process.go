@@ -111,20 +111,22 @@ func (m *machine) startDaemon() {
 	p.watchdog = newWatchdogLoop(p)
 	p.core = core.New(
 		core.Options{
-			Inspects:         m.w.opt.Inspects,
-			FiltersAddresses: w.opt.Deadline,
-			Self:             m.name,
-			Boot:             m.boot,
-			Session:          p.session,
-			Start:            m.startCounter,
-			UUID:             m.readUUID(),
-			Version:          w.daemonVersion(m),
-			Now:              m.clock(),
-			Record:           m.runRecord,
-			HasRecord:        m.hasRunRecord,
-			Held:             m.heldVotes,
-			Stored:           m.disk.snapIndex + uint64(len(m.disk.log)),
-			WatchdogOpen:     p.watchdog.inheritsDescriptor(),
+			Inspects:     m.w.opt.Inspects,
+			Self:         m.name,
+			Boot:         m.boot,
+			Session:      p.session,
+			Start:        m.startCounter,
+			UUID:         m.readUUID(),
+			Version:      w.daemonVersion(m),
+			Now:          m.clock(),
+			Record:       m.runRecord,
+			HasRecord:    m.hasRunRecord,
+			Held:         m.heldVotes,
+			Stored:       m.disk.snapIndex + uint64(len(m.disk.log)),
+			WatchdogOpen: p.watchdog.inheritsDescriptor(),
+
+			FiltersAddresses:      w.opt.Deadline,
+			InheritsAddressFilter: m.addrs.blocks != nil,
 		},
 	)
 	p.audit = processAudit{startedAt: m.clock(), renewalSentAt: map[uint64]time.Duration{}}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/reason"
 )
@@ -48,6 +50,8 @@ type announcer struct {
 	failing         bool          // failing is set if the last announcement failed, which has been logged.
 	// extendedAt is when the lifetime of an expiring address was last reset, or slightly earlier.
 	extendedAt time.Time
+	// silenced is set if the address deadline has dropped an announcement, which the next extension then repeats.
+	silenced bool
 	// formerMACs holds the hardware addresses of the node that still has the address and is about to release
 	// it. Its replies are not conflicts.
 	formerMACs []net.HardwareAddr
@@ -232,7 +236,9 @@ func (v *announcer) announce() error {
 	for _, f := range frames {
 		errs = append(errs, v.socket.write(f))
 	}
-	if err := errors.Join(errs...); err != nil {
+	err = errors.Join(errs...)
+	v.silenced = v.addr.opt.Lifetime > 0 && errors.Is(err, unix.ENOBUFS)
+	if err != nil && !v.silenced {
 		return fmt.Errorf("cannot announce %s on %s: %w", addr, v.link.name, err)
 	}
 	return nil

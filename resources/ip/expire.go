@@ -83,7 +83,7 @@ func (v *announcer) extendLifetime() (restored bool) {
 	switch {
 	case err == nil:
 		v.extendedAt = now
-		return wasExpired
+		return wasExpired || v.silenced
 	case !errors.Is(err, deadline.ErrLate):
 		a.log.Warn("failed to extend the lifetime of the virtual IP; it will expire", "code", reason.VIPUpdateFailed, "error", err)
 	}

@@ -6,30 +6,57 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/internal/addrfilter"
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+)
+
+const (
+	// coverMaxAge is how long an interface counts as covered without another query, which takes the network configuration lock.
+	coverMaxAge = time.Second
+	// A failure to open the filter is usually permanent, so the delay between attempts doubles up to maxOpenDelay.
+	minOpenDelay, maxOpenDelay = 100 * time.Millisecond, 10 * time.Minute
 )
 
 // AddressDeadlines operates the kernel's address filter for the core. It implements driver.AddressFilter.
 type AddressDeadlines struct {
 	log     *slog.Logger
 	report  func(core.Event)
+	marker  string // a file that holds the boot ID while the filter is installed
+	boot    ids.Boot
 	request atomic.Uint64 // the ID of the newest core.EnableAddressFilter
 	wake    chan struct{}
 
-	mu      sync.Mutex
-	filter  *addrfilter.Filter  // nil unless it is open
-	guarded map[netip.Addr]bool // the addresses to which this process has given a deadline
+	mu        sync.Mutex
+	inherited bool                // an earlier process has left a filter that this one has not opened yet
+	filter    *addrfilter.Filter  // nil unless it is open
+	guarded   map[netip.Addr]bool // the addresses to which this process has given a deadline
+	covered   map[int]bool        // the interfaces that were found to be covered since coveredAt
+	coveredAt time.Time
 }
 
-// NewAddressDeadlines returns an AddressDeadlines that passes the state of the filter to report.
-func NewAddressDeadlines(log *slog.Logger, report func(core.Event)) *AddressDeadlines {
-	return &AddressDeadlines{log: log, report: report, wake: make(chan struct{}, 1)}
+// NewAddressDeadlines returns an AddressDeadlines that passes the state of the filter to report. The directory must survive a stop
+// of the service.
+func NewAddressDeadlines(dir string, boot ids.Boot, log *slog.Logger, report func(core.Event)) *AddressDeadlines {
+	d := &AddressDeadlines{log: log, report: report, marker: filepath.Join(dir, "address-filter"), boot: boot, wake: make(chan struct{}, 1)}
+	installedIn, err := os.ReadFile(d.marker)
+	d.inherited = err == nil && ids.Boot(installedIn) == boot
+	return d
+}
+
+// IsInherited reports whether an earlier process of this boot has left the filter installed.
+func (d *AddressDeadlines) IsInherited() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.inherited
 }
 
 // Enable has Run install or remove the filter, both of which can wait for the kernel's network configuration lock.
@@ -62,23 +89,25 @@ func (d *AddressDeadlines) awaitOtherRequest(ctx context.Context, id uint64) {
 // serve keeps the filter attached for as long as the request stands. The filter stays in the kernel unless the core has asked
 // for its removal, because other nodes rely on it after this process has ended.
 func (d *AddressDeadlines) serve(ctx context.Context, id uint64) {
-	f, err := addrfilter.Open()
+	f := d.open(ctx, id)
+	if f == nil {
+		return
+	}
+	d.mu.Lock()
+	inherited := d.inherited
+	d.filter, d.guarded, d.inherited = f, map[netip.Addr]bool{}, false
+	d.mu.Unlock()
+	if !inherited {
+		_ = os.WriteFile(d.marker, []byte(d.boot), 0o600) // Without it, the next process adopts the filter only when it needs one.
+	}
 	report := func(problem error) {
-		e := core.AddressFilterState{ID: id, Open: err == nil}
+		e := core.AddressFilterState{ID: id, Open: true}
 		if problem != nil {
 			e.Problem = problem.Error()
 		}
 		d.report(e)
 	}
-	if err != nil {
-		report(err)
-		d.awaitOtherRequest(ctx, id)
-		return
-	}
-	d.mu.Lock()
-	d.filter, d.guarded = f, map[netip.Addr]bool{}
-	d.mu.Unlock()
-	report(nil)
+	report(f.Incomplete())
 
 	watchCtx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
@@ -91,14 +120,31 @@ func (d *AddressDeadlines) serve(ctx context.Context, id uint64) {
 	}
 	if err := d.takeFilter().Remove(); err != nil {
 		d.log.Warn("failed to remove the packet filter that enforces the address deadline", "code", reason.VIPUpdateFailed, "err", err)
+		return
 	}
+	_ = os.Remove(d.marker) // A stale marker only makes the next process remove the filter again.
+}
+
+// open tries to open the filter for as long as the request stands, and returns nil if it does not succeed.
+func (d *AddressDeadlines) open(ctx context.Context, id uint64) *addrfilter.Filter {
+	for delay := minOpenDelay; ctx.Err() == nil && d.request.Load() == id; delay = min(2*delay, maxOpenDelay) {
+		f, err := addrfilter.Open()
+		if err == nil {
+			return f
+		}
+		d.report(core.AddressFilterState{ID: id, Problem: err.Error()})
+		pause, cancel := context.WithTimeout(ctx, delay)
+		d.awaitOtherRequest(pause, id)
+		cancel()
+	}
+	return nil
 }
 
 func (d *AddressDeadlines) takeFilter() *addrfilter.Filter {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f := d.filter
-	d.filter, d.guarded = nil, nil
+	d.filter, d.guarded, d.coveredAt = nil, nil, time.Time{}
 	return f
 }
 
@@ -131,10 +177,21 @@ func (d *AddressDeadlines) Set(a core.SetAddressDeadlines) error {
 }
 
 // mayUseInterface reports whether the address's deadline, if it has one, applies on the given interface, which may be new.
-// A lasting failure makes the core disarm the deadline, so the result does not stay false.
+// A lasting failure makes the core disarm the deadline. No address may be used under an inherited filter that is not open yet,
+// because this process could not lift its block.
 func (d *AddressDeadlines) mayUseInterface(addr netip.Addr, ifindex int) bool {
 	d.mu.Lock()
-	f, guarded := d.filter, d.guarded[addr]
+	if time.Since(d.coveredAt) > coverMaxAge {
+		d.covered, d.coveredAt = map[int]bool{}, time.Now()
+	}
+	f, inherited, uncertain := d.filter, d.inherited, d.guarded[addr] && !d.covered[ifindex]
 	d.mu.Unlock()
-	return !guarded || f.Cover(ifindex) == nil
+	if !uncertain {
+		return !inherited
+	}
+	err := f.Cover(ifindex)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.covered[ifindex] = err == nil
+	return err == nil
 }

@@ -122,8 +122,8 @@ func (n *Node) openCore() error {
 		}
 	}
 	if !n.ca.Shadow {
-		n.deadlines = machine.NewAddressDeadlines(n.log, func(e core.Event) { n.driver.Post(e) })
-		o.AddressFilter = n.deadlines
+		n.deadlines = machine.NewAddressDeadlines(n.opt.StateDir, n.host.Boot, n.log, func(e core.Event) { n.driver.Post(e) })
+		o.AddressFilter, o.Core.InheritsAddressFilter = n.deadlines, n.deadlines.IsInherited()
 		n.lifecycle.OnStop("address filter", n.deadlines.Close)
 	}
 	n.driver = driver.New(o)

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A Block drops the packets of Addr while From <= now < Until. The times are readings of CLOCK_BOOTTIME in the calling
-// process.
+// A Block drops the packets of Addr from the time From on. After Until, it drops only those that this machine itself sends
+// from Addr. The times are readings of CLOCK_BOOTTIME in the calling process.
 type Block struct {
 	Addr        netip.Addr
 	From, Until time.Duration
@@ -23,7 +23,8 @@ var errClosed = errors.New("the address filter is closed")
 
 // A Filter controls the programs and their map. It is safe for concurrent use.
 type Filter struct {
-	table *table
+	table      *table
+	incomplete error
 
 	// mu is held while waiting for the kernel's network configuration lock, so Set and Clear must not take it.
 	mu    sync.Mutex
@@ -31,8 +32,8 @@ type Filter struct {
 }
 
 // Open loads and tests the programs, and attaches them to every interface. The blocks of an earlier process in this
-// network namespace stay in force throughout, even if Open fails. The error explains to an administrator why the filter
-// is unavailable.
+// network namespace stay in force throughout, even if Open fails, unless the machine no longer has their addresses. The
+// error explains to an administrator why the filter is unavailable.
 //
 // Open waits for the network configuration lock, and for two RCU grace periods per interface that has no program yet.
 func Open() (*Filter, error) {
@@ -62,8 +63,12 @@ func (f *Filter) install() error {
 	if err := f.selfTest(); err != nil {
 		return fmt.Errorf("the eBPF program failed its self-test: %w", err)
 	}
-	return eachInterface(f.Cover)
+	f.incomplete = explain(eachInterface(f.Cover))
+	return nil
 }
+
+// Incomplete returns the reason why Open could not cover every interface, or nil. Watch keeps trying.
+func (f *Filter) Incomplete() error { return f.incomplete }
 
 // Set adds or replaces the blocks, each one atomically, in one system call. It never lowers the Until of an address, and
 // never waits for the network configuration lock. After an error, some of the blocks may have been set.

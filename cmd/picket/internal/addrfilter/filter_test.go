@@ -63,7 +63,19 @@ func TestDeadline(t *testing.T) {
 		}
 	}
 	t.Logf("relative to the deadline, the last answered probe began at %v, and the first silent one ended at %v", lastAnswer, firstSilence)
-	n.awaitAnswers()
+	n.assertSilent("after Until, because the kernel has not removed the addresses")
+}
+
+// TestOpenLiftsBlocksOfRemovedAddresses checks that a new process keeps exactly the blocks that are still needed.
+func TestOpenLiftsBlocksOfRemovedAddresses(t *testing.T) {
+	n := newNetwork(t)
+	must(t, open(t).Set(blocks(0, 0)))
+	run(t, "ip", "addr", "del", vip4.String()+"/24", "dev", "eth0")
+	open(t)
+	n.addVIPs()
+	if a := n.probe(n.eth0); !a[vip4].Any() || a[vip6].Any() {
+		t.Errorf("got %+v, want an answer only for %v", a, vip4)
+	}
 }
 
 func TestSetAndClear(t *testing.T) {
@@ -74,11 +86,9 @@ func TestSetAndClear(t *testing.T) {
 	must(t, f.Set(blocks(time.Minute, time.Hour)))
 	n.awaitAnswers()
 	must(t, f.Set(blocks(0, 0)))
-	n.assertSilent("after an attempt to lower Until")
+	assertUntilKept(t, f)
 
 	must(t, f.Clear([]netip.Addr{netip.MustParseAddr("10.9.9.9"), vip4, vip4, vip6}))
-	n.awaitAnswers()
-	must(t, f.Set(blocks(0, 0)))
 	n.awaitAnswers()
 	if f.Set([]Block{{Until: math.MaxInt64}}) == nil {
 		t.Error("Set accepted a block without an address")
@@ -95,6 +105,14 @@ func TestSetAndClear(t *testing.T) {
 		if !errors.Is(err, errClosed) {
 			t.Errorf("after Remove: %v", err)
 		}
+	}
+}
+
+func assertUntilKept(t *testing.T, f *Filter) {
+	t.Helper()
+	var w window
+	if must(t, f.table.kernel.Lookup(vip4.As16(), &w)); w.Until <= w.From {
+		t.Errorf("Until was lowered: %+v", w)
 	}
 }
 
@@ -198,7 +216,7 @@ func TestBlockOutlivesProcess(t *testing.T) {
 
 	f := open(t)
 	must(t, f.Set(blocks(0, 0)))
-	n.assertSilent("after an attempt to lower an adopted Until")
+	assertUntilKept(t, f)
 	must(t, f.Clear(vips))
 	n.awaitAnswers()
 }

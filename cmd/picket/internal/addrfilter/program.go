@@ -89,6 +89,7 @@ func ingressProgram(mapFD int) asm.Instructions {
 // claim it. It need not parse VLAN tags, because it sees the packet on the VLAN interface before a tag is added.
 func egressProgram(mapFD int) asm.Instructions {
 	b := newBuilder(mapFD)
+	b.egress = true
 	b.dispatch()
 	b.emit(asm.Ja.Label("next"))
 
@@ -107,6 +108,7 @@ func egressProgram(mapFD int) asm.Instructions {
 // builder assembles a program.
 type builder struct {
 	mapFD   int
+	egress  bool
 	code    asm.Instructions
 	pending string // the label of the next instruction
 }
@@ -243,8 +245,11 @@ func (b *builder) dropIfBlocked(addr int32, pass string) {
 		asm.FnSpinUnlock.Call(),
 		asm.JLT.Reg(regCount, regOffset, pass),
 		asm.JLT.Reg(regCount, regWindow, "drop"),
-		asm.Ja.Label(pass),
 	)
+	if b.egress { // Until does not apply to this machine's own packets
+		b.emit(asm.LoadMem(asm.R0, regPacket, skbIngressIfindex, asm.Word), asm.JEq.Imm(asm.R0, 0, "drop"))
+	}
+	b.emit(asm.Ja.Label(pass))
 }
 
 // finish adds the checks of the addresses at the given offsets in the IP headers, and the exits.

@@ -87,8 +87,9 @@ func TestVerdicts(t *testing.T) {
 		{"tagged solicitation", priorityTags(2, ndp(neighborSolicitation, other6, vip6)), in},
 		{"LLDP", []byte{0x88, 0xcc, 50: 0}, 0},
 	} {
-		for from, want := range map[time.Duration]int{0: c.dropped, time.Minute: 0} {
-			must(t, f.Set(blocks(from, time.Hour)))
+		for from, want := range map[time.Duration]int{0: c.dropped, time.Minute: 0, -time.Hour: c.dropped & out} {
+			must(t, f.Clear(vips))
+			must(t, f.Set(blocks(from, from+time.Hour)))
 			got := 0
 			for where, h := range map[int]*hook{in: f.hooks[0], out: f.hooks[1], bridged: f.hooks[1]} {
 				var skb [skbIngressIfindex/4 + 1]uint32

@@ -85,7 +85,7 @@ func (c confinement) explain(err error) error {
 		"the audit log, and permit the daemon to create maps and to load and run programs", err)
 }
 
-// selfTest runs the programs on a packet before, during and after a block. This also proves that their clock is not
+// selfTest runs the programs on a packet before and during a block. This also proves that their clock is not
 // behind that of this process, which would make every deadline late.
 func (f *Filter) selfTest() error {
 	const ethernetSize = 14
@@ -95,7 +95,7 @@ func (f *Filter) selfTest() error {
 	for _, c := range []struct {
 		from, until time.Duration
 		want        int32
-	}{{time.Hour, 2 * time.Hour, verdictNext}, {0, time.Hour, verdictDrop}, {-time.Hour, 0, verdictNext}} {
+	}{{time.Hour, 2 * time.Hour, verdictNext}, {0, time.Hour, verdictDrop}} {
 		now := bootTime()
 		if err := errors.Join(f.Clear([]netip.Addr{addr}), f.Set([]Block{{addr, now + c.from, now + c.until}})); err != nil {
 			return err

@@ -3,12 +3,15 @@ package addrfilter
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/btf"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -84,22 +87,32 @@ func openTable() (*table, error) {
 	return t, nil
 }
 
-// load reads the existing blocks, and removes those that have ended.
+// load reads the existing blocks, and removes those of addresses that the machine no longer has.
 func (t *table) load() error {
 	var (
-		k     key
-		w     window
-		ended []netip.Addr
+		k key
+		w window
 	)
-	now := t.clock.toKernel(bootTime())
+	gone := map[netip.Addr]bool{}
 	entries := t.kernel.Iterate()
 	for entries.Next(&k, &w) {
-		t.until[k] = w.Until
-		if w.Until <= now {
-			ended = append(ended, netip.AddrFrom16(k))
-		}
+		t.until[k], gone[netip.AddrFrom16(k)] = w.Until, true
 	}
-	return errors.Join(entries.Err(), t.clear(ended))
+	if err := entries.Err(); err != nil || len(gone) == 0 {
+		return err
+	}
+	present, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	for attempt := 1; errors.Is(err, netlink.ErrDumpInterrupted) && attempt < listAttempts; attempt++ {
+		present, err = netlink.AddrList(nil, netlink.FAMILY_ALL)
+	}
+	if err != nil {
+		return err
+	}
+	for _, a := range present {
+		addr, _ := netip.AddrFromSlice(a.IP.To16())
+		delete(gone, addr)
+	}
+	return t.clear(slices.Collect(maps.Keys(gone)))
 }
 
 func (t *table) set(blocks []Block) error {

@@ -25,7 +25,7 @@ func (f *Filter) watch(ctx context.Context, interval time.Duration, report func(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var changed <-chan struct{}
-	failing := false
+	failing := f.incomplete != nil
 	for ctx.Err() == nil {
 		var err error
 		if changed == nil {

@@ -108,6 +108,10 @@ func runHelperProcess() {
 		fmt.Fprintln(os.Stderr, siteMain())
 		os.Exit(1)
 	}
+	if len(os.Args) > 1 && os.Args[1] == argNodeProber {
+		fmt.Fprintln(os.Stderr, nodeProberMain(os.Args[2:]))
+		os.Exit(1)
+	}
 	if len(os.Args) > 1 && os.Args[1] == argCapture {
 		fmt.Fprintln(os.Stderr, captureMain())
 		os.Exit(1)

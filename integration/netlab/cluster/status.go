@@ -67,6 +67,12 @@ type (
 		NotSafeToStop struct {
 			Code string `json:"code"`
 		} `json:"not_safe_to_stop"`
+		AddressDeadline struct {
+			Armed      bool   `json:"armed"`
+			DeadlineMS int64  `json:"deadline_ms"`
+			WaitMS     int64  `json:"wait_ms"`
+			Why        string `json:"why"`
+		} `json:"address_deadline"`
 		Behind uint64 `json:"behind"`
 		Ping   *struct {
 			Reachable int `json:"reachable"`

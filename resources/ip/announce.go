@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -52,6 +53,12 @@ type announcer struct {
 	extendedAt time.Time
 	// silenced is set if the address deadline has dropped an announcement, which the next extension then repeats.
 	silenced bool
+	// removed is set while the address is missing because another program has removed it.
+	removed bool
+	// extensionFailing is set if the last extension failed, which has been logged.
+	extensionFailing bool
+	// announcedMAC is the hardware address of link, for other goroutines.
+	announcedMAC atomic.Pointer[net.HardwareAddr]
 	// formerMACs holds the hardware addresses of the node that still has the address and is about to release
 	// it. Its replies are not conflicts.
 	formerMACs []net.HardwareAddr
@@ -82,6 +89,7 @@ func newAnnouncer(a *Address, l link) (*announcer, error) {
 func (v *announcer) openSocket(l link) error {
 	v.releaseSocket()
 	v.link = l
+	v.announcedMAC.Store(&l.hw)
 	if !v.addr.usesNeighbors(l) {
 		return nil
 	}
@@ -329,6 +337,9 @@ func (v *announcer) loop() {
 func (v *announcer) sendRefreshAnnouncement() {
 	err := v.updateLink(sharedResultMaxAge)
 	if err == nil {
+		if v.isAbsent() {
+			return
+		}
 		err = v.announce()
 	}
 	switch {
@@ -354,5 +365,8 @@ func (v *announcer) updateLink(maxAge time.Duration) error {
 		v.link = l // The carrier state may have changed too.
 		return nil
 	}
-	return v.openSocket(l)
+	if err = v.openSocket(l); err == nil && l.up {
+		notify(v.announceNow) // The neighbors still have the previous hardware address.
+	}
+	return err
 }

@@ -68,12 +68,15 @@ func (a *Address) Extend() {
 // not a failure: the next grant restores the address, unless the group has moved to another node by then.
 func (v *announcer) isAddressExpired() bool {
 	a := v.addr
-	return a.opt.Lifetime > 0 && time.Since(v.extendedAt) >= a.opt.Lifetime
+	return a.opt.Lifetime > 0 && !v.removed && time.Since(v.extendedAt) >= a.opt.Lifetime
 }
 
 // extendLifetime resets the lifetime of the address, and reports whether that restored an expired address. If
 // the latest grant is already too old, it does nothing and leaves the extension to the next grant.
 func (v *announcer) extendLifetime() (restored bool) {
+	if v.isStillRemoved() {
+		return false
+	}
 	a, wasExpired, now := v.addr, v.isAddressExpired(), time.Now()
 	config, err := a.desiredConfig(v.link)
 	if err == nil {
@@ -82,9 +85,11 @@ func (v *announcer) extendLifetime() (restored bool) {
 	}
 	switch {
 	case err == nil:
-		v.extendedAt = now
+		v.extendedAt, v.extensionFailing = now, false
+		a.markOwned(v.link) // The interface may be a new one.
 		return wasExpired || v.silenced
-	case !errors.Is(err, deadline.ErrLate):
+	case !errors.Is(err, deadline.ErrLate) && !v.extensionFailing:
+		v.extensionFailing = true
 		a.log.Warn("failed to extend the lifetime of the virtual IP; it will expire", "code", reason.VIPUpdateFailed, "error", err)
 	}
 	return false

@@ -1,6 +1,7 @@
 package ip
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,7 @@ func NotifyNetworkChange() {
 }
 
 // triggerRepairsAndUnref triggers a check of each started address that is missing from its interface or precedes the node's
-// own addresses. It releases one reference to s.
+// own addresses, or whose interface has another hardware address. It releases one reference to s.
 func (s *namespace) triggerRepairsAndUnref() {
 	defer func() { _ = s.unref() }()
 	listedAt := time.Now()
@@ -62,11 +63,35 @@ func (s *namespace) triggerRepairsAndUnref() {
 			misordered[f.addr] = true
 		}
 	}
-	for _, a := range s.registeredVIPs() {
-		if !a.isInPlace(all[a.opt.Prefix.Addr()], listedAt) || misordered[a.opt.Prefix.Addr()] {
+	vips := s.registeredVIPs()
+	changed := s.changedHardwareAddrs(vips)
+	for _, a := range vips {
+		if !a.isInPlace(all[a.opt.Prefix.Addr()], listedAt) || misordered[a.opt.Prefix.Addr()] || changed[a] {
 			a.triggerRepairCheck()
 		}
 	}
+}
+
+// changedHardwareAddrs returns the started addresses whose interface no longer has the hardware address that they announce.
+func (s *namespace) changedHardwareAddrs(vips []*Address) map[*Address]bool {
+	changed, links := map[*Address]bool{}, map[string]link{}
+	for _, a := range vips {
+		a.announcerMu.Lock()
+		v := a.announcer
+		a.announcerMu.Unlock()
+		if v == nil {
+			continue
+		}
+		l, known := links[a.opt.Interface]
+		if !known {
+			l, _ = s.link(a.opt.Interface, 0) // The health checks report an error.
+			links[a.opt.Interface] = l
+		}
+		if !bytes.Equal(l.hw, *v.announcedMAC.Load()) {
+			changed[a] = true
+		}
+	}
+	return changed
 }
 
 // triggerRepairCheck asks the announcer to check the address in the background, if the address is started.
@@ -130,6 +155,7 @@ func (v *announcer) checkAndRepair() (restored bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	v.notePresence(found)
 	pos := slices.IndexFunc(found, func(f ifAddr) bool { return f.index == l.index && f.bits == a.opt.Prefix.Bits() })
 	switch {
 	case pos >= 0 && found[pos].flags&unix.IFA_F_DADFAILED != 0:
@@ -174,6 +200,7 @@ func (v *announcer) restoreAddress(l link) (bool, error) {
 	if err := a.addAndWait(v.ctx, v, l); err != nil {
 		return false, err
 	}
+	v.removed = false
 	a.log.Warn("restored the virtual IP after another program removed it",
 		"code", reason.ResourcePutBack, "on", l.name, "times", len(a.removals))
 	if a.opt.OnRestored != nil {

@@ -75,8 +75,8 @@ func (a *Address) configure(ctx context.Context, adopt bool) (bool, error) {
 	}
 	if present && a.opt.Lifetime > 0 { // The existing address may have an infinite lifetime.
 		err = a.applyLifetime(ctx, l)
+		v.extendedAt = time.Now()
 	}
-	v.extendedAt = time.Now()
 	if err == nil {
 		if err = v.announce(); err != nil && !present {
 			err = errors.Join(err, a.remove(l.index, a.opt.Prefix.Bits()))
@@ -135,6 +135,7 @@ func (a *Address) addAndWait(ctx context.Context, v *announcer, l link) error {
 	if err := a.addWhenLeaseAllows(ctx, l, config); err != nil {
 		return err
 	}
+	v.extendedAt = time.Now()
 	if config.kernelDAD {
 		if err := a.waitForKernelDAD(ctx, v, l); err != nil {
 			return errors.Join(err, a.remove(l.index, a.opt.Prefix.Bits()))

@@ -13,8 +13,12 @@ import (
 
 // decode converts the bytes of a file to text for the YAML parser and stores the lines in d.lines. It replaces
 // typographic characters with ASCII, and records an error for input that it cannot decode.
-func (d *document) decode(data []byte) string {
+func (d *document) decode(data []byte, limit int) string {
 	text, err := plaintext.Decode(data)
+	if strings.Count(text, "\n") > limit { // The text may still shrink, but it keeps its lines.
+		d.failFileSize(limit)
+		return ""
+	}
 	d.lines = strings.Split(text, "\n")
 	if d.removeCodeFence() {
 		text = strings.Join(d.lines, "\n")
@@ -76,6 +80,9 @@ var commentStartPattern = regexp.MustCompile(`(^|\s)#`)
 
 // splitComment splits a line into its content and its trailing comment, which is "" if there is none.
 func splitComment(l string) (text, rest string) {
+	if !strings.Contains(l, "#") {
+		return l, ""
+	}
 	if at := commentStartPattern.FindStringIndex(l); at != nil {
 		return l[:at[0]], l[at[0]:]
 	}

@@ -62,6 +62,9 @@ func (d *document) failMisspelled(n ast.Node, wordKind, word string, known []str
 // that causes a new error. If no candidate remains, the advice explains what else would be wrong. All errors
 // are corrected together, so the file is parsed once per candidate rather than once per error.
 func (d *document) withdrawInvalidCorrections(read func(text string) *document) {
+	if d.isTooLargeToReread() {
+		return
+	}
 	rounds := 0
 	for _, g := range d.errs {
 		if g.correction != nil {
@@ -178,8 +181,9 @@ func (d *document) keyDepth(line int) int {
 // isLineWithinKey reports whether line is the line of a key or part of that key's value. Both arguments are line
 // numbers.
 func (d *document) isLineWithinKey(key, line int) bool {
+	keyDepth := d.keyDepth(key)
 	for l := key + 1; l <= line; l++ {
-		if depth := d.keyDepth(l); depth >= 0 && depth <= d.keyDepth(key) {
+		if depth := d.keyDepth(l); depth >= 0 && depth <= keyDepth {
 			return false
 		}
 	}

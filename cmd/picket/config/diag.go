@@ -106,6 +106,9 @@ func (e *Errors) Short() string {
 // newDiag returns a diagnostic at the given position, with the redacted source line.
 func (d *document) newDiag(line, col int, text, fix string) Diag {
 	g := Diag{File: d.file, Line: line, Column: max(col, 1), Text: text, Fix: fix}
+	if max(len(d.line(line)), len(d.line(line-1))) > maxLineLength {
+		return g
+	}
 	if src := redactLine(d.line(line), d.line(line-1)); d.line(line) != "" && len(src) <= maxShownLineLength {
 		g.Source = src
 	}
@@ -140,6 +143,9 @@ func (d *document) replacementLines(line int, text string) []string {
 // failWithEdit records an error at n and offers the line as corrected by edit. edit receives the part of the
 // line that starts at n, without its comment, and returns "" if it cannot correct it.
 func (d *document) failWithEdit(n ast.Node, edit func(string) string, fix, format string, args ...any) {
+	if d.omitError() {
+		return
+	}
 	line, col := positionOf(n)
 	g := d.newDiag(line, col, fmt.Sprintf(format, args...), fix)
 	// A redacted line contains a secret that might not be recognized under the corrected key, so it gets no
@@ -172,19 +178,25 @@ func (d *document) fail(n ast.Node, fix, format string, args ...any) {
 }
 
 func (d *document) failAt(line, col int, fix, format string, args ...any) {
-	if len(d.errs) >= maxErrors { // Building a diagnostic is expensive, so skip it if it would be dropped.
-		d.omittedErrs++
-		return
+	if !d.omitError() {
+		d.recordError(d.newDiag(line, col, fmt.Sprintf(format, args...), fix))
 	}
-	d.recordError(d.newDiag(line, col, fmt.Sprintf(format, args...), fix))
 }
 
 func (d *document) recordError(g Diag) {
-	if len(d.errs) >= maxErrors {
-		d.omittedErrs++
-		return
+	if !d.omitError() {
+		d.errs = append(d.errs, g)
 	}
-	d.errs = append(d.errs, g)
+}
+
+// omitError counts an error and returns true if there is no room to report it. Composing an error's advice is
+// expensive, so callers check this first.
+func (d *document) omitError() bool {
+	if len(d.errs) < maxErrors {
+		return false
+	}
+	d.omittedErrs++
+	return true
 }
 
 func (d *document) warn(n ast.Node, fix, format string, args ...any) {
@@ -202,6 +214,9 @@ func (d *document) warnAt(line, col int, fix, format string, args ...any) {
 func (d *document) err() error {
 	if len(d.errs) == 0 {
 		return nil
+	}
+	if d.oversized != nil {
+		return &Errors{Diags: []Diag{*d.oversized}}
 	}
 	sortByPosition(d.errs)
 	edits := map[int]int{}

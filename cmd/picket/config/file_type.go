@@ -2,6 +2,7 @@ package config
 
 import (
 	"regexp"
+	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
@@ -27,6 +28,9 @@ var distinctiveKeyPattern = regexp.MustCompile(`(?m)^(?:[^#\n]*?[\s{,])??["']?(n
 func DetectFileType(data []byte) FileType {
 	text, _ := plaintext.Decode(data)
 	t := ClusterFile
+	if !strings.Contains(text, "cluster_id") && !strings.Contains(text, "seeds") && !strings.Contains(text, "secret_file") {
+		return t
+	}
 	for _, m := range distinctiveKeyPattern.FindAllStringSubmatch(text, -1) {
 		switch m[1] {
 		case "nodes", "groups": // The other words can also be the names of parameters or groups in such a file.

@@ -84,7 +84,11 @@ func (v fileAdapter) Fields(f clusterfile.Field, subject, example string) (list 
 }
 
 func (v fileAdapter) IsMapping(f clusterfile.Field) bool {
-	return describeValue(toNode(f.Val)) == "a mapping"
+	switch f.Val.(type) {
+	case *ast.MappingNode, *ast.MappingValueNode:
+		return true
+	}
+	return false
 }
 
 func (v fileAdapter) Known(f clusterfile.Field, subject string, known ...string) bool {

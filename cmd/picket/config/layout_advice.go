@@ -11,7 +11,7 @@ import (
 // the corrected text is valid YAML and either the original was not, or at least one error has disappeared and
 // no corrected line has an error. Errors on other lines are reported along with the causes.
 func (d *document) replaceWithLayoutErrors(top *schema, read func(text string) *document) {
-	if d.isUnfinished {
+	if d.isUnfinished || d.isTooLargeToReread() {
 		return
 	}
 	rows := scanRows(d.lines)

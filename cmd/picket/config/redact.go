@@ -45,7 +45,12 @@ func redactLine(line, prev string) string {
 
 // redactAndClip prepares a word from the file for use in a message. After a missing quote, the "word" can be a
 // whole line that contains a password.
-func redactAndClip(s string) string { return clip(redactLine(s, "")) }
+func redactAndClip(s string) string {
+	if len(s) > maxLineLength {
+		return "..."
+	}
+	return clip(redactLine(s, ""))
+}
 
 // secretParamPattern matches a parameter whose name suggests a secret, together with its value and the rest of
 // the line. It does not match a value in braces, so the path in {file: ...} remains visible.

@@ -20,7 +20,7 @@ var marginPattern = regexp.MustCompile(`^[ \t]*(?:-[ \t]+)*`)
 // are reported. Otherwise text is returned unchanged, and checkLines rejects the tabs.
 func (d *document) expandIndentTabs(text string, validate func(string) (any, error)) string {
 	first := slices.IndexFunc(d.lines, func(l string) bool {
-		return strings.Contains(marginPattern.FindString(l), "\t") && strings.TrimSpace(l) != ""
+		return strings.Contains(l, "\t") && strings.Contains(marginPattern.FindString(l), "\t") && strings.TrimSpace(l) != ""
 	})
 	if first < 0 {
 		return text
@@ -28,13 +28,24 @@ func (d *document) expandIndentTabs(text string, validate func(string) (any, err
 	byOutline, chosen := map[string][]string{}, []string(nil)
 	var chosenValue any
 	for _, width := range []int{2, 4, 8} {
-		try := &document{file: d.file}
-		for _, l := range d.lines {
-			m := marginPattern.FindString(l)
-			try.lines = append(try.lines, expandTabs(m, width)+l[len(m):])
+		try := &document{file: d.file, wasInUse: d.wasInUse, lines: slices.Clone(d.lines)}
+		for i, l := range d.lines {
+			if strings.Contains(l, "\t") {
+				m := marginPattern.FindString(l)
+				try.lines[i] = expandTabs(m, width) + l[len(m):]
+			}
 		}
 		whole := strings.Join(try.lines, "\n")
-		if root := try.parseTree(whole); len(try.errs) == 0 {
+		if width == 2 || !d.isTooLargeToReread() {
+			root := try.parseTree(whole)
+			if g := try.oversized; g != nil && width == 2 { // Wider tabs cannot make the file smaller.
+				d.oversized = g
+				d.recordError(*g)
+				return text
+			}
+			if d.tokenCount = try.tokenCount; len(try.errs) > 0 {
+				continue
+			}
 			byOutline[outlineTree(root)] = try.lines
 		}
 		if v, err := validate(whole); err == nil {
@@ -46,7 +57,7 @@ func (d *document) expandIndentTabs(text string, validate func(string) (any, err
 			}
 		}
 	}
-	if chosen == nil && len(byOutline) == 1 {
+	if chosen == nil && len(byOutline) == 1 && !d.isTooLargeToReread() {
 		for _, lines := range byOutline {
 			chosen = lines
 		}

@@ -69,6 +69,9 @@ func (d *document) readMapping(n ast.Node, subject, example string) []field {
 	case *ast.MappingValueNode:
 		values = []*ast.MappingValueNode{m}
 	default:
+		if d.omitError() {
+			return nil
+		}
 		if s, ok := n.(*ast.SequenceNode); ok && len(s.Values) == 0 {
 			d.failWithCorrection(n, correction{"value", "[]", []string{"{}"}, "write %s"}, "%s must be a mapping of keys to values, not a list", subject)
 			return nil
@@ -92,6 +95,9 @@ func (d *document) readMapping(n ast.Node, subject, example string) []field {
 		}
 		line, _ := positionOf(v.Key)
 		if first, dup := seen[name]; dup {
+			if d.omitError() {
+				continue
+			}
 			fix := "merge the two into one"
 			if first != line && d.line(first) == d.line(line) && d.adviceToRemove(field{key: v.Key, val: v.Value}) == removeThisLine {
 				fix = removeThisLine
@@ -113,6 +119,9 @@ func (d *document) checkKey(f field, subject string, k keySet) bool {
 		if f.name == n {
 			return true
 		}
+	}
+	if d.omitError() {
+		return false
 	}
 	for _, n := range k.planned {
 		if f.name == n {
@@ -197,7 +206,9 @@ func (d *document) readList(n ast.Node, subject, example string) []ast.Node {
 		}
 		return []ast.Node{n}
 	}
-	d.fail(n, "write "+example, "%s must be a list, not %s", subject, describeValue(n))
+	if !d.omitError() {
+		d.fail(n, "write "+example, "%s must be a list, not %s", subject, describeValue(n))
+	}
 	return nil
 }
 
@@ -365,7 +376,9 @@ func describeValue(n ast.Node) string {
 	case *ast.NullNode:
 		return "nothing"
 	}
-	if s, ok := scalarText(n); ok {
+	if s, ok := scalarText(n); ok && len(s) > maxLineLength {
+		return "a long text"
+	} else if ok {
 		return "'" + clip(redactLine(s, "")) + "'"
 	}
 	return "this value"
@@ -400,6 +413,11 @@ func (d *document) readNames(n ast.Node, subject, example, each string) []listed
 		if len(parts) == 0 {
 			parts = []string{s}
 		}
+		if len(out)+len(parts) > maxListedNames && !d.wasInUse {
+			line, col := positionOf(it)
+			d.failOversized(line, col, "remove entries", "%s lists more than %d names", subject, maxListedNames)
+			return nil
+		}
 		for _, p := range parts {
 			out = append(out, listedName{p, it})
 		}
@@ -413,6 +431,9 @@ func (d *document) checkName(n ast.Node, prefix, subject, s string) bool {
 	err := ids.CheckName(subject, s)
 	if err == nil {
 		return true
+	}
+	if d.omitError() {
+		return false
 	}
 	advice := "write %s"
 	if strings.HasPrefix(subject, "node") {

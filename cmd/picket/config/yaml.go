@@ -9,7 +9,6 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 )
@@ -35,6 +34,10 @@ type document struct {
 	storedLines map[string]bool
 	// isUnfinished is set if the file contains a merge conflict or template syntax.
 	isUnfinished bool
+	// oversized is the error for the first size limit that the file exceeds, or nil.
+	oversized *Diag
+	// tokenCount is the number of YAML tokens that were read.
+	tokenCount int
 }
 
 // Limits that are checked before the YAML parser runs. The parser recurses once per nesting level, and a Go
@@ -55,13 +58,13 @@ const (
 func (d *document) parse(data []byte, limit int, validate func(string) (any, error)) (text string, root ast.Node) {
 	defer func() { d.parseFailed = len(d.errs) > 0 }()
 	if len(data) <= 2*limit+4 { // UTF-16 input is twice as large as the decoded text.
-		text = d.decode(data)
+		text = d.decode(data, limit)
 	}
 	if len(d.errs) > 0 {
 		return "", nil
 	}
 	if len(text) > limit || len(data) > 2*limit+4 {
-		d.failAt(0, 0, "", "the file is larger than the maximum of %d bytes", limit)
+		d.failFileSize(limit)
 		return "", nil
 	}
 	if d.checkFinished(); d.isUnfinished {
@@ -69,6 +72,10 @@ func (d *document) parse(data []byte, limit int, validate func(string) (any, err
 	}
 	text = d.expandIndentTabs(text, validate)
 	return text, d.parseTree(text)
+}
+
+func (d *document) failFileSize(limit int) {
+	d.failOversized(0, 0, "check that it is the right file, or remove comments and entries", "the file is larger than the maximum of %d bytes", limit)
 }
 
 // parseTree checks text against the parser limits and parses it. It returns the root node, or nil if the text
@@ -84,8 +91,8 @@ func (d *document) parseTree(text string) (root ast.Node) {
 			root = nil
 		}
 	}()
-	tokens := lexer.Tokenize(text)
-	if !d.checkTokens(tokens) {
+	tokens, ok := d.tokenize(text)
+	if !ok {
 		return nil
 	}
 	f, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
@@ -116,14 +123,14 @@ func (d *document) checkLines() bool {
 		trimmed := strings.TrimLeft(l, " ")
 		indent := len(l) - len(trimmed)
 		switch {
-		case foreignCommentPattern.MatchString(l):
+		case strings.ContainsAny(l, "/;") && foreignCommentPattern.MatchString(l):
 			d.failAt(i+1, indent+1, "write '# ' before it", "a YAML comment must start with '#'")
 		case len(l) > maxLineLength:
-			d.failAt(i+1, 1, "", "the line is %d bytes long, but the maximum is %d", len(l), maxLineLength)
+			d.failOversized(i+1, 1, "split it into several lines", "the line is %d bytes long, but the maximum is %d", len(l), maxLineLength)
 		case strings.HasPrefix(trimmed, "\t") && strings.TrimSpace(l) != "":
 			d.failAt(i+1, indent+1, "indent with spaces", "a tab is used for indentation, which YAML forbids")
 		case indent > maxIndent && trimmed != "":
-			d.failAt(i+1, indent+1, "", "the line is indented by %d spaces, but the maximum is %d", indent, maxIndent)
+			d.failOversized(i+1, indent+1, "indent it less", "the line is indented by %d spaces, but the maximum is %d", indent, maxIndent)
 		}
 		if at := strings.IndexFunc(l, isControlChar); at >= 0 {
 			r, _ := utf8.DecodeRuneInString(l[at:])
@@ -133,7 +140,7 @@ func (d *document) checkLines() bool {
 			}
 			d.failAt(i+1, 1+utf8.RuneCountInString(l[:at]), fix, "the line contains a control character (U+%04X)", r)
 		}
-		if len(d.errs) >= maxErrors {
+		if len(d.errs) >= maxErrors || d.oversized != nil {
 			break
 		}
 	}
@@ -164,7 +171,7 @@ func (d *document) checkTokens(tokens token.Tokens) bool {
 		switch t.Type {
 		case token.MappingStartType, token.SequenceStartType:
 			if depth++; depth > maxFlowDepth {
-				bad(t, "", fmt.Sprintf("brackets are nested more than %d deep", maxFlowDepth))
+				d.failOversized(line, t.Position.Column, "remove the extra brackets", "brackets are nested more than %d deep", maxFlowDepth)
 				return false
 			}
 		case token.MappingEndType, token.SequenceEndType:
@@ -172,12 +179,12 @@ func (d *document) checkTokens(tokens token.Tokens) bool {
 		case token.SequenceEntryType, token.MappingKeyType:
 			open.startListEntry(t)
 			if marks++; marks > maxEntriesPerLine {
-				bad(t, "", fmt.Sprintf("more than %d list entries begin on one line", maxEntriesPerLine))
+				d.failOversized(line, t.Position.Column, "put each entry on its own line", "more than %d list entries begin on one line", maxEntriesPerLine)
 				return false
 			}
 		case token.MappingValueType:
 			if open.countKey(t) > maxMappingKeys {
-				bad(t, "", fmt.Sprintf("a mapping has more than %d keys", maxMappingKeys))
+				d.failOversized(line, t.Position.Column, "remove keys", "a mapping has more than %d keys", maxMappingKeys)
 				return false
 			}
 		case token.AnchorType, token.AliasType, token.MergeKeyType:
@@ -270,8 +277,13 @@ func (d *document) failUnclosed(tokens token.Tokens) bool {
 
 // restOfLine returns the source line of t, starting at t.
 func (d *document) restOfLine(t *token.Token) string {
-	l := []rune(d.line(t.Position.Line))
-	return string(l[min(max(t.Position.Column-1, 0), len(l)):])
+	l, column := d.line(t.Position.Line), 0
+	for i := range l {
+		if column++; column >= t.Position.Column {
+			return l[i:]
+		}
+	}
+	return ""
 }
 
 // failMissingCloser records that the quote or bracket at t lacks its closing character, end. If no other

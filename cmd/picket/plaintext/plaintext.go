@@ -140,12 +140,17 @@ func normalizeLineEndings(s string) string {
 	if !strings.Contains(s, "\r") {
 		return s
 	}
-	for strings.Contains(s, "\r\r\n") { // The file was converted to CRLF twice.
-		s = strings.ReplaceAll(s, "\r\r\n", "\r\n")
-	}
-	s = strings.ReplaceAll(s, "\r\n", "\n")
 	if !strings.Contains(s, "\n") {
-		s = strings.ReplaceAll(s, "\r", "\n")
+		return strings.ReplaceAll(s, "\r", "\n")
 	}
-	return s
+	var b strings.Builder
+	b.Grow(len(s))
+	for line := range strings.Lines(s) {
+		if text, ok := strings.CutSuffix(line, "\n"); ok {
+			b.WriteString(strings.TrimRight(text, "\r")) // The file may have been converted to CRLF more than once.
+			line = "\n"
+		}
+		b.WriteString(line)
+	}
+	return b.String()
 }

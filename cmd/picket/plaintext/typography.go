@@ -30,14 +30,24 @@ var typographic = map[rune]struct{ ascii, name string }{
 // invisible. It also returns a name for use in messages, such as "a no-break space (U+00A0)". ok is false if r
 // is not a substitute for ASCII.
 func ASCIIEquivalent(r rune) (ascii, name string, ok bool) {
-	if m, known := typographic[r]; known {
-		return m.ascii, fmt.Sprintf("%s (U+%04X)", m.name, r), true
+	if ascii, name, ok = lookUpTypographic(r); ok {
+		name = fmt.Sprintf("%s (U+%04X)", name, r)
 	}
-	switch {
+	return ascii, name, ok
+}
+
+// lookUpTypographic is like ASCIIEquivalent, but the name lacks the code point.
+func lookUpTypographic(r rune) (ascii, name string, ok bool) {
+	if r <= unicode.MaxASCII {
+		return "", "", false
+	}
+	switch m, known := typographic[r]; {
+	case known:
+		return m.ascii, m.name, true
 	case r >= '\uff01' && r <= '\uff5e':
-		return string(r - '\uff01' + '!'), fmt.Sprintf("a full-width character (U+%04X)", r), true
+		return string(r - '\uff01' + '!'), "a full-width character", true
 	case r > unicode.MaxLatin1 && unicode.Is(unicode.Zs, r):
-		return " ", fmt.Sprintf("a typographic space (U+%04X)", r), true
+		return " ", "a typographic space", true
 	}
 	return "", "", false
 }
@@ -49,8 +59,9 @@ func ReplaceTypography(s string) string {
 		return s
 	}
 	var b strings.Builder
+	b.Grow(len(s))
 	for _, r := range s {
-		if ascii, _, ok := ASCIIEquivalent(r); ok {
+		if ascii, _, ok := lookUpTypographic(r); ok {
 			b.WriteString(ascii)
 		} else {
 			b.WriteRune(r)

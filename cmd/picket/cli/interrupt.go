@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -145,6 +146,11 @@ func (r *runner) readFile(file string, limit int64) ([]byte, error) {
 			}
 			defer f.Close()
 			in = f
+			if fi, err := f.Stat(); err == nil && fi.Size() > 0 { // A buffer of the right size halves the memory.
+				b := bytes.NewBuffer(make([]byte, 0, min(fi.Size(), limit)+bytes.MinRead))
+				_, err := b.ReadFrom(io.LimitReader(f, limit))
+				return b.Bytes(), err
+			}
 		}
 		return io.ReadAll(io.LimitReader(in, limit))
 	})

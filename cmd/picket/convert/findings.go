@@ -88,15 +88,32 @@ type Log struct {
 	Findings    []Finding
 	Unserved    []string // collected for Result.Unserved
 	errs        Errors
+	isOversized bool             // errs holds the error of FailOversized
 	sourceLines map[string][]int // for each file, the original number of each line that Read returned
 }
 
 // Fail records an error at a location that cannot be parsed. Only the first maxErrors errors are kept.
 func (l *Log) Fail(file string, line int, fix, format string, args ...any) {
-	if len(l.errs) < maxErrors {
+	if len(l.errs) < maxErrors && !l.isOversized {
 		l.errs = append(l.errs, Finding{File: file, Line: l.SourceLine(file, line), Text: fmt.Sprintf(format, args...), Fix: fix})
 	}
 }
+
+// FailOversized records that the input exceeds a limit of docs/reference/limits.md. The first such error replaces
+// all others, and the caller should stop reading.
+func (l *Log) FailOversized(file string, line int, fix, format string, args ...any) {
+	if !l.isOversized {
+		l.errs = nil
+		l.Fail(file, line, fix+" (docs/reference/limits.md)", format, args...)
+		l.isOversized = true
+	}
+}
+
+// IsOversized reports whether [Log.FailOversized] has been called.
+func (l *Log) IsOversized() bool { return l.isOversized }
+
+// SplitClusterRemedy is the advice for a configuration that is larger than one picket cluster can be.
+const SplitClusterRemedy = "remove what is not needed, or split the configuration and import each part as a separate cluster"
 
 // FailUnreadable records an error for a file that could not be decoded as configuration text.
 func (l *Log) FailUnreadable(file string, e *plaintext.Error) {
@@ -138,14 +155,19 @@ func (l *Log) addFinding(g Grade, file string, line int, fix, text string) {
 		limit *= 2
 	}
 	if len(l.Findings) >= limit {
-		f = Finding{
-			Grade: Todo, Fix: "import the configuration in smaller parts",
-			Text: fmt.Sprintf("the report is incomplete, because it is limited to about %d entries", maxFindings),
+		f = incompleteReport
+	}
+	for i := len(l.Findings) - 1; i >= 0; i-- { // A duplicate is most likely among the latest findings.
+		if l.Findings[i].Line == f.Line && l.Findings[i] == f {
+			return
 		}
 	}
-	if !slices.Contains(l.Findings, f) {
-		l.Findings = append(l.Findings, f)
-	}
+	l.Findings = append(l.Findings, f)
+}
+
+var incompleteReport = Finding{
+	Grade: Todo, Fix: "import the configuration in smaller parts",
+	Text: fmt.Sprintf("the report is incomplete, because it is limited to about %d entries", maxFindings),
 }
 
 // Failed reports whether any error has been recorded.

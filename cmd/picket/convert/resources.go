@@ -199,3 +199,16 @@ func ScriptResource(path, style string, args []string) Resource {
 	}
 	return r
 }
+
+// MayConflict reports whether any claims of two resources conflict. Callers that compare all pairs of resources use
+// it before [state.ConflictingClaim], which computes the claims for each pair.
+func MayConflict(a, b []state.Claim) bool {
+	for i := range a {
+		for k := range b {
+			if a[i].ConflictsWith(b[k]) {
+				return true
+			}
+		}
+	}
+	return false
+}

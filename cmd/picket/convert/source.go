@@ -8,6 +8,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
+// maxLines limits the lines of one file, each of which costs about 100 bytes however short it is.
+const maxLines = 500_000
+
 // Text is a decoded configuration file.
 type Text struct {
 	// Lines holds the lines of the file. Quotes, spaces and hyphens that a word processor or a web page
@@ -26,12 +29,16 @@ type Text struct {
 // file. If the data cannot be read, Read records an error and returns false.
 func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
 	s, err := plaintext.Decode(data)
+	delete(l.sourceLines, file)
+	if strings.Count(s, "\n") > maxLines {
+		l.FailOversized(file, maxLines+1, "import only the configuration", "the input has more than %d lines", maxLines)
+		return Text{}, false
+	}
 	var bad *plaintext.Error
 	var found captured.Text
 	if !errors.As(err, &bad) || s != "" {
 		found, bad = captured.ExtractConfig(s, name)
 	}
-	delete(l.sourceLines, file)
 	if bad != nil {
 		l.FailUnreadable(file, bad)
 		return Text{}, false
@@ -44,17 +51,33 @@ func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
 		l.NoteTodo(file, found.Gap, "import the complete file, unless the missing lines are blank or comments",
 			"the line numbers show that lines are missing before this one")
 	}
-	var lines []string
-	var numbers []int
-	for _, line := range found.Lines {
-		lines, numbers = append(lines, line.Text), append(numbers, line.Number)
+	lines, numbers := make([]string, len(found.Lines)), make([]int, len(found.Lines))
+	for i, line := range found.Lines {
+		lines[i], numbers[i] = line.Text, line.Number
 	}
 	if l.sourceLines == nil {
 		l.sourceLines = map[string][]int{}
 	}
 	l.sourceLines[file] = numbers
-	exact := strings.Join(lines, "\n")
-	return Text{Lines: strings.Split(plaintext.ReplaceTypography(exact), "\n"), Exact: exact}, true
+	exact := s
+	if !consistsOf(s, lines) {
+		exact = strings.Join(lines, "\n")
+	}
+	if plain := plaintext.ReplaceTypography(exact); plain != exact || exact != s || len(lines) == 0 {
+		lines = strings.Split(plain, "\n")
+	}
+	return Text{Lines: lines, Exact: exact}, true
+}
+
+// consistsOf reports whether joining lines would only make a copy of text.
+func consistsOf(text string, lines []string) bool {
+	for line := range strings.SplitSeq(text, "\n") {
+		if len(lines) == 0 || lines[0] != line {
+			return false
+		}
+		lines = lines[1:]
+	}
+	return len(lines) == 0
 }
 
 // SourceLine translates a 1-based line number of a [Text] into the line number in the user's file.

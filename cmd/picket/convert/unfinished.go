@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
@@ -24,6 +25,9 @@ func (l *Log) ReadConfig(file, name string, data []byte, syntax Syntax) (Text, b
 	if bad := syntax.findTemplate(text.Lines); bad != nil {
 		l.FailUnreadable(file, bad)
 		return Text{}, false
+	}
+	if !slices.ContainsFunc(text.Lines, func(line string) bool { _, found := plaintext.CutLiteralComment(line); return found }) {
+		return text, true
 	}
 	exact := strings.Split(text.Exact, "\n")
 	for i := range exact {

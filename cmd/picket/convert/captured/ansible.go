@@ -13,25 +13,28 @@ import (
 var (
 	// adHocHeader matches the line that precedes the output of an ad hoc command on one host. With 'ansible
 	// -o', the output follows on the same line.
-	adHocHeader = regexp.MustCompile(`^\S+ \| (?:CHANGED|SUCCESS|success|FAILED!?) \| rc=(-?\d+) (?:>>\s*|\| \(stdout\) ?(.*))$`)
+	adHocHeader = compileHinted(`^\S+ \| (?:CHANGED|SUCCESS|success|FAILED!?) \| rc=(-?\d+) (?:>>\s*|\| \(stdout\) ?(.*))$`, " | rc=")
 	// resultHeader matches the first line of any other result, of a task or of a play.
-	resultHeader = regexp.MustCompile(`^(\S+ \| [A-Z]+!? =>|(ok|changed|fatal|failed|skipping): \[|(TASK|PLAY) \[|PLAY RECAP )`)
+	resultHeader = compileHinted(`^(\S+ \| [A-Z]+!? =>|(ok|changed|fatal|failed|skipping): \[|(TASK|PLAY) \[|PLAY RECAP )`,
+		" =>", " [", "PLAY RECAP ")
 	// logPrefix matches the prefix that Ansible writes before the first line of each entry in its log_path
 	// file.
-	logPrefix      = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d+ p=\d+ u=\S+ +(n=\S+ )?([A-Z]+)?\| +`)
+	logPrefix      = compileHinted(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d+ p=\d+ u=\S+ +(n=\S+ )?([A-Z]+)?\| +`, " p=")
 	ansibleWarning = regexp.MustCompile(`^\[(DEPRECATION )?WARNING\]: `)
 	// jsonKey and yamlKey match the keys that hold command output or file contents, as Ansible's JSON and YAML
 	// callbacks write them.
 	jsonKey      = regexp.MustCompile(`"(?:[\w.]*\.)?(stdout_lines|stdout|msg|content)": ?`)
 	yamlKey      = regexp.MustCompile(`^( *)(?:[\w.]*\.)?(stdout_lines|stdout|msg|content):(?: +|$)`)
-	stdoutKey    = regexp.MustCompile(`"(?:[\w.]*\.)?stdout(?:_lines)?": ?["\[]|^ *(?:[\w.]*\.)?stdout(?:_lines)?:( |$)`)
+	stdoutKey    = compileHinted(`"(?:[\w.]*\.)?stdout(?:_lines)?": ?["\[]|^ *(?:[\w.]*\.)?stdout(?:_lines)?:( |$)`, "stdout")
 	failedResult = regexp.MustCompile(`^(fatal|failed): \[|^\S+ \| (FAILED|UNREACHABLE)`)
 )
 
 // extractAnsibleOutput reduces an Ansible log to the output of its task.
 func (r *reader) extractAnsibleOutput() bool {
 	for i, l := range r.Lines {
-		r.Lines[i].Text = l.Text[len(logPrefix.FindString(l.Text)):]
+		if logPrefix.MatchString(l.Text) {
+			r.Lines[i].Text = l.Text[len(logPrefix.FindString(l.Text)):]
+		}
 	}
 	if !r.anyLineMatches(adHocHeader) && !r.anyLineMatches(resultHeader) && !r.anyLineMatches(stdoutKey) {
 		return false

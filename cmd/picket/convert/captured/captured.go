@@ -50,8 +50,9 @@ type reader struct {
 // line.
 func ExtractConfig(text, name string) (Text, *plaintext.Error) {
 	r := &reader{wantedFile: name}
-	for i, s := range strings.Split(text, "\n") {
-		r.Lines = append(r.Lines, Line{i + 1, normalizeSpaces(s)})
+	r.Lines = make([]Line, 0, strings.Count(text, "\n")+1)
+	for s := range strings.SplitSeq(text, "\n") {
+		r.Lines = append(r.Lines, Line{len(r.Lines) + 1, normalizeSpaces(s)})
 	}
 	if r.rejectConflict() {
 		return Text{}, r.err
@@ -108,9 +109,9 @@ func (r *reader) recordIgnoredLines(lines ...Line) {
 }
 
 // anyLineMatches reports whether re matches any of the current lines.
-func (r *reader) anyLineMatches(re *regexp.Regexp) bool { return indexMatch(r.Lines, re) >= 0 }
+func (r *reader) anyLineMatches(re matcher) bool { return indexMatch(r.Lines, re) >= 0 }
 
-func indexMatch(lines []Line, re *regexp.Regexp) int {
+func indexMatch(lines []Line, re matcher) int {
 	return slices.IndexFunc(lines, func(l Line) bool { return re.MatchString(l.Text) })
 }
 
@@ -165,6 +166,9 @@ func (r *reader) selectConfig(parts [][]Line, what, fix string) ([]Line, bool) {
 	}
 	if len(parts) == 0 {
 		return nil, true
+	}
+	if len(parts) == 1 {
+		return parts[0], true
 	}
 	first := allWords(parts[0])
 	for _, p := range parts[1:] {

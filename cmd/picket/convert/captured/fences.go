@@ -7,13 +7,17 @@ import (
 )
 
 // codeFence matches a line that begins or ends a code block in Markdown, a forum, Jira or a wiki.
-var codeFence = regexp.MustCompile("^\\s*(```+ ?[\\w-]*|~~~[\\w ]*|(?i:\\[/?code(=\\w+)?\\]|\\{(code(:\\w+)?|noformat)\\}|</?pre>))\\s*$")
+var codeFence = compileHinted("^\\s*(```+ ?[\\w-]*|~~~[\\w ]*|(?i:\\[/?code(=\\w+)?\\]|\\{(code(:\\w+)?|noformat)\\}|</?pre>))\\s*$",
+	"```", "~~~", "]", "}", "re>", "RE>", "rE>", "Re>")
 
 // inlineFence matches a line of text that starts or ends with a Markdown fence, or both.
 var inlineFence = regexp.MustCompile("^(\\s*```+)?([^`]+)(```+\\s*)?$")
 
 // splitInlineFences moves the fences matched by inlineFence onto their own lines.
 func splitInlineFences(lines []Line) (out []Line) {
+	if !slices.ContainsFunc(lines, func(l Line) bool { return strings.Contains(l.Text, "```") }) {
+		return lines
+	}
 	for _, l := range lines {
 		var m []string
 		if strings.Contains(l.Text, "```") {
@@ -36,7 +40,7 @@ func splitInlineFences(lines []Line) (out []Line) {
 // forum would produce.
 var (
 	styleTag    = regexp.MustCompile(`(?i)\[(color|font|size)=[^\]]*\]|\[/(color|font|size)\]|\[/?([biu]|left|indent)\]`)
-	styleEndTag = regexp.MustCompile(`(?i)\[/(color|font|size)\]`)
+	styleEndTag = compileHinted(`(?i)\[/(color|font|size)\]`, "[/")
 )
 
 // stripStyleTags removes forum style tags.

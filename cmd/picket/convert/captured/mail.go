@@ -51,7 +51,7 @@ var (
 	signatureSeparator = regexp.MustCompile(`^(-- ?|_{20,})$`)
 	// qpEvidence matches sequences that occur only in quoted-printable text; something like 'timeout=20' would
 	// be ambiguous. qpViolation matches sequences that never occur in quoted-printable text.
-	qpEvidence  = regexp.MustCompile(`=3D|=C2=A0|^(=09|=20)|=0D$`)
+	qpEvidence  = compileHinted(`=3D|=C2=A0|^(=09|=20)|=0D$`, "=3D", "=C2", "=09", "=20", "=0D")
 	qpViolation = regexp.MustCompile(`=([^0-9A-F]|.[^0-9A-F]|.$)`)
 )
 
@@ -126,7 +126,7 @@ func splitFlowedLine(s string) (marks, text string) {
 }
 
 // quotePrefix matches the marks that precede a quoted line in an email.
-var quotePrefix = regexp.MustCompile(`^ ?>(?: {0,2}>)* ?`)
+var quotePrefix = compileHinted(`^ ?>(?: {0,2}>)* ?`, ">")
 
 // openTag matches a line of XML whose tag continues on the next line.
 var openTag = regexp.MustCompile(`^\s*(<\w[^>]*|[\w-]+="[^>]*")$`)
@@ -137,8 +137,10 @@ const minFoldWidth = 65
 // mayBeFolded reports whether rest could have been folded from the line before it, because its first word would
 // not have fit there.
 func mayBeFolded(before, rest string) bool {
-	w := strings.Fields(rest)
-	return len(w) > 0 && strings.TrimSpace(before) != "" && len(before)+1+len(w[0]) > minFoldWidth
+	for first := range strings.FieldsSeq(rest) {
+		return strings.TrimSpace(before) != "" && len(before)+1+len(first) > minFoldWidth
+	}
+	return false
 }
 
 // stripMailQuoting keeps the lines at the quoting depth that contains the configuration, and removes their quote
@@ -155,15 +157,17 @@ func (r *reader) stripMailQuoting() bool {
 		if i > 0 && depths[i] > depths[i-1] && strings.HasSuffix(bare[i-1].Text, `\`) {
 			depths[i] = depths[i-1] // the '>' is a shell's continuation prompt
 		}
-		if configStatement.MatchString(bare[i].Text) {
-			statements[depths[i]]++
-		}
 		if !bare[i].isBlank() {
 			used[depths[i]] = true
 		}
 	}
 	if len(used) == 0 {
 		return false
+	}
+	for i, l := range bare {
+		if len(used) > 1 && configStatement.MatchString(l.Text) {
+			statements[depths[i]]++
+		}
 	}
 	// Use the deepest level, unless another level has more configuration statements.
 	depth := slices.Max(slices.Collect(maps.Keys(used)))
@@ -172,7 +176,7 @@ func (r *reader) stripMailQuoting() bool {
 			depth = d
 		}
 	}
-	var out []Line
+	out := make([]Line, 0, len(bare))
 	for i, l := range bare {
 		inside := i > 0 && depths[i-1] == depth && !bare[i-1].isBlank()
 		quoteResumes := i+1 < len(bare) && depths[i+1] == depth
@@ -208,7 +212,7 @@ var (
 // rejoinFoldedLines rejoins lines that a mail program or a list archive has folded, provided that the continuation cannot
 // be a line of its own.
 func (r *reader) rejoinFoldedLines() {
-	var out []Line
+	out := r.Lines[:0]
 	for i := 0; i < len(r.Lines); i++ {
 		l := r.Lines[i]
 		parts, open := []string{l.Text}, strings.Count(l.Text, `"`)%2 == 1

@@ -1,6 +1,7 @@
 package captured
 
 import (
+	"iter"
 	"path"
 	"regexp"
 	"slices"
@@ -26,16 +27,21 @@ func (r *reader) stripPrefixes() bool {
 
 // contentLines returns the lines that must carry a prefix if any line does. It omits blank lines, grep's
 // separators and vi's tildes.
-func (r *reader) contentLines() []Line {
-	return slices.DeleteFunc(slices.Clone(r.Lines), func(l Line) bool {
-		return l.isBlank() || l.Text == "--" || strings.TrimSpace(l.Text) == "~"
-	})
+func (r *reader) contentLines() iter.Seq[Line] {
+	return func(yield func(Line) bool) {
+		for _, l := range r.Lines {
+			if !l.isBlank() && l.Text != "--" && strings.TrimSpace(l.Text) != "~" && !yield(l) {
+				return
+			}
+		}
+	}
 }
 
 // stripLineNumbers removes line numbers, provided that every line has one and that they increase.
 func (r *reader) stripLineNumbers() bool {
-	lines, last, gap := r.contentLines(), 0, 0
-	for i, l := range lines {
+	var lines []Line
+	last, gap := 0, 0
+	for l := range r.contentLines() {
 		m := lineNumberPrefix.FindStringSubmatch(l.Text)
 		if m == nil {
 			return false
@@ -47,7 +53,7 @@ func (r *reader) stripLineNumbers() bool {
 		if n > last+1 && gap == 0 {
 			gap = l.Number
 		}
-		last, lines[i].Text = n, l.Text[len(m[0]):]
+		last, lines = n, append(lines, Line{l.Number, l.Text[len(m[0]):]})
 	}
 	if len(lines) == 0 {
 		return false
@@ -61,7 +67,7 @@ func (r *reader) stripLineNumbers() bool {
 func (r *reader) stripSourcePrefixes(prefix *regexp.Regexp, minLines int) bool {
 	var names []string
 	bySource := map[string][]Line{}
-	for _, l := range r.contentLines() {
+	for l := range r.contentLines() {
 		m := prefix.FindStringSubmatch(l.Text)
 		if m == nil {
 			return false
@@ -78,7 +84,7 @@ func (r *reader) stripSourcePrefixes(prefix *regexp.Regexp, minLines int) bool {
 func (r *reader) stripFileTitles() bool {
 	var names []string
 	bySource := map[string][]Line{}
-	for _, l := range r.contentLines() {
+	for l := range r.contentLines() {
 		if m := fileTitle.FindStringSubmatch(l.Text); m != nil {
 			names = append(names, m[1])
 		} else if len(names) == 0 {

@@ -10,11 +10,12 @@ import (
 var (
 	// prompt matches the shell prompts of Red Hat, Debian, Gentoo, SUSE and plain bash, and a dollar sign with
 	// or without a host name. It does not match a lone '#', which begins a comment.
-	prompt = regexp.MustCompile(`^\s*(?:\([\w.-]+\) )?(\[[\w.-]+@[\w.-]+[ :][^\]]*\] ?[#$]|[\w.-]+@[\w.-]+[: ][~/]\S* ?[#$]|` +
-		`[\w.-]+:[~/]\S* ?#|-?(?:ba)?sh-\d\.\d[#$]|(?:\w[\w.-]*)?\$(?: |$))\s*`)
+	prompt = compileHinted(`^\s*(?:\([\w.-]+\) )?(\[[\w.-]+@[\w.-]+[ :][^\]]*\] ?[#$]|[\w.-]+@[\w.-]+[: ][~/]\S* ?[#$]|`+
+		`[\w.-]+:[~/]\S* ?#|-?(?:ba)?sh-\d\.\d[#$]|(?:\w[\w.-]*)?\$(?: |$))\s*`, "#", "$")
 	// loginNoise matches the messages that ssh and sudo print around a command.
-	loginNoise = regexp.MustCompile(`^(Last (failed )?login: |\[sudo\] password for |(Shared c|C)onnection to \S+ closed|` +
-		`Warning: Permanently added |\S+@\S+'s password:|Pseudo-terminal will not be allocated)`)
+	loginNoise = compileHinted(`^(Last (failed )?login: |\[sudo\] password for |(Shared c|C)onnection to \S+ closed|`+
+		`Warning: Permanently added |\S+@\S+'s password:|Pseudo-terminal will not be allocated)`,
+		"login: ", "password", "onnection to ", "Warning: ", "Pseudo-")
 	// configCommand matches the crm and pcs commands that are themselves part of a configuration. They are kept
 	// for the Pacemaker importer.
 	configCommand = regexp.MustCompile(`^(sudo )?((crm (-F )?)?configure (primitive|group|clone|ms|master|location|colocation|order|` +

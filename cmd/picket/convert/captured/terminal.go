@@ -13,23 +13,29 @@ var (
 	escapeSequence = regexp.MustCompile(`^\x1b(?:\[([0-?]*)[ -/]*([@-~])|[\]Pk_^][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])`)
 	// visibleEscape matches color codes whose escape character was made visible by 'cat -v', less, syslog or a
 	// Windows console.
-	visibleEscape = regexp.MustCompile(`(?:\^\[|ESC|#033|[←␛\x{fffd}])(\[[\d;?]*[mKhl])`)
+	visibleEscape = compileHinted(`(?:\^\[|ESC|#033|[←␛\x{fffd}])(\[[\d;?]*[mKhl])`, "[")
 	// bareColorCode matches color codes whose escape character was lost, and bareResetCode matches the code
 	// that resets the color. A code that follows a literal \033 or \e is part of a command and must be kept.
 	bareColorCode = regexp.MustCompile(`(\\033|\\e|\\x1[bB])?\[(?:\d{1,3}(?:;\d{1,3})*)?m`)
 	bareResetCode = regexp.MustCompile(`(?:^|[^3ebB]|[^\\31][3ebB])\[0?0m`)
 	// recorderBanner matches the lines that script(1) and PuTTY write around a recorded session.
-	recorderBanner = regexp.MustCompile(`^(Script (started|done) on |(=~){5,}= PuTTY log )`)
+	recorderBanner = compileHinted(`^(Script (started|done) on |(=~){5,}= PuTTY log )`, "Script ", "PuTTY")
 )
 
 const redirectRemedy = "redirect the output to a file (COMMAND | cat > FILE), and import that file"
 
 // stripTerminalCodes replaces each line with the text that a terminal would have displayed.
 func (r *reader) stripTerminalCodes() bool {
-	hasReset := func(l Line) bool { return strings.Contains(l.Text, "0m") && bareResetCode.MatchString(l.Text) }
+	hasReset := func(l Line) bool {
+		return strings.Contains(l.Text, "0m") && strings.Contains(l.Text, "[0") && bareResetCode.MatchString(l.Text)
+	}
 	changed, escapesLost, session := false, slices.ContainsFunc(r.Lines, hasReset), r.anyLineMatches(recorderBanner)
 	for i, l := range r.Lines {
-		s := strings.TrimSuffix(visibleEscape.ReplaceAllString(l.Text, "\x1b$1"), "^M")
+		s := l.Text
+		if visibleEscape.MatchString(s) {
+			s = visibleEscape.ReplaceAllString(s, "\x1b$1")
+		}
+		s = strings.TrimSuffix(s, "^M")
 		if strings.ContainsAny(s, "\x1b\b\a\x0e\x0f") || session && strings.Contains(s, "\r") {
 			var ok bool
 			if s, ok = emulateTerminalLine(s); !ok {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -67,6 +68,7 @@ func (im *importer) dropDuplicatesAndColocate(g *group) {
 				"only the first is imported", printable(r.spec))
 			continue
 		}
+		r.claims = r.Conf.Claims()
 		o := im.groupUsing(r)
 		if o == nil {
 			kept = append(kept, r)
@@ -136,8 +138,9 @@ func sharedResourceAdvice(r resource) string {
 // groupUsing returns the earlier group that has r or a resource that conflicts with r, or nil.
 func (im *importer) groupUsing(r resource) *group {
 	for _, g := range im.groups {
-		for _, o := range g.resources {
-			if o.Conf.ID != "" && (o.Conf.ID == r.Conf.ID || state.ConflictingClaim(&r.Conf, &o.Conf) != "") {
+		for i := range g.resources {
+			o := &g.resources[i]
+			if o.Conf.ID != "" && (o.Conf.ID == r.Conf.ID || convert.MayConflict(r.claims, o.claims) && state.ConflictingClaim(&r.Conf, &o.Conf) != "") {
 				return g
 			}
 		}
@@ -149,19 +152,25 @@ func (im *importer) groupUsing(r resource) *group {
 // Nested mount points must belong to the same group.
 func (im *importer) groupWithNestedMount(g *group) *group {
 	for _, o := range im.groups {
-		for _, a := range g.resources {
-			for _, b := range o.resources {
+		for i := range g.resources {
+			for k := range o.resources {
+				a, b := &g.resources[i], &o.resources[k]
 				if a.Conf.Filesystem == nil || b.Conf.Filesystem == nil || len(o.resources)+len(g.resources) > maxGroupResources {
 					continue
 				}
-				x, y := a.Conf.Filesystem.Mount+"/", b.Conf.Filesystem.Mount+"/"
-				if strings.HasPrefix(x, y) || strings.HasPrefix(y, x) {
+				x, y := a.Conf.Filesystem.Mount, b.Conf.Filesystem.Mount
+				if isAtOrBelow(x, y) || isAtOrBelow(y, x) {
 					return o
 				}
 			}
 		}
 	}
 	return nil
+}
+
+func isAtOrBelow(path, dir string) bool {
+	rest, ok := strings.CutPrefix(path, dir)
+	return ok && (rest == "" || rest[0] == '/')
 }
 
 // colocationRoot returns the group at the end of the follows chain, which determines the node of g.

@@ -100,8 +100,16 @@ func (im *importer) parseHAConfig() {
 	if !ok {
 		return
 	}
+	wordCount := 0
 	for i, raw := range file.Lines {
-		fields := strings.Fields(withoutComment(raw))
+		code := withoutComment(raw)
+		fields := strings.Fields(code)
+		if wordCount += len(fields) + strings.Count(code, ","); wordCount > maxConfigWords {
+			im.FailOversized("ha.cf", i+1, "remove the directives that are not needed", "the file has more than %d directives and values", maxConfigWords)
+		}
+		if im.IsOversized() {
+			return
+		}
 		if len(fields) == 0 {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // group is a line of haresources, together with any lines that were merged into it.
@@ -26,7 +27,8 @@ type group struct {
 // resource is one converted resource of a haresources line. spec is its original text.
 type resource struct {
 	convert.Resource
-	spec string
+	spec   string
+	claims []state.Claim // those of Conf
 	// findings holds the findings about this resource. They are reported only if the resource stays in its
 	// group.
 	findings []convert.Finding
@@ -39,18 +41,19 @@ func (im *importer) parseHAResources() {
 	if !ok {
 		return
 	}
-	all := file.Lines
-	for i := 0; i < len(all); i++ {
-		first, text := i+1, ""
+	all, listed := file.Lines, 0
+	for i := 0; i < len(all) && !im.IsOversized(); i++ {
+		first := i + 1
+		var text strings.Builder
 		for ; i < len(all); i++ {
 			l := withoutComment(all[i])
 			more := strings.HasSuffix(l, `\`)
-			text += " " + strings.TrimSuffix(l, `\`)
+			text.WriteString(" " + strings.TrimSuffix(l, `\`))
 			if !more {
 				break
 			}
 		}
-		words := strings.Fields(text)
+		words := strings.Fields(text.String())
 		for i, w := range words {
 			if n := len(w); n > 2 && w[0] == w[n-1] && strings.ContainsRune(`"'`, rune(w[0])) {
 				words[i] = w[1 : n-1]
@@ -60,10 +63,13 @@ func (im *importer) parseHAResources() {
 			continue
 		}
 		if len(im.groups) >= maxGroups {
-			im.Fail("haresources", first, "", "the file has more than %d resource lines", maxGroups)
+			im.FailOversized("haresources", first, convert.SplitClusterRemedy, "the file has more than %d resource lines", maxGroups)
 			return
 		}
 		im.parseResourceLine(first, words)
+		if listed += max(len(words)-1, 1); listed > maxListedResources {
+			im.FailOversized("haresources", first, convert.SplitClusterRemedy, "the file lists more than %d resources", maxListedResources)
+		}
 	}
 	if len(im.groups) == 0 && !im.Failed() {
 		im.NoteLost("haresources", 0, "if Pacemaker manages the resources, "+importCIBRemedy+"; otherwise add groups to the "+
@@ -93,7 +99,7 @@ func (im *importer) parseResourceLine(line int, words []string) {
 			"%s has no resources", printable(words[0]))
 		return
 	case len(words)-1 > maxGroupResources:
-		im.Fail("haresources", line, "split it into two lines",
+		im.FailOversized("haresources", line, "split it into two lines",
 			"the line has %d resources, but at most %d are supported", len(words)-1, maxGroupResources)
 		return
 	}

@@ -17,10 +17,12 @@ import (
 
 // Limits on the input. Heartbeat itself supports 100 nodes, of which two can share resources.
 const (
-	MaxFile           = 1 << 20 // maximum size of one file in bytes
-	maxNodes          = state.MaxNodes
-	maxGroups         = 256
-	maxGroupResources = 64 // maximum number of resources on one line
+	MaxFile            = 1 << 20 // maximum size of one file in bytes
+	maxNodes           = state.MaxNodes
+	maxGroups          = 256
+	maxGroupResources  = 64   // maximum number of resources on one line
+	maxConfigWords     = 8192 // maximum number of directives and values in ha.cf
+	maxListedResources = 4096 // maximum for all lines; duplicates and MailTo do not become resources
 )
 
 // Files holds the contents of the files in /etc/ha.d. A nil slice means that the file does not exist.
@@ -93,7 +95,7 @@ func Import(f Files, o Options) (convert.Result, error) {
 		text []byte
 	}{{"ha.cf", f.HACF}, {"haresources", f.Resources}, {"authkeys", f.Authkeys}} {
 		if len(x.text) > MaxFile {
-			im.Fail(x.name, 0, "", "the file is larger than %d bytes", MaxFile)
+			im.FailOversized(x.name, 0, "check that it is the right file, or remove its comments", "the file is larger than %d bytes", MaxFile)
 		}
 	}
 	if im.Failed() {
@@ -110,7 +112,7 @@ func Import(f Files, o Options) (convert.Result, error) {
 		im.Fail("haresources", 0, dirRemedy+"; if Pacemaker manages the resources, "+importCIBRemedy, "the file does not exist")
 		return convert.Result{}, im.Errors()
 	}
-	if im.nameNodes(); len(im.cf.nodes) == 0 {
+	if im.nameNodes(); len(im.cf.nodes) == 0 || im.IsOversized() {
 		return convert.Result{}, im.Errors() // without nodes, every line of haresources would be an error
 	}
 	im.parseHAResources()

@@ -24,6 +24,10 @@ func (im *importer) addNode(line int, host string) {
 		return
 	}
 	n := im.findNode(host)
+	if n == nil && len(im.cf.nodes) == maxNodes {
+		im.FailOversized("ha.cf", line, convert.SplitClusterRemedy, "the configuration has more than the %d nodes that picket supports", maxNodes)
+		return
+	}
 	if n == nil {
 		im.cf.nodes = append(im.cf.nodes, node{host: host, line: line})
 		return
@@ -55,14 +59,10 @@ func (im *importer) findNode(host string) *node {
 	return found
 }
 
-// nameNodes checks the number of nodes and assigns each node its name in picket.
+// nameNodes checks that there are nodes and assigns each node its name in picket.
 func (im *importer) nameNodes() {
 	if len(im.cf.nodes) == 0 && !im.Failed() {
 		im.Fail("ha.cf", 0, "add a 'node' line for each node", "the file does not define any nodes")
-	}
-	if len(im.cf.nodes) > maxNodes {
-		im.Fail("ha.cf", 0, "", "the configuration has %d nodes, but picket supports at most %d", len(im.cf.nodes), maxNodes)
-		return
 	}
 	var hosts []string
 	for _, n := range im.cf.nodes {

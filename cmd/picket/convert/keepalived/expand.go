@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
 // expander preprocesses the files of a node as keepalived does (lib/parser.c), and passes the resulting lines
@@ -16,7 +18,8 @@ type expander struct {
 	defs         map[string]definition
 	mentionedIDs []string // all IDs that appear in conditions
 	lineCount    int
-	limitReached bool // a limit was reached, so the remaining input was not read
+	byteCount    int
+	log          *convert.Log // receives the error for an exceeded limit
 }
 
 // configFile is a decoded configuration file.
@@ -33,9 +36,12 @@ var assignment = regexp.MustCompile(`^\$([A-Za-z_][A-Za-z0-9_]*)=[ \t]*(.*)$`)
 
 // expandFile expands all lines of f. depth is the current nesting depth, which maxDepth limits.
 func (r *expander) expandFile(f configFile, depth int) {
-	for i := 0; i < len(f.lines) && !r.limitReached; i++ {
+	for i := 0; i < len(f.lines); i++ {
 		at := position{f.name, i + 1}
 		s, more := stripComment(f.lines[i])
+		if !r.countBytes(at, 1+len(f.lines[i])-len(s)) { // expandLine counts the rest.
+			return
+		}
 		if s == "" {
 			continue
 		}
@@ -46,6 +52,7 @@ func (r *expander) expandFile(f configFile, depth int) {
 				var l string
 				l, more = stripComment(f.lines[i])
 				rest = append(rest, l)
+				r.byteCount += len(f.lines[i])
 			}
 		}
 		r.expandLine(at, s, rest, depth)
@@ -61,7 +68,7 @@ func (r *expander) applyNodeConditions(s string) (string, bool) {
 			return "", false
 		}
 		id, not := strings.CutPrefix(s[1:i], "^")
-		if !not && !containsFold(r.mentionedIDs, id) && id != "" {
+		if !not && len(r.mentionedIDs) <= maxNodeIDs && !containsFold(r.mentionedIDs, id) && id != "" {
 			r.mentionedIDs = append(r.mentionedIDs, id)
 		}
 		if strings.EqualFold(id, r.nodeID) == not {
@@ -74,12 +81,7 @@ func (r *expander) applyNodeConditions(s string) (string, bool) {
 
 // expandLine expands one line. If the line is a definition, rest holds its continuation lines.
 func (r *expander) expandLine(at position, s string, rest []string, depth int) {
-	if r.lineCount++; r.lineCount > maxLines || depth > maxDepth || len(s) > maxLineLength {
-		if !r.limitReached {
-			r.limitReached = true
-			r.addProblem(at, "remove any recursive definitions, or import the expanded file",
-				"definitions and sequences expand to more than %d lines, or to lines that are too long", maxLines)
-		}
+	if !r.countLine(at, s, depth) {
 		return
 	}
 	s, ok := r.applyNodeConditions(s)
@@ -124,6 +126,7 @@ func (r *expander) includeOrAddLine(at position, s string, depth int) {
 	word, pattern, _ := strings.Cut(strings.ReplaceAll(s, "\t", " "), " ")
 	if !isInclude(word) || pattern == "" {
 		r.tree.addLine(at, s)
+		r.checkTree(at)
 		return
 	}
 	for _, f := range r.include(at, strings.Trim(pattern, `" `)) {
@@ -203,7 +206,7 @@ func (r *expander) expandRepetition(at position, s string, depth int) {
 			}
 			r.defs[n] = definition{v}
 		}
-		if r.expandLine(at, rest, nil, depth+1); r.limitReached {
+		if r.expandLine(at, rest, nil, depth+1); r.log.IsOversized() {
 			return
 		}
 	}

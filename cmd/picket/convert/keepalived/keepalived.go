@@ -87,7 +87,9 @@ func Import(sources []Source, o Options) (convert.Result, error) {
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
-	im.addInferredNodes()
+	if im.addInferredNodes(); im.Failed() {
+		return convert.Result{}, im.Errors()
+	}
 	im.buildGroups()
 	im.audit()
 	for _, n := range im.nodes {

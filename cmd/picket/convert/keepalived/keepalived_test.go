@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 )
 
@@ -75,7 +76,7 @@ func TestStepsDisableProxy(t *testing.T) {
 // flattenEntries parses s for the node id, and returns the text of all entries in order, with braces around
 // blocks.
 func flattenEntries(id, s string) []string {
-	n := &node{source: Source{Path: "keepalived.conf"}, file: configFile{"", strings.Split(s, "\n")}}
+	n := &node{log: &convert.Log{}, source: Source{Path: "keepalived.conf"}, file: configFile{"", strings.Split(s, "\n")}}
 	n.parse(id)
 	var out []string
 	var walk func(list []*entry)
@@ -117,10 +118,10 @@ func TestSyntax(t *testing.T) {
 			t.Errorf("%q (-want +got):\n%s", in, d)
 		}
 	}
-	r := &expander{nodeID: "x", defs: map[string]definition{}}
+	r := &expander{log: &convert.Log{}, nodeID: "x", defs: map[string]definition{}}
 	r.expandFile(configFile{"", []string{"$A=$A $A", "$A", "~SEQ(N, 0, 2000000000) x"}}, 0)
-	if !r.limitReached || len(r.root.block) > maxLines {
-		t.Errorf("recursive definition and long sequence: got %d entries, limitReached = %v; want expansion to stop at the limit", len(r.root.block), r.limitReached)
+	if !r.log.IsOversized() || len(r.root.block) > maxLines {
+		t.Errorf("recursive definition and long sequence: got %d entries, oversized = %v; want expansion to stop at the limit", len(r.root.block), r.log.IsOversized())
 	}
 }
 

@@ -48,10 +48,13 @@ func (im *importer) groupInstancesIntoServices() {
 			s.instances[n] = i
 		}
 	}
-	im.unifySyncGroups()
 	if len(im.services) > maxGroups {
-		im.Fail("", 0, "", "the configuration has %d instances, but picket supports at most %d groups", len(im.services), maxGroups)
+		at := im.services[maxGroups].firstInstance(im.nodes).at
+		im.FailOversized(at.file, at.line, convert.SplitClusterRemedy,
+			"the configuration has %d instances, but picket supports at most %d groups", len(im.services), maxGroups)
+		return
 	}
+	im.unifySyncGroups()
 	if len(im.services) == 0 {
 		im.noteLost(allNodes, "import the file that defines the instances, together with its included files, or add "+
 			"groups to the cluster configuration",
@@ -62,12 +65,16 @@ func (im *importer) groupInstancesIntoServices() {
 // unifySyncGroups assigns the same sync group to all services that any node keeps together.
 func (im *importer) unifySyncGroups() {
 	for _, n := range im.nodes {
+		groupOf := map[*instance]*syncGroup{}
+		for _, i := range n.instances {
+			groupOf[i] = n.syncGroupOf(i)
+		}
 		for _, y := range n.syncGroups {
 			one := y
 			joined := map[*syncGroup]bool{}
 			var members []*service
 			for _, s := range im.services {
-				if i := s.instances[n]; i != nil && n.syncGroupOf(i) == y {
+				if i := s.instances[n]; i != nil && groupOf[i] == y {
 					members = append(members, s)
 					if s.sync != nil {
 						one, joined[s.sync] = s.sync, true

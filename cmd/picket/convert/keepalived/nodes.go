@@ -13,13 +13,14 @@ import (
 
 // node is a machine together with its keepalived configuration.
 type node struct {
-	host   string // host name in the original configuration
-	name   string // node name in picket
-	source Source
-	file   configFile
-	parsed *expander
-	syntax convert.Syntax
-	log    *convert.Log // used to decode included files
+	host     string // host name in the original configuration
+	name     string // node name in picket
+	source   Source
+	file     configFile
+	parsed   *expander
+	syntax   convert.Syntax
+	log      *convert.Log          // used to decode included files
+	included map[string]configFile // the included files that have been decoded
 
 	nic        string // default_interface, or else Options.Interface
 	nicEntry   *entry
@@ -28,16 +29,23 @@ type node struct {
 	checks     []*check
 	lvsBlocks  []*entry
 	scriptUser []string // the user and the optional group of script_user
+
+	// checkIndex holds the first indexedChecks elements of checks.
+	checkIndex    map[trackedObject]*check
+	indexedChecks int
 }
 
 // findCheck returns the node's definition of the check for s, or nil.
 func (n *node) findCheck(s trackedObject) *check {
-	for _, c := range n.checks {
-		if c.trackedObject == s {
-			return c
+	if n.checkIndex == nil {
+		n.checkIndex = map[trackedObject]*check{}
+	}
+	for ; n.indexedChecks < len(n.checks); n.indexedChecks++ {
+		if c := n.checks[n.indexedChecks]; n.checkIndex[c.trackedObject] == nil {
+			n.checkIndex[c.trackedObject] = c
 		}
 	}
-	return nil
+	return n.checkIndex[s]
 }
 
 // syncGroupOf returns the sync group of an instance, or nil. If several sync groups list the instance,
@@ -53,7 +61,7 @@ func (n *node) syncGroupOf(i *instance) *syncGroup {
 
 // parse parses the node's file as keepalived does when it is started with '-i ID'.
 func (n *node) parse(id string) {
-	n.parsed = &expander{nodeID: id, defs: map[string]definition{"_INSTANCE": {id}, "_PWD": {"/etc/keepalived"}}}
+	n.parsed = &expander{nodeID: id, log: n.log, defs: map[string]definition{"_INSTANCE": {id}, "_PWD": {"/etc/keepalived"}}}
 	n.parsed.include = n.readIncludes
 	n.parsed.expandFile(n.file, 0)
 }
@@ -64,10 +72,12 @@ func (n *node) readIncludes(at position, pattern string) []configFile {
 	names := n.source.matchIncludes(pattern)
 	var out []configFile
 	for _, name := range names {
-		base := path.Base(name)
-		if file, ok := n.log.ReadConfig(printable(base), base, n.source.Beside[name], n.syntax); ok {
-			out = append(out, configFile{printable(base), file.Lines})
+		if _, ok := n.included[name]; !ok && !n.log.IsOversized() {
+			base := path.Base(name)
+			file, _ := n.log.ReadConfig(printable(base), base, n.source.Beside[name], n.syntax)
+			n.included[name] = configFile{printable(base), file.Lines}
 		}
+		out = append(out, n.included[name])
 	}
 	if len(names) == 0 {
 		n.parsed.addLoss(at, "copy it to the same relative location next to "+printable(path.Base(n.source.Path))+
@@ -79,8 +89,9 @@ func (n *node) readIncludes(at position, pattern string) []configFile {
 
 // matchIncludes returns the sorted names of the files in Beside that match an include pattern.
 func (s Source) matchIncludes(pattern string) (names []string) {
+	pattern = relativePath(pattern)
 	for name := range s.Beside {
-		if ok, _ := path.Match(relativePath(pattern), name); ok {
+		if ok, _ := path.Match(pattern, name); ok {
 			names = append(names, name)
 		}
 	}
@@ -114,16 +125,26 @@ var (
 	absolutePath     = regexp.MustCompile(`(?m)(?:^|[\s"'=;&|(])(/[\w./-]*\w)`)
 )
 
+// findInLines returns the submatches of re in the lines of text. To save time, it skips the lines that lack hint.
+func findInLines(re *regexp.Regexp, text, hint string) (out [][]string) {
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, hint) {
+			out = append(out, re.FindAllStringSubmatch(line, -1)...)
+		}
+	}
+	return out
+}
+
 // ReferencedFiles returns the files that a configuration or script includes or calls, as glob patterns relative
 // to the directory of keepalived.conf.
 func ReferencedFiles(b []byte) []string {
 	file, _ := new(convert.Log).ExtractConfigText("", confName, b)
 	s := strings.Join(file.Lines, "\n")
 	var out []string
-	for _, m := range includeDirective.FindAllStringSubmatch(s, -1) {
+	for _, m := range findInLines(includeDirective, s, "include") {
 		out = append(out, relativePath(m[1]))
 	}
-	for _, m := range absolutePath.FindAllStringSubmatch(s, -1) {
+	for _, m := range findInLines(absolutePath, s, "/") {
 		out = append(out, relativePath(m[1]), path.Base(m[1]))
 	}
 	slices.Sort(out)
@@ -183,12 +204,16 @@ func (im *importer) addInferredNodes() {
 	im.singleFile = true
 	n := im.nodes[0]
 	var peers []netip.Addr
+	seen := map[netip.Addr]bool{}
 	for _, i := range n.instances {
 		for _, p := range i.peers {
-			if !slices.Contains(peers, p) && p != i.src {
-				peers = append(peers, p)
+			if !seen[p] && p != i.src {
+				peers, seen[p] = append(peers, p), true
 			}
 		}
+	}
+	if !im.checkNodeCount(printable(n.source.Path), 1+len(peers)) {
+		return
 	}
 	for i := range max(len(peers), 1) {
 		o := &node{name: fmt.Sprintf("node%d", i+2)}

@@ -90,10 +90,6 @@ type syncGroup struct {
 // parseNode reports the syntax problems in a node's file and interprets its top-level entries.
 func (im *importer) parseNode(n *node) {
 	for _, o := range n.parsed.problems {
-		if n.parsed.limitReached && o == n.parsed.problems[len(n.parsed.problems)-1] {
-			im.fail(o.at, o.fix, "%s", o.text)
-			return
-		}
 		if o.lost {
 			im.noteLost(o.at, o.fix, "%s", o.text)
 		} else {

@@ -5,12 +5,14 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
-	"github.com/picket-ha/picket/consensus/state"
 )
 
 // loadSources parses the sources into entries and creates their nodes. A single file with '@NODE' conditions
 // serves as the file of every node that it names.
 func (im *importer) loadSources(sources []Source) {
+	if !im.checkNodeCount("", len(sources)) {
+		return
+	}
 	names, guessed := nodeNames(sources, im.opts.Host)
 	for i, s := range sources {
 		if guessed {
@@ -23,8 +25,9 @@ func (im *importer) loadSources(sources []Source) {
 		}
 		im.Files = append(im.Files, label)
 		if len(s.Text) > MaxFile {
-			im.Fail(label, 0, "", "%s is larger than %d bytes", printable(s.Path), MaxFile)
-			continue
+			im.FailOversized(label, 0, "check that it is the right file, or move parts of it into included files",
+				"%s is larger than %d bytes", printable(s.Path), MaxFile)
+			return
 		}
 		syntax := s.syntax()
 		file, ok := im.ReadConfig(label, confName, s.Text, syntax)
@@ -33,24 +36,31 @@ func (im *importer) loadSources(sources []Source) {
 		}
 		s.analyzed = map[string]bool{}
 		n := &node{host: names[i], source: s, file: configFile{label, file.Lines}, syntax: syntax, log: &im.Log, nic: im.opts.Interface}
-		n.parse(n.host)
+		n.included = map[string]configFile{}
+		if n.parse(n.host); im.IsOversized() {
+			return
+		}
 		if len(n.parsed.root.block)+len(n.parsed.mentionedIDs)+len(n.parsed.problems) == 0 {
 			im.Fail(label, 0, "specify the node's keepalived.conf",
 				"%s contains no configuration", printable(path.Base(s.Path)))
 		}
 		if ids := n.parsed.mentionedIDs; len(ids) > 1 && len(sources) == 1 && !containsFold(ids, n.host) {
+			if !im.checkNodeCount(printable(s.Path), len(ids)) {
+				return
+			}
 			for _, id := range ids {
 				m := *n
 				m.host = id
 				m.parse(id)
+				im.checkObjectCounts(&m)
 				im.nodes = append(im.nodes, &m)
 			}
 			continue
 		}
+		if im.checkObjectCounts(n); im.IsOversized() {
+			return
+		}
 		im.nodes = append(im.nodes, n)
-	}
-	if len(im.nodes) > state.MaxNodes {
-		im.Fail("", 0, "", "the configuration has %d nodes, but picket supports at most %d", len(im.nodes), state.MaxNodes)
 	}
 	var hosts []string
 	for _, n := range im.nodes {

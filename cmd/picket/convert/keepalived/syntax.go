@@ -7,14 +7,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 )
 
-// Limits on the expanded configuration. They are needed because a definition can be used, and a sequence
-// repeated, thousands of times.
-const (
-	maxLines      = 50000 // per node, after expansion
-	maxLineLength = 16 << 10
-	maxDepth      = 24 // nesting of definitions, sequences and included files
-)
-
 // position identifies a line of a file.
 type position struct {
 	file string
@@ -57,10 +49,11 @@ func (e *entry) children(key string) []*entry {
 // tree assembles lines into nested blocks, as keepalived's read_line does (lib/parser.c). A brace outside
 // double quotes ends an entry wherever it appears. Single quotes have no special meaning.
 type tree struct {
-	root     entry
-	stack    []*entry // open blocks, excluding the root
-	last     *entry   // the entry whose block the next '{' opens
-	problems []syntaxProblem
+	root      entry
+	stack     []*entry // open blocks, excluding the root
+	last      *entry   // the entry whose block the next '{' opens
+	problems  []syntaxProblem
+	wordCount int // words and braces so far
 }
 
 // syntaxProblem is text that keepalived interprets differently from what its author probably intended.
@@ -78,7 +71,10 @@ func (t *tree) top() *entry {
 }
 
 func (t *tree) addProblem(at position, fix, format string, args ...any) {
-	t.problems = append(t.problems, syntaxProblem{at: at, text: fmt.Sprintf(format, args...), fix: fix})
+	p := syntaxProblem{at: at, text: fmt.Sprintf(format, args...), fix: fix}
+	if n := len(t.problems); n == 0 || t.problems[n-1] != p {
+		t.problems = append(t.problems, p)
+	}
 }
 
 // addLoss records a syntax problem that left part of the configuration unread.
@@ -102,6 +98,7 @@ func (t *tree) addLine(at position, s string) {
 				t.closeBlock(at)
 			}
 			s = s[1:]
+			t.wordCount++
 		default:
 			t.addEntry(at, s[:i])
 			s = s[i:]
@@ -129,6 +126,7 @@ func (t *tree) addEntry(at position, s string) {
 	if len(list) == 0 {
 		return
 	}
+	t.wordCount += len(list)
 	e := &entry{at: at, text: s, words: list, usage: words.New(list)}
 	top := t.top()
 	top.block = append(top.block, e)

@@ -47,10 +47,11 @@ func (t groupTrack) resolveCheck() *check {
 // tracks returns the tracks of a group, with one entry for each tracked object.
 func (g *group) tracks() []groupTrack {
 	var out []groupTrack
+	seen := map[trackedObject]bool{}
 	add := func(n *node, s *service, list []track) {
 		for _, t := range list {
-			if !slices.ContainsFunc(out, func(o groupTrack) bool { return o.trackedObject == t.trackedObject }) {
-				out = append(out, groupTrack{t, n, s})
+			if !seen[t.trackedObject] {
+				out, seen[t.trackedObject] = append(out, groupTrack{t, n, s}), true
 			}
 		}
 	}
@@ -93,6 +94,7 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers []co
 	var units []string
 	watched := im.hasVirtualServer(g)
 	im.reportWeights(g)
+	proxy, tracked := im.firstStartedProxy(g), g.trackedChecks()
 	for _, t := range g.tracks() {
 		c := t.resolveCheck()
 		if c == nil {
@@ -136,12 +138,12 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers []co
 			im.noteDropped(c.at, "", "%s runs the same command as another check, so it is imported only once", printable(c.name))
 		default:
 			done[c.effectiveCommand()] = true
-			im.reportKeptCheckDifferences(g, t)
+			im.reportKeptCheckDifferences(g, t, tracked)
 			if r, ok := im.convertPatroniCheck(c); ok {
 				g.resources = append(g.resources, r)
 				continue
 			}
-			im.auditTotalFailure(t, c, im.convertCheck(g, t.node, c, im.describeCheckDependency(g, c, effects)))
+			im.auditTotalFailure(t, c, im.convertCheck(g, t.node, c, im.describeCheckDependency(g, c, effects, proxy)))
 		}
 	}
 	im.auditNotifyEffects(g, effects, units)
@@ -170,7 +172,7 @@ func (g *group) usesNIC(nic string) bool {
 
 // describeCheckDependency describes the part of the group that the check may depend on, or returns "" if there is none.
 // If such a check ran before its dependency started, it could never succeed on the node that takes over.
-func (im *importer) describeCheckDependency(g *group, c *check, effects notifyEffects) string {
+func (im *importer) describeCheckDependency(g *group, c *check, effects notifyEffects, proxy string) string {
 	if effects.mayBeRequiredBy(c) {
 		return "a service that the notify programs start"
 	}
@@ -181,9 +183,17 @@ func (im *importer) describeCheckDependency(g *group, c *check, effects notifyEf
 			}
 		}
 	}
+	if proxy != "" && c.kind == "script" && c.mayTestService() {
+		return proxy + ", which the group starts"
+	}
+	return ""
+}
+
+// firstStartedProxy returns the unit of the first proxy that the group starts, or "".
+func (im *importer) firstStartedProxy(g *group) string {
 	for _, t := range g.tracks() {
-		if p := t.resolveCheck(); p != nil && p.proxyUnit() != "" && !im.runsEverywhere[p.proxyUnit()] && c.kind == "script" && c.mayTestService() {
-			return p.proxyUnit() + ", which the group starts"
+		if p := t.resolveCheck(); p != nil && p.proxyUnit() != "" && !im.runsEverywhere[p.proxyUnit()] {
+			return p.proxyUnit()
 		}
 	}
 	return ""
@@ -198,25 +208,36 @@ func (c *check) effectiveCommand() string {
 	return c.command
 }
 
-// reportKeptCheckDifferences reports the nodes on which a check that is imported as a command was missing or different. A
-// group runs the same check on every node.
-func (im *importer) reportKeptCheckDifferences(g *group, t groupTrack) {
-	command := t.resolveCheck().effectiveCommand()
+// nodeChecks holds the checks that the instances of a group track on one node, and their effective commands.
+type nodeChecks struct {
+	byObject map[trackedObject]*check
+	commands map[string]bool
+}
+
+func (g *group) trackedChecks() map[*node]nodeChecks {
+	out := map[*node]nodeChecks{}
 	for _, n := range g.nodes {
-		var all []track
+		out[n] = nodeChecks{map[trackedObject]*check{}, map[string]bool{}}
 		for _, s := range g.services {
-			if i := s.instances[n]; i != nil {
-				all = append(all, n.tracksOf(i)...)
+			if s.instances[n] == nil {
+				continue
+			}
+			for _, t := range n.tracksOf(s.instances[n]) {
+				if c := (groupTrack{track: t, node: n}).resolveCheck(); c != nil {
+					out[n].byObject[t.trackedObject], out[n].commands[c.effectiveCommand()] = c, true
+				}
 			}
 		}
-		var other *check
-		same := slices.ContainsFunc(all, func(o track) bool {
-			c := groupTrack{track: o, node: n}.resolveCheck()
-			if o.trackedObject == t.trackedObject {
-				other = c
-			}
-			return c != nil && c.effectiveCommand() == command
-		})
+	}
+	return out
+}
+
+// reportKeptCheckDifferences reports the nodes on which a check that is imported as a command was missing or different. A
+// group runs the same check on every node.
+func (im *importer) reportKeptCheckDifferences(g *group, t groupTrack, tracked map[*node]nodeChecks) {
+	command := t.resolveCheck().effectiveCommand()
+	for _, n := range g.nodes {
+		same, other := tracked[n].commands[command], tracked[n].byObject[t.trackedObject]
 		switch i := t.service.instances[n]; {
 		case same || i == nil:
 		case other != nil:
@@ -239,7 +260,7 @@ func (im *importer) reportKeptCheckDifferences(g *group, t groupTrack) {
 func (im *importer) reportReplacedCheckDifferences(g *group, t groupTrack, same func(*check) bool) {
 	for _, n := range g.nodes {
 		i := t.service.instances[n]
-		if i == nil {
+		if i == nil || n == t.node {
 			continue
 		}
 		if !slices.ContainsFunc(n.tracksOf(i), func(o track) bool {

@@ -28,7 +28,7 @@ func (s Source) syntax() convert.Syntax {
 				defined[name] = true
 			}
 		}
-		for _, m := range includeDirective.FindAllStringSubmatch(text, -1) {
+		for _, m := range findInLines(includeDirective, text, "include") {
 			mayLackDefinitions = mayLackDefinitions || len(s.matchIncludes(m[1])) == 0
 		}
 	}

@@ -46,6 +46,7 @@ type droppedSettings struct {
 	at       position
 	why      string
 	settings []string
+	isListed map[string]bool
 }
 
 // reportDroppedEntry reports a setting that has no equivalent.
@@ -57,22 +58,35 @@ func (im *importer) reportDroppedEntry(e *entry, why string) {
 	e.take(1)
 	i := slices.IndexFunc(im.droppedByReason, func(d *droppedSettings) bool { return d.why == why })
 	if i < 0 {
-		i, im.droppedByReason = len(im.droppedByReason), append(im.droppedByReason, &droppedSettings{at: e.at, why: why})
+		i, im.droppedByReason = len(im.droppedByReason), append(im.droppedByReason, &droppedSettings{at: e.at, why: why, isListed: map[string]bool{}})
 	}
-	if d, text := im.droppedByReason[i], "'"+e.String()+"'"; !slices.Contains(d.settings, text) {
-		d.settings = append(d.settings, text)
+	if d, text := im.droppedByReason[i], "'"+e.String()+"'"; !d.isListed[text] {
+		d.settings, d.isListed[text] = append(d.settings, text), true
 	}
 }
 
 // lastWins lists the keywords of which keepalived uses the last occurrence in a block.
 var lastWins = strings.Fields(`state interface priority virtual_router_id advert_int default_interface auth_type auth_pass script`)
 
+// overriddenEntries returns the entries of e's block that are followed by a different line with the same keyword from
+// lastWins.
+func (e *entry) overriddenEntries() map[*entry]bool {
+	out, next := map[*entry]bool{}, map[string]*entry{}
+	for _, b := range slices.Backward(e.block) {
+		if slices.Contains(lastWins, b.key()) {
+			o := next[b.key()]
+			out[b], next[b.key()] = o != nil && (o.text != b.text || out[o]), b
+		}
+	}
+	return out
+}
+
 // reportUnused reports every word in a block that was neither translated nor reported.
 func (im *importer) reportUnused(block *entry, secret bool) {
 	const fix = "check that the cluster configuration does what you intend"
 	const why = "it is invalid, has no equivalent here, or differs between nodes"
-	for i, e := range block.block {
-		overrides := func(o *entry) bool { return o.key() == e.key() && o.text != e.text }
+	isOverridden := block.overriddenEntries()
+	for _, e := range block.block {
 		unused := e.usage.Unused()
 		switch {
 		case e.discarded:
@@ -83,7 +97,7 @@ func (im *importer) reportUnused(block *entry, secret bool) {
 		case !e.usage.IsTaken(0):
 			im.noteDropped(e.at, fix, "'%s' in '%s' was not imported", e, printable(strings.Join(block.words, " ")))
 			continue
-		case slices.Contains(lastWins, e.key()) && slices.ContainsFunc(block.block[i+1:], overrides):
+		case isOverridden[e]:
 			im.noteDropped(e.at, "", "'%s' is overridden by a later line of '%s'", e, printable(strings.Join(block.words, " ")))
 		case len(unused) == 0:
 		case secret || secretKeyword.MatchString(e.key()) || programKeyword.MatchString(e.key()):

@@ -40,6 +40,7 @@ type resource struct {
 	params, meta, utilization pairs
 	ops                       []op
 	members                   []*resource
+	leaves                    []*resource // see primitives
 	parent                    *resource
 	container                 string // container runtime and image of a bundle
 
@@ -61,17 +62,9 @@ type op struct {
 	pairs pairs
 }
 
-// primitives returns the primitives that r contains, or r itself if it is a primitive.
-func (r *resource) primitives() []*resource {
-	if r.kind == "primitive" {
-		return []*resource{r}
-	}
-	var out []*resource
-	for _, m := range r.members {
-		out = append(out, m.primitives()...)
-	}
-	return out
-}
+// primitives returns the primitives that r contains, or r itself if it is a primitive. The caller must not modify
+// the result.
+func (r *resource) primitives() []*resource { return slices.Clip(r.leaves) }
 
 // root returns the top-level resource that contains r, which may be r itself.
 func (r *resource) root() *resource {
@@ -326,7 +319,7 @@ func (im *importer) readResource(e *elem, parent *resource) *resource {
 				continue
 			}
 			if m := im.readResource(k, r); m != nil {
-				r.members = append(r.members, m)
+				r.members, r.leaves = append(r.members, m), append(r.leaves, m.leaves...)
 			}
 		case "docker", "podman", "rkt":
 			k.read = r.kind == "bundle"
@@ -346,7 +339,7 @@ func (im *importer) readResource(e *elem, parent *resource) *resource {
 	// Sort the parameters, because the tools print them in different orders.
 	slices.SortStableFunc(r.params, func(a, b nameValue) int { return strings.Compare(a.name, b.name) })
 	if r.kind == "primitive" {
-		im.primitives = append(im.primitives, r)
+		im.primitives, r.leaves = append(im.primitives, r), []*resource{r}
 	}
 	return r
 }

@@ -114,14 +114,20 @@ func (r *resource) hasDisposition(f disposition) bool {
 // uncloneSingleNodeClones turns a clone into a regular resource if a mandatory colocation ties it to a resource
 // that runs on only one node.
 func (im *importer) uncloneSingleNodeClones() {
+	colocations := map[*resource][]*relation{}
+	for _, r := range im.relations {
+		if r.source != nil && r.kind == relWith && r.required {
+			colocations[r.a.root()] = append(colocations[r.a.root()], r)
+		}
+	}
+	sorted := im.sortedResources()
 	for changed := true; changed; {
 		changed = false
-		for _, c := range im.sortedResources() {
+		for _, c := range sorted {
 			bound := func(r *relation) bool {
-				return r.source != nil && r.kind == relWith && r.required && r.a.root() == c && r.b.hasDisposition(dispSingle) &&
-					(r.promoted || !r.b.root().isPromotable())
+				return r.b.hasDisposition(dispSingle) && (r.promoted || !r.b.root().isPromotable())
 			}
-			if !c.hasDisposition(dispClone) || !slices.ContainsFunc(im.relations, bound) {
+			if !c.hasDisposition(dispClone) || !slices.ContainsFunc(colocations[c], bound) {
 				continue
 			}
 			for _, p := range c.primitives() {

@@ -15,6 +15,14 @@ var crmPrompt = regexp.MustCompile(
 	`^\s*(\S*[#$]\s+)?(sudo\s+)?(crm\s*\(live[^)]*\)\s*\S*[#>]\s*)?(crm\s+(-F\s+)?configure\s+)?(configure\s+)?`,
 )
 
+// findCRMPrompt returns the start of line that crmPrompt matches.
+func findCRMPrompt(line string) string {
+	if !containsAny(line, "#", "$", "sudo", "crm", "configure") {
+		return line[:len(line)-len(strings.TrimLeft(line, " \t\n\f\r"))]
+	}
+	return crmPrompt.FindString(line)
+}
+
 // rootPromptCommand matches a crm command after root's '#' prompt, which would otherwise look like a comment.
 var rootPromptCommand = regexp.MustCompile(`^\s*#\s+crm\s+configure\s`)
 
@@ -307,7 +315,7 @@ func (p *crmParser) parseBlocks(e *elem) {
 		}
 		return open
 	}
-	for len(p.words) > 0 {
+	for len(p.words) > 0 && len(ops.children) <= maxSettings && (open == nil || len(open.children) <= maxSettings) { // checkTree refuses more.
 		w := p.next()
 		lower := strings.ToLower(w)
 		switch {

@@ -13,7 +13,8 @@ var flattenedText = regexp.MustCompile(`\s\\\s|\s(primitive \S+ \S+|(location|co
 // splitStatements returns the words of each statement in text. There is more than one statement only if the
 // text matches flattenedText.
 func splitStatements(text string) (out [][]string) {
-	several := flattenedText.MatchString(text) && !strings.HasPrefix(text, "bundle ")
+	_, rest, _ := strings.Cut(text, " ")
+	several := containsAny(rest, `\`, "primitive ", "location ", "order ") && flattenedText.MatchString(text) && !strings.HasPrefix(text, "bundle ")
 	for i, w := range splitWords(strings.ReplaceAll(text, ` \ `, " ")) {
 		if i == 0 || several && len(out[len(out)-1]) > 1 && slices.Contains(statementStarters, w) {
 			out = append(out, nil)
@@ -37,7 +38,7 @@ func joinStatement(lines []string, first int) (text string, last int, broken boo
 			}
 			continue
 		}
-		if cut := crmPrompt.FindString(l); len(parts) == 0 && cut != l {
+		if cut := findCRMPrompt(l); len(parts) == 0 && cut != l {
 			l = l[len(cut):]
 		}
 		if len(parts) > 0 { // remove the continuation prompt
@@ -59,7 +60,7 @@ func joinStatement(lines []string, first int) (text string, last int, broken boo
 		}
 		next := lines[last+1+gap]
 		own := startsStatement(next, lines[first]) ||
-			gap > 0 && (slices.Contains(crmKeywords, strings.Fields(next)[0]) || crmPrompt.FindString(strings.TrimSpace(next)) != "")
+			gap > 0 && (slices.Contains(crmKeywords, strings.Fields(next)[0]) || findCRMPrompt(strings.TrimSpace(next)) != "")
 		if own || !more && !isContinuation(next) && !(open && hasOddQuotes(next)) {
 			break
 		}
@@ -73,7 +74,7 @@ func joinStatement(lines []string, first int) (text string, last int, broken boo
 var nonDelimitingQuote = regexp.MustCompile(`\\.|='[^']*'`)
 
 func hasOddQuotes(line string) bool {
-	return strings.Count(nonDelimitingQuote.ReplaceAllString(line, ""), `"`)%2 == 1
+	return strings.Contains(line, `"`) && strings.Count(nonDelimitingQuote.ReplaceAllString(line, ""), `"`)%2 == 1
 }
 
 // builtinAttr matches Pacemaker's built-in node attributes, such as #uname, which look like comments.

@@ -51,7 +51,7 @@ type relation struct {
 type constraint struct {
 	e         *elem
 	relations []*relation
-	// missing lists the resource names in the constraint that the input does not define.
+	// missing starts with the first resource name in the constraint that the input does not define.
 	missing []string
 }
 
@@ -75,9 +75,6 @@ func parseScore(s string) int {
 	return min(max(n, -infinity), infinity)
 }
 
-// maxRelations limits the size of the graph, because sets and tags multiply the number of relations.
-const maxRelations = 50_000
-
 // buildGraph creates the relations of all groups and constraints. It sorts them, because the tools print
 // constraints in different orders and with different IDs.
 func (im *importer) buildGraph() {
@@ -100,10 +97,9 @@ func (im *importer) buildGraph() {
 				im.addRelation(relation{kind: relTicket, a: r, source: c, mandatory: true, detail: c.e.take("ticket")})
 			}
 		}
-	}
-	if len(im.relations) >= maxRelations {
-		im.fail(0, "import the cluster in parts", "the constraints expand to more than %d relations between resources",
-			maxRelations)
+		if im.IsOversized() {
+			return
+		}
 	}
 	id := func(r *resource) string {
 		if r == nil {
@@ -117,7 +113,11 @@ func (im *importer) buildGraph() {
 }
 
 func (im *importer) addRelation(r relation) {
-	if len(im.relations) >= maxRelations {
+	line := r.a.line
+	if r.source != nil {
+		line = r.source.e.line
+	}
+	if !im.checkRelationCount(len(im.relations)+1, line) {
 		return
 	}
 	im.relations = append(im.relations, &r)
@@ -150,9 +150,12 @@ func (im *importer) resolveName(c *constraint, id string) (out []*resource) {
 		names = []string{id}
 	}
 	for _, name := range names {
+		if !im.checkRelationCount(len(out), c.e.line) {
+			return nil
+		}
 		switch r := im.byID[name]; {
 		case r == nil:
-			if !slices.Contains(c.missing, name) {
+			if len(c.missing) == 0 {
 				c.missing = append(c.missing, name)
 			}
 		case r.kind == "template":
@@ -193,11 +196,16 @@ func (s resourceSet) lastResources() []*resource {
 }
 
 func (im *importer) readSets(c *constraint) (out []resourceSet) {
+	total := 0
 	for _, k := range c.e.takeChildren("resource_set") {
 		s := resourceSet{attrs: k.attrs, sequential: !isSetAndNotTrue(k.attrs.takeIf(isBoolean, "sequential"))}
 		for _, ref := range k.takeChildren("resource_ref") {
 			s.refs = append(s.refs, im.resolveName(c, ref.get("id"))...)
+			if !im.checkRelationCount(total+len(s.refs), c.e.line) {
+				return nil
+			}
 		}
+		total += len(s.refs)
 		out = append(out, s)
 	}
 	return out
@@ -254,12 +262,15 @@ func (im *importer) addColocationRelations(c *constraint) {
 	for i, s := range all {
 		if i > 0 {
 			for _, a := range all[i-1].firstResources() {
+				if im.IsOversized() {
+					return
+				}
 				for _, b := range s.lastResources() {
 					im.addColocation(c, a, b, all[i-1], s, im.takeScore(c.e.attrs, reasonWeakConstraints))
 				}
 			}
 		}
-		for k := 1; s.sequential && k < len(s.refs); k++ {
+		for k := 1; s.sequential && k < len(s.refs) && !im.IsOversized(); k++ {
 			n := im.takeScore(slices.Concat(s.attrs, c.e.attrs), reasonWeakConstraints)
 			switch ordering := s.attrs.takeIf(oneOf("group", "listed"), "ordering"); {
 			case n < 0:
@@ -330,6 +341,9 @@ func (im *importer) addOrderRelations(c *constraint) {
 				oneOf, firsts = before.refs, before.refs
 			}
 			for _, first := range firsts {
+				if im.IsOversized() {
+					return
+				}
 				for _, then := range s.firstResources() {
 					im.addOrder(relation{a: then, b: first, source: c, oneOf: oneOf}, before, s, c.e.attrs)
 				}

@@ -11,10 +11,35 @@ import (
 // The following functions select the edges between units that a graph traversal follows.
 
 func colocationEdges(u *unit) []*unit { return u.with }
-func afterEdges(u *unit) []*unit      { return u.after }
 func cloneEdges(u *unit) []*unit      { return u.clones }
-func waitEdges(u *unit) []*unit       { return slices.Concat(u.with, u.after) }
-func allEdges(u *unit) []*unit        { return slices.Concat(u.with, u.after, u.apart) }
+
+// unitPaths records which units reach each other through 'with', through 'after', through either of the two
+// (waits), and through any key including 'apart'.
+type unitPaths struct{ with, after, waits, all closure[*unit] }
+
+// newUnitPaths returns the paths that the current keys of the units form.
+func newUnitPaths(units []*unit) unitPaths {
+	p := unitPaths{newClosure(units), newClosure(units), newClosure(units), newClosure(units)}
+	for _, u := range units {
+		for _, o := range u.with {
+			p.addWait(p.with, u, o)
+		}
+		for _, o := range u.after {
+			p.addWait(p.after, u, o)
+		}
+		for _, o := range u.apart {
+			p.all.addEdge(u, o)
+		}
+	}
+	return p
+}
+
+// addWait records that u waits for o. key is p.with or p.after.
+func (p unitPaths) addWait(key closure[*unit], u, o *unit) {
+	key.addEdge(u, o)
+	p.waits.addEdge(u, o)
+	p.all.addEdge(u, o)
+}
 
 // reachableFrom returns from, followed by all vertices that can be reached from it, in breadth-first order.
 func reachableFrom[T comparable](from T, edges func(T) []T) []T {
@@ -31,20 +56,14 @@ func reachableFrom[T comparable](from T, edges func(T) []T) []T {
 
 func (u *unit) reachable(edges func(*unit) []*unit) []*unit { return reachableFrom(u, edges) }
 
-func (u *unit) reaches(o *unit, edges func(*unit) []*unit) bool {
-	return slices.Contains(u.reachable(edges), o)
-}
-
 // colocationRoots returns the units at the ends of u's 'with' chains, which determine the node of u. A unit without
 // 'with' is its own anchor.
 func (u *unit) colocationRoots() []*unit {
 	return slices.DeleteFunc(u.reachable(colocationEdges), func(o *unit) bool { return len(o.with) > 0 })
 }
 
-// isColocatedWith reports whether u and o are on the same node whenever both run.
-func (u *unit) isColocatedWith(o *unit) bool {
-	return slices.ContainsFunc(u.reachable(colocationEdges), func(l *unit) bool { return o.reaches(l, colocationEdges) })
-}
+// areColocated reports whether u and o are on the same node whenever both run.
+func (im *importer) areColocated(u, o *unit) bool { return im.paths.with.meet(u, o) }
 
 // link is a relation applied to the units that contain its resources.
 type link struct {
@@ -62,9 +81,13 @@ func (im *importer) mandatoryNonCloneLinks(k relationKind) []link {
 // on all of the unit's nodes. A colocation already guarantees that, but an order constraint was satisfied by an
 // instance on any node.
 func (im *importer) recordRequiredClones() {
+	requires := newClosure(im.units)
 	for _, l := range slices.Concat(im.mandatoryLinks(relWith), im.mandatoryLinks(relAfter)) {
-		nodes := im.preferredNodes(l.a)
-		if l.required && l.b.isCloned() && len(commonNodes(nodes, im.preferredNodes(l.b))) == len(nodes) && !l.b.reaches(l.a, cloneEdges) {
+		if !l.required || !l.b.isCloned() || requires.reaches(l.b, l.a) {
+			continue
+		}
+		if nodes := im.preferredNodes(l.a); len(commonNodes(nodes, im.preferredNodes(l.b))) == len(nodes) {
+			requires.addEdge(l.a, l.b)
 			l.a.clones = append(l.a.clones, l.b)
 		}
 	}
@@ -96,10 +119,18 @@ func (im *importer) mandatoryLinks(k relationKind) (out []link) {
 // its 'with'. Orders are therefore added first, and a colocation that conflicts with them is reversed. A
 // started unit never waits for one that is not started.
 func (im *importer) deriveUnitConstraints() {
+	im.paths = newUnitPaths(im.units)
+	var confined []confinedUnit
+	for _, u := range im.units {
+		if nodes := im.preferredNodes(u); len(nodes) < len(im.nodes) {
+			confined = append(confined, confinedUnit{u, nodes})
+		}
+	}
 	for _, needs := range []bool{true, false} {
 		for _, l := range im.mandatoryNonCloneLinks(relAfter) {
-			if l.required == needs && l.a.mayWaitFor(l.b) && !slices.Contains(l.a.after, l.b) {
+			if l.required == needs && im.mayWaitFor(l.a, l.b) && !slices.Contains(l.a.after, l.b) {
 				l.a.after = append(l.a.after, l.b)
+				im.paths.addWait(im.paths.after, l.a, l.b)
 			}
 		}
 	}
@@ -108,46 +139,58 @@ func (im *importer) deriveUnitConstraints() {
 		if top <= rankMount && top < slices.MinFunc(l.b.members, byRank).startRank() {
 			l.a, l.b = l.b, l.a // storage must not wait for a service that may use it
 		}
-		im.colocateUnits(l.a, l.b)
+		im.colocateUnits(l.a, l.b, confined)
 	}
 	for _, u := range im.units { // colocate a unit's anchors, which would otherwise be placed independently
 		for i, all := 1, u.colocationRoots(); i < len(all); i++ {
 			if all[i].state == u.state && all[0].state == u.state {
-				im.colocateUnits(all[i], all[0])
+				im.colocateUnits(all[i], all[0], confined)
 			}
 		}
 	}
 	for _, l := range im.mandatoryNonCloneLinks(relApart) {
 		switch a, b := l.a, l.b; {
-		case a.isColocatedWith(b), slices.Contains(a.apart, b), slices.Contains(b.apart, a):
-		case b.reaches(a, allEdges): // a group cannot avoid a group that depends on it
+		case im.areColocated(a, b), slices.Contains(a.apart, b), slices.Contains(b.apart, a):
+		case im.paths.all.reaches(b, a): // a group cannot avoid a group that depends on it
 			b.apart = append(b.apart, a)
 		default:
 			a.apart = append(a.apart, b)
+			im.paths.all.addEdge(a, b)
 		}
 	}
 }
 
 // mayWaitFor reports whether u can wait for o without creating a cycle and without blocking a started unit on
 // one that is not started.
-func (u *unit) mayWaitFor(o *unit) bool {
-	return (u.state != stateStarted || o.state == stateStarted) && !o.reaches(u, waitEdges)
+func (im *importer) mayWaitFor(u, o *unit) bool {
+	return (u.state != stateStarted || o.state == stateStarted) && !im.paths.waits.reaches(o, u)
 }
 
 // colocateUnits adds b to the 'with' of a or, if a may not wait for b, the reverse. It does nothing if they are
 // already linked or have no node in common.
-func (im *importer) colocateUnits(a, b *unit) {
-	nodes := im.nodes
-	for _, u := range slices.Concat(a.reachable(colocationEdges), b.reachable(colocationEdges)) {
-		nodes = commonNodes(nodes, im.preferredNodes(u))
+func (im *importer) colocateUnits(a, b *unit, confined []confinedUnit) {
+	if slices.Contains(a.with, b) || im.paths.with.reaches(b, a) {
+		return
 	}
-	switch {
-	case len(nodes) == 0, slices.Contains(a.with, b), b.reaches(a, colocationEdges):
-	case a.mayWaitFor(b):
+	nodes := slices.Clone(im.nodes)
+	for _, c := range confined {
+		if im.paths.with.reaches(a, c.unit) || im.paths.with.reaches(b, c.unit) {
+			nodes = slices.DeleteFunc(nodes, func(n *node) bool { return !slices.Contains(c.nodes, n) })
+		}
+	}
+	if !im.mayWaitFor(a, b) {
+		a, b = b, a
+	}
+	if len(nodes) > 0 && im.mayWaitFor(a, b) {
 		a.with = append(a.with, b)
-	case b.mayWaitFor(a):
-		b.with = append(b.with, a)
+		im.paths.addWait(im.paths.with, a, b)
 	}
+}
+
+// confinedUnit is a unit that may run on only some of the nodes.
+type confinedUnit struct {
+	unit  *unit
+	nodes []*node
 }
 
 // dropInvalidLinks removes 'with', 'apart' and 'after' keys until picket accepts the configuration. Links that

@@ -1,6 +1,7 @@
 package pacemaker
 
 import (
+	"cmp"
 	"slices"
 )
 
@@ -9,37 +10,76 @@ import (
 // other.
 func (im *importer) mergeColocatedUnits() {
 	im.markSharedUnits()
-	for im.mergeOnePair() {
+	m := merger{importer: im, startsAfter: newClosure(im.units), allowed: map[*unit]uint64{}}
+	for _, l := range im.mandatoryNonCloneLinks(relAfter) {
+		m.startsAfter.addEdge(l.a, l.b)
+	}
+	for _, u := range im.units {
+		for _, n := range u.allowedNodes() {
+			m.allowed[u] |= 1 << slices.Index(im.nodes, n)
+		}
+	}
+	for _, l := range im.mandatoryNonCloneLinks(relWith) {
+		hasInfluence := l.source == nil || !isSetAndNotTrue(l.source.e.get("influence"))
+		m.candidates = append(m.candidates, &mergeCandidate{a: l.a.members[0], b: l.b.members[0], hasInfluence: hasInfluence})
+	}
+	for m.mergeOnePair() {
 	}
 }
 
-// mergeOnePair merges one pair of units, and reports whether it found such a pair.
-func (im *importer) mergeOnePair() bool {
-	before := map[*unit][]*unit{}
-	for _, l := range im.mandatoryNonCloneLinks(relAfter) {
-		before[l.a] = append(before[l.a], l.b)
-	}
-	earlier := func(u *unit) []*unit { return reachableFrom(u, func(o *unit) []*unit { return before[o] })[1:] }
-	// between reports whether a third unit starts after first and before last. If those two were merged, the
-	// group would wait for itself.
-	between := func(first, last *unit) bool {
-		return slices.ContainsFunc(earlier(last), func(o *unit) bool { return o != first && slices.Contains(earlier(o), first) })
-	}
-	for _, l := range im.mandatoryNonCloneLinks(relWith) {
-		a, b := l.a, l.b
-		if a.state != b.state || len(a.members)+len(b.members) > maxMembers || len(commonNodes(a.allowedNodes(), b.allowedNodes())) == 0 {
+// merger holds the state of mergeColocatedUnits.
+type merger struct {
+	*importer
+	startsAfter closure[*unit]
+	allowed     map[*unit]uint64 // the allowed nodes, with one bit for each
+	candidates  []*mergeCandidate
+}
+
+// mergeCandidate is a colocation of two units. It refers to each unit by a member, which outlasts a merge.
+type mergeCandidate struct {
+	a, b         *resource
+	hasInfluence bool
+	obstacle     *resource // a member of a unit that starts between the two, if one was found
+}
+
+// mergeOnePair merges the first pair of units that can be merged, and reports whether it found such a pair.
+func (m *merger) mergeOnePair() bool {
+	for _, c := range m.candidates {
+		a, b := c.a.unit, c.b.unit
+		if a == b || a.state != b.state || len(a.members)+len(b.members) > maxMembers ||
+			c.obstacle != nil && c.obstacle.unit != a && c.obstacle.unit != b || m.allowed[a]&m.allowed[b] == 0 {
 			continue
 		}
 		// If b is allowed on more nodes than a, merging would remove those nodes from b. With influence=false,
 		// a must not cause b to move.
 		oneService := (a.group == nil && !a.shared || b.group == nil && !b.shared || a.group == b.group) &&
-			slices.Equal(a.allowedNodes(), b.allowedNodes()) && (l.source == nil || !isSetAndNotTrue(l.source.e.get("influence")))
-		if (oneService || slices.Contains(earlier(b), a)) && !between(a, b) && !between(b, a) {
-			im.merge(a, b)
+			m.allowed[a] == m.allowed[b] && c.hasInfluence
+		if !oneService && !m.startsAfter.reaches(b, a) {
+			continue
+		}
+		if c.obstacle = cmp.Or(m.findBetween(a, b), m.findBetween(b, a)); c.obstacle == nil {
+			m.startsAfter.addEdge(a, b)
+			m.startsAfter.addEdge(b, a)
+			m.allowed[b] &= m.allowed[a]
+			m.merge(a, b)
 			return true
 		}
 	}
 	return false
+}
+
+// findBetween returns a member of a third unit that starts after first and before last, or nil. If those two were
+// merged, the group would wait for itself.
+func (m *merger) findBetween(first, last *unit) *resource {
+	if !m.startsAfter.reaches(last, first) {
+		return nil
+	}
+	for _, o := range m.units {
+		if o != first && o != last && m.startsAfter.reaches(last, o) && m.startsAfter.reaches(o, first) {
+			return o.members[0]
+		}
+	}
+	return nil
 }
 
 // maxMembers is the maximum number of resources in a picket group.

@@ -36,7 +36,8 @@ func (im *importer) determineClusterNodes() {
 		return
 	}
 	if len(im.nodes) > state.MaxNodes {
-		im.fail(0, "", "the configuration has %d nodes, but picket supports at most %d", len(im.nodes), state.MaxNodes)
+		im.FailOversized("", im.nodes[state.MaxNodes].line, convert.SplitClusterRemedy,
+			"the configuration has %d nodes, but picket supports at most %d", len(im.nodes), state.MaxNodes)
 		return
 	}
 	for i, name := range convert.NodeNames(hosts) {
@@ -70,7 +71,7 @@ func (im *importer) determineClusterNodes() {
 // addInferredNodes infers the nodes from location constraints and fence devices, for input that has no node list.
 func (im *importer) addInferredNodes() {
 	add := func(host string, line int) {
-		if host != "" && im.findNode(host) == nil {
+		if host != "" && len(im.cib.nodes) < maxNodeEntries && im.findNode(host) == nil {
 			im.cib.nodes = append(im.cib.nodes, &node{host: host, line: line})
 		}
 	}

@@ -40,6 +40,7 @@ type importer struct {
 
 	// The results derived from the graph.
 	units []*unit
+	paths unitPaths
 	pings []pingAgent
 	notes []note
 	// usages has an entry for every attribute and nvpair of the source.
@@ -84,7 +85,7 @@ func Import(text []byte, o Options) (convert.Result, error) {
 		Log: convert.Log{Files: []string{""}}, opts: o, byID: map[string]*resource{}, cib: cib{tags: map[string][]string{}},
 	}
 	if len(text) > MaxFile {
-		im.fail(0, "import only the 'configuration' element", "the input is larger than %d bytes", MaxFile)
+		im.FailOversized("", 0, "import only the 'configuration' element", "the input is larger than %d bytes", MaxFile)
 		return convert.Result{}, im.Errors()
 	}
 	file, ok := im.ReadConfig("", "", text, newSyntax())
@@ -92,16 +93,22 @@ func Import(text []byte, o Options) (convert.Result, error) {
 		return convert.Result{}, im.Errors()
 	}
 	root, unknown := im.parse(file)
-	if root == nil {
+	if root == nil || !im.checkTree(root) {
 		return convert.Result{}, im.Errors()
 	}
 	im.trackTree(root)
 	upgradeLegacyCIB(root)
-	resolveRefs(root)
-	im.readElement(root)
+	if resolveRefs(root); !im.checkTree(root) {
+		return convert.Result{}, im.Errors()
+	}
+	if im.readElement(root); !im.checkInheritedSettings() {
+		return convert.Result{}, im.Errors()
+	}
 	im.reportUnknownLines(file.Lines, unknown)
 	im.inheritSettings()
-	im.determineClusterNodes()
+	if im.determineClusterNodes(); im.Failed() {
+		return convert.Result{}, im.Errors()
+	}
 	im.collectPingAgents()
 	if im.buildGraph(); im.Failed() {
 		return convert.Result{}, im.Errors()
@@ -112,18 +119,24 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	im.classifyPrimitives()
 	im.markHeld()
 	im.uncloneSingleNodeClones()
-	im.convertPrimitives()
+	if im.convertPrimitives(); !im.checkResourceCount() {
+		return convert.Result{}, im.Errors()
+	}
 
 	im.makeUnits()
-	im.mergeColocatedUnits()
+	if im.mergeColocatedUnits(); !im.checkGroupCount() {
+		return convert.Result{}, im.Errors()
+	}
 	im.recordRequiredClones()
 	im.deriveUnitConstraints()
+	inner := im.relationsWithinUnits()
 	for _, u := range im.units {
-		im.orderMembers(u)
+		u.orderMembers(inner[u])
 	}
 	im.nameUnits()
 	im.restrictUnitsToCommonNodes()
 	im.dropInvalidLinks()
+	im.paths = newUnitPaths(im.units)
 	im.scoreUnits()
 	im.applyOptionalAntiColocations()
 	im.choosePings()

@@ -13,20 +13,25 @@ import (
 // lines that were not recognized. If parsing fails, it records an error and returns a nil root.
 func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 	lines := file.Lines
-	all := strings.Join(lines, "\n")
+	all := func() string { return strings.Join(lines, "\n") }
 	var bad *plaintext.Error
 	form := detectFormat(lines)
+	if form == "xml" && !im.checkXMLSize(file.Exact) || form != "xml" && !im.checkTextSize(lines) {
+		return nil, nil
+	}
 	switch form {
 	case "xml":
-		if root, bad = parseXML(file.Exact); bad != nil {
-			if plainRoot, plainErr := parseXML(all); plainErr == nil { // a word processor may have replaced the quotes
+		if root, bad = parseXML(file.Exact); bad != nil && plaintext.ReplaceTypography(file.Exact) != file.Exact {
+			if plainRoot, plainErr := parseXML(all()); plainErr == nil { // a word processor may have replaced the quotes
 				root, bad = plainRoot, nil
 			}
 		}
 	case "pcs":
-		root, unknown = im.parsePCS(lines)
+		if root, unknown = im.parsePCS(lines); root == nil {
+			return nil, nil
+		}
 	case "crm":
-		if slices.ContainsFunc(lines, haCFDirective.MatchString) && !strings.Contains(all, "primitive") {
+		if !strings.Contains(all(), "primitive") && slices.ContainsFunc(lines, haCFDirective.MatchString) {
 			im.fail(0, "if it contains 'crm on', import /var/lib/heartbeat/crm/cib.xml; otherwise run 'picket import "+
 				"heartbeat' on its directory",
 				"this is Heartbeat's ha.cf, which does not define resources")
@@ -34,7 +39,7 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 		}
 		root, unknown, bad = im.parseCRM(lines)
 	default:
-		im.fail(0, "import the output of 'cibadmin -Q', 'pcs config' or 'crm configure show'", "%s", describeUnknownInput(all))
+		im.fail(0, "import the output of 'cibadmin -Q', 'pcs config' or 'crm configure show'", "%s", describeUnknownInput(all()))
 		return nil, nil
 	}
 	if bad != nil {
@@ -79,7 +84,7 @@ func (im *importer) reportUnknownLines(lines []string, unknown []int) {
 	var others []int
 	for _, l := range unknown {
 		switch {
-		case showCommand.MatchString(lines[l-1]):
+		case containsAny(lines[l-1], "pcs", "crm", "cd", "configure") && showCommand.MatchString(lines[l-1]):
 		case im.looksLikeConfig(lines[l-1]):
 			im.noteLost(l, unknownLineRemedy,
 				"this line was not recognized, so a node, resource, setting or constraint may be missing")
@@ -101,6 +106,7 @@ func detectFormat(lines []string) string {
 	crm := 0
 	for _, l := range lines {
 		t := strings.TrimSpace(l)
+		t = t[:min(len(t), 1024)] // The start of a line identifies it.
 		label, _, colon := strings.Cut(t, ":")
 		label = strings.ToLower(label)
 		switch {
@@ -114,7 +120,10 @@ func detectFormat(lines []string) string {
 		}, label):
 			return "pcs"
 		}
-		if cut := crmPrompt.FindString(t); cut != t {
+		if crm > 0 {
+			continue
+		}
+		if cut := findCRMPrompt(t); cut != t {
 			t = t[len(cut):]
 		}
 		if w := strings.Fields(t); len(w) > 1 && slices.Contains(crmKeywords, strings.ToLower(w[0])) {
@@ -130,9 +139,7 @@ func detectFormat(lines []string) string {
 // describeUnknownInput returns an error message that says what the input appears to be, given that it is not a
 // configuration.
 func describeUnknownInput(s string) string {
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(s, w) })
-	}
+	has := func(words ...string) bool { return containsAny(s, words...) }
 	switch {
 	case strings.TrimSpace(s) == "":
 		return "the input is empty"
@@ -144,4 +151,9 @@ func describeUnknownInput(s string) string {
 		return "the input is corosync.conf, but the resources are defined in Pacemaker's configuration"
 	}
 	return "the input is not a Pacemaker configuration"
+}
+
+// containsAny reports whether s contains one of the words. It spares most lines a regular expression.
+func containsAny(s string, words ...string) bool {
+	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(s, w) })
 }

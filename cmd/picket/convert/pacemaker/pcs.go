@@ -44,7 +44,12 @@ var pcsResourceKinds = map[string]string{
 
 func (im *importer) parsePCS(lines []string) (root *elem, unknown []int) {
 	p, rows := &pcsParser{root: &elem{}}, parseOutline(lines)
-	p.parseSections(rows)
+	if !im.checkOutlineDepth(rows, 0) {
+		return nil, nil
+	}
+	if p.parseSections(rows); !im.checkTree(p.root) {
+		return nil, nil
+	}
 	for _, line := range p.partlyParsedLines(rows) {
 		im.noteDropped(line, "check the line, or import the output of 'cibadmin -Q' instead",
 			"the importer did not recognize every word of this line, and ignored the unrecognized words")
@@ -87,9 +92,9 @@ func (p *pcsParser) parseNodes(r *row) {
 	p.root.addChild(r.line, "constraints")
 	// a node that only Corosync lists is not a member
 	if label, _ := r.splitLabel(); label == "pacemaker nodes" && r.children != nil {
-		members := strings.Fields(r.fullText())
+		members := slices.Sorted(strings.FieldsSeq(r.fullText()))
 		for _, e := range p.root.children {
-			if e.name == "node" && !slices.Contains(members, e.get("uname")) {
+			if _, isMember := slices.BinarySearch(members, e.get("uname")); e.name == "node" && !isMember {
 				e.name = "corosync-node"
 			}
 		}
@@ -165,12 +170,18 @@ const secretReference = "lrm://"
 // option continues the previous value, which may have been wrapped.
 func parseRowValues(r *row) (out pairs) {
 	_, rest := r.splitLabel()
+	var value strings.Builder // the last value, if it is being continued
 	take := func(line int, text string) {
 		for _, w := range splitWords(text) {
 			if n, v, ok := splitOption(w); ok {
 				out = append(out, nameValue{name: n, value: v, line: line})
 			} else if i := len(out) - 1; i >= 0 && !strings.HasPrefix(w, "(") {
-				out[i].value += " " + w
+				if value.String() != out[i].value {
+					value.Reset()
+					value.WriteString(out[i].value)
+				}
+				value.WriteString(" " + w)
+				out[i].value = value.String()
 			}
 		}
 	}

@@ -18,7 +18,6 @@ var (
 		`^(?i:(meta )?attr(ibute)?s|utilization|cluster properties): [\w.-]+( |$)|: [\w.]+-[\w.-]+$`)
 	// pcsCovered matches rows that are documentation, or that a finding covers as a whole.
 	pcsCovered = regexp.MustCompile(`^(?i:description:|bundle:|device:|expression: .*\bdate\b|date spec|duration)`)
-	pcsWord    = regexp.MustCompile(`[a-z0-9]+`)
 )
 
 // partlyParsedLines returns the lines with a word that did not reach the tree. pcs output has no grammar that
@@ -28,7 +27,10 @@ func (p *pcsParser) partlyParsedLines(all *row) (lines []int) {
 		line int
 		text string
 	}
-	split := func(s string) []string { return pcsWord.FindAllString(strings.ToLower(s), -1) }
+	split := func(s string) []string {
+		return strings.FieldsFunc(strings.ToLower(s), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	}
+	unknown := slices.Sorted(slices.Values(p.unknown))
 	kept := map[word]bool{}
 	var collect func(e *elem)
 	collect = func(e *elem) {
@@ -49,7 +51,8 @@ func (p *pcsParser) partlyParsedLines(all *row) (lines []int) {
 	}
 	var check func(r *row, enclosing []int)
 	check = func(r *row, enclosing []int) {
-		if label, _ := r.splitLabel(); pcsCovered.MatchString(r.text) || slices.Contains(p.unknown, r.line) ||
+		_, isUnknown := slices.BinarySearch(unknown, r.line)
+		if label, _ := r.splitLabel(); isUnknown || pcsCovered.MatchString(r.text) ||
 			strings.HasPrefix(label, "rule") && !below(r, "score") { // addRulePlaceholders keeps only the fact that a block has a rule
 			return
 		}
@@ -57,7 +60,11 @@ func (p *pcsParser) partlyParsedLines(all *row) (lines []int) {
 			return !slices.Contains(pcsSyntax, w) && !below(r, w) &&
 				!slices.ContainsFunc(enclosing, func(line int) bool { return kept[word{line, w}] })
 		}
-		if slices.ContainsFunc(split(pcsIDs.ReplaceAllString(r.text, " ")), skipped) {
+		text := r.text
+		if strings.ContainsAny(text, "(:") {
+			text = pcsIDs.ReplaceAllString(text, " ")
+		}
+		if slices.ContainsFunc(split(text), skipped) {
 			lines = append(lines, r.line)
 		}
 		for _, k := range r.children {

@@ -12,6 +12,9 @@ type row struct {
 	line     int
 	indent   int
 	children []*row
+
+	joined    *strings.Builder // holds text once a wrapped line has been appended
+	isInValue bool             // text is known to match openValue
 }
 
 // parseOutline arranges lines into a tree of rows by their indentation, and returns the root.
@@ -45,21 +48,33 @@ var (
 	// not begin with NAME=.
 	openValue   = regexp.MustCompile(`=\S*\w-$`)
 	restOfValue = regexp.MustCompile(`^\w[^\s=]*(\s|$)`)
-	labelled    = regexp.MustCompile(`^[\w -]+:(\s|$)`)
+	// restOfOpenValue matches a line that continues a value and leaves it open.
+	restOfOpenValue = regexp.MustCompile(`^\S*\w-$`)
+	labelled        = regexp.MustCompile(`^[\w -]+:(\s|$)`)
 )
 
 // joinWrapped appends next to the row if it is the wrapped remainder of the row, and reports whether it did.
 // pcs wraps lines at spaces and after hyphens, and a terminal wraps them anywhere.
 func (r *row) joinWrapped(next string) bool {
-	agent := openAgent.MatchString(r.text) && restOfAgent.MatchString(next)
-	if !agent && (!openValue.MatchString(r.text) || !restOfValue.MatchString(next) || labelled.MatchString(next)) {
+	agent := strings.HasSuffix(next, ")") && openAgent.MatchString(r.text) && restOfAgent.MatchString(next)
+	if !agent && (!r.endsInsideValue() || !restOfValue.MatchString(next) || labelled.MatchString(next)) {
 		return false
 	}
 	if strings.HasPrefix(next, "provider=") || strings.HasPrefix(next, "type=") {
-		r.text += " "
+		next = " " + next
 	}
-	r.text += next
+	if r.joined == nil {
+		r.joined = &strings.Builder{}
+		r.joined.WriteString(r.text)
+	}
+	r.joined.WriteString(next)
+	r.text, r.isInValue = r.joined.String(), !agent && restOfOpenValue.MatchString(next)
 	return true
+}
+
+// endsInsideValue reports whether the row matches openValue. It examines only the last word, and only once.
+func (r *row) endsInsideValue() bool {
+	return r.isInValue || strings.HasSuffix(r.text, "-") && openValue.MatchString(r.text[strings.LastIndexByte(r.text, ' ')+1:])
 }
 
 // restoreNesting repairs the tree if a web page has removed the indentation. Attributes and operations are
@@ -110,9 +125,9 @@ func (r *row) splitLabel() (label, rest string) {
 
 // fullText returns the text of the row and all of its descendants, which rejoins a line that was wrapped.
 func (r *row) fullText() string {
-	s := r.text
+	parts := []string{r.text}
 	for _, k := range r.children {
-		s += " " + k.fullText()
+		parts = append(parts, k.fullText())
 	}
-	return s
+	return strings.Join(parts, " ")
 }

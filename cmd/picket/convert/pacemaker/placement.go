@@ -51,13 +51,18 @@ func (im *importer) assignAllowedNodes() {
 			}
 			for _, b := range r.b.primitives() {
 				for _, a := range r.a.primitives() {
-					if both := commonNodes(a.nodes, b.nodes); len(both) < len(a.nodes) && len(b.nodes) > 0 {
-						a.nodes, changed = both, true
+					if len(b.nodes) > 0 && !isSubset(a.nodes, b.nodes) {
+						a.nodes, changed = commonNodes(a.nodes, b.nodes), true
 					}
 				}
 			}
 		}
 	}
+}
+
+// isSubset reports whether every node of a is also in b.
+func isSubset(a, b []*node) bool {
+	return slices.Equal(a, b) || !slices.ContainsFunc(a, func(n *node) bool { return !slices.Contains(b, n) })
 }
 
 // commonNodes returns the nodes of a that are also in b.
@@ -68,9 +73,11 @@ func commonNodes(a, b []*node) []*node {
 // allowedNodes returns the nodes on which all members of the unit may run, limited to restrictedTo if that is
 // set.
 func (u *unit) allowedNodes() []*node {
-	out := u.members[0].nodes
+	out := slices.Clone(u.members[0].nodes)
 	for _, p := range u.members {
-		out = commonNodes(out, p.nodes)
+		if !isSubset(out, p.nodes) {
+			out = commonNodes(out, p.nodes)
+		}
 	}
 	if u.restrictedTo != nil {
 		return commonNodes(out, u.restrictedTo)
@@ -82,21 +89,28 @@ func (u *unit) allowedNodes() []*node {
 // such a node only as a last resort, but picket places a group without considering its dependents. A unit keeps
 // all of its nodes if it would otherwise have none to fail over to.
 func (im *importer) restrictUnitsToCommonNodes() {
-	links := im.mandatoryNonCloneLinks(relWith)
-	influenced := func(u *unit) []*unit {
-		return slices.DeleteFunc(slices.Clone(u.with), func(o *unit) bool {
-			return slices.ContainsFunc(links, func(l link) bool {
-				return l.a == u && l.b == o && l.source != nil && isSetAndNotTrue(l.source.e.get("influence"))
-			})
-		})
+	lacksInfluence := map[[2]*unit]bool{}
+	for _, l := range im.mandatoryNonCloneLinks(relWith) {
+		if l.source != nil && isSetAndNotTrue(l.source.e.get("influence")) {
+			lacksInfluence[[2]*unit{l.a, l.b}] = true
+		}
+	}
+	influences, allowed := newClosure(im.units), map[*unit][]*node{}
+	for _, u := range im.units {
+		allowed[u] = u.allowedNodes()
+		for _, o := range u.with {
+			if !lacksInfluence[[2]*unit{u, o}] {
+				influences.addEdge(u, o)
+			}
+		}
 	}
 	only := map[*unit][]*node{}
 	for _, u := range im.units {
 		nodes := u.allowedNodes()
 		var confined []*unit
 		for _, f := range im.units {
-			if f.state == stateStarted && len(commonNodes(u.allowedNodes(), f.allowedNodes())) < len(u.allowedNodes()) && f.reaches(u, influenced) {
-				nodes, confined = commonNodes(nodes, f.allowedNodes()), append(confined, f)
+			if f.state == stateStarted && influences.reaches(f, u) && !isSubset(allowed[u], allowed[f]) {
+				nodes, confined = commonNodes(nodes, allowed[f]), append(confined, f)
 			}
 		}
 		if confined == nil {
@@ -127,17 +141,14 @@ func (im *importer) scoreUnits() {
 		if r.kind != relLocation {
 			continue
 		}
-		var counted []*unit
-		for _, u := range r.a.units() {
-			for _, o := range u.reachable(colocationEdges) {
-				if o.state != u.state || slices.Contains(counted, o) {
-					continue
-				}
-				counted = append(counted, o)
-				o.usesPing = o.usesPing || r.location.usesPing
-				for n, s := range r.location.scores {
-					o.score[n] = addScores(o.score[n], s)
-				}
+		units := r.a.units()
+		for _, o := range im.units {
+			if !slices.ContainsFunc(units, func(u *unit) bool { return o.state == u.state && im.paths.with.reaches(u, o) }) {
+				continue
+			}
+			o.usesPing = o.usesPing || r.location.usesPing
+			for n, s := range r.location.scores {
+				o.score[n] = addScores(o.score[n], s)
 			}
 		}
 	}
@@ -147,23 +158,28 @@ func (im *importer) scoreUnits() {
 // scores outweigh it.
 func (im *importer) applyOptionalAntiColocations() {
 	var optional []link
+	byUnit := map[*unit][]link{}
 	for _, r := range im.relations {
 		if r.kind == relApart && !r.mandatory && len(r.a.units()) > 0 && len(r.b.units()) > 0 {
 			if a, b := r.a.units()[0].colocationRoots()[0], r.b.units()[0].colocationRoots()[0]; a != b && a.state == b.state {
 				optional = append(optional, link{a, b, r}, link{b, a, r})
+				byUnit[a], byUnit[b] = append(byUnit[a], link{a, b, r}), append(byUnit[b], link{b, a, r})
 			}
 		}
 	}
+	initial := map[*unit]*node{}
+	for u := range byUnit {
+		initial[u] = im.initialNode(u)
+	}
 	for _, l := range optional {
-		if im.initialNode(l.a) != im.initialNode(l.b) {
+		if initial[l.a] != initial[l.b] {
 			continue
 		}
 		l.a.apartPenalty = map[*node]int{}
-		for _, o := range optional {
-			if o.a == l.a {
-				l.a.apartPenalty[im.initialNode(o.b)] += o.score
-			}
+		for _, o := range byUnit[l.a] {
+			l.a.apartPenalty[initial[o.b]] += o.score
 		}
+		initial[l.a] = im.initialNode(l.a)
 	}
 }
 

@@ -131,10 +131,11 @@ func (im *importer) propagateState(s runState) {
 		}
 		return nil
 	}
+	isApplied := make([]bool, len(im.relations))
 	for changed := true; changed; {
 		changed = false
-		for _, r := range im.relations {
-			if !r.required || slices.ContainsFunc(r.oneOf, func(o *resource) bool { return blocker(o) == nil }) {
+		for i, r := range im.relations {
+			if isApplied[i] || !r.required || slices.ContainsFunc(r.oneOf, func(o *resource) bool { return blocker(o) == nil }) {
 				continue
 			}
 			h := startDecision{state: s, fix: "to start it, resolve that dependency first, and then remove " +
@@ -149,6 +150,7 @@ func (im *importer) propagateState(s runState) {
 			default:
 				continue
 			}
+			isApplied[i] = true
 			for _, a := range r.a.primitives() {
 				// An unmanaged resource may be running even if its dependencies are stopped.
 				if a.state != stateStopped && a.state != s && (s == stateHeld || im.isManaged(a)) {

@@ -88,13 +88,6 @@ func (e *elem) addBlock(line int, block string, list pairs) *elem {
 	return b
 }
 
-// Limits on the element tree. The CIB of hundreds of resources on 32 nodes has 100,000 elements, most of them
-// in its status section.
-const (
-	maxElems     = 400_000
-	maxTreeDepth = 64
-)
-
 // parseXML parses a CIB in XML. It ignores the status section and any text around the XML.
 func parseXML(text string) (*elem, *plaintext.Error) {
 	const whole = "import the complete output of 'cibadmin -Q'"

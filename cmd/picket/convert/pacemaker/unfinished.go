@@ -17,6 +17,9 @@ func newSyntax() convert.Syntax {
 			if !inXMLComment && strings.HasPrefix(strings.TrimSpace(line), "#") {
 				return ""
 			}
+			if !inXMLComment && !strings.Contains(line, "<!--") {
+				return line
+			}
 			var code strings.Builder
 			for {
 				delimiter := "<!--"

@@ -60,12 +60,13 @@ func (im *importer) convertPrimitives() {
 		}
 	}
 	slices.SortFunc(all, func(a, b *resource) int { return cmp.Or(cmp.Compare(a.state, b.state), cmp.Compare(a.id, b.id)) })
+	claims := make([][]state.Claim, len(all))
 	for i, p := range all {
-		if p.state != stateStopped {
+		if claims[i] = p.converted.Conf.Claims(); p.state != stateStopped {
 			continue
 		}
-		for _, o := range all[:i] {
-			if !o.becomesGroupResource() || o.root() == p.root() && o.state == stateStopped {
+		for k, o := range all[:i] {
+			if !o.becomesGroupResource() || o.root() == p.root() && o.state == stateStopped || !convert.MayConflict(claims[i], claims[k]) {
 				continue
 			}
 			if what := state.ConflictingClaim(&p.converted.Conf, &o.converted.Conf); what != "" {
@@ -198,9 +199,16 @@ func (im *importer) nameUnits() {
 
 // coveringIDs returns the smallest sorted list of resource IDs that covers exactly the given primitives.
 func coveringIDs(all []*resource) (out []string) {
-	outside := func(p *resource) bool { return !slices.Contains(all, p) }
+	covered := map[*resource]int{} // the number of given primitives in each resource
+	for _, p := range all {
+		if p.kind == "primitive" && covered[p] == 0 {
+			for r := p; r != nil; r = r.parent {
+				covered[r]++
+			}
+		}
+	}
 	for _, r := range all {
-		for r.parent != nil && !slices.ContainsFunc(r.parent.primitives(), outside) {
+		for r.parent != nil && covered[r.parent] == len(r.parent.primitives()) {
 			r = r.parent
 		}
 		out = append(out, printable(r.id))
@@ -209,22 +217,39 @@ func coveringIDs(all []*resource) (out []string) {
 	return slices.Compact(out)
 }
 
+// relationsWithinUnits returns, for each unit, the relations that have one of its members on both sides.
+func (im *importer) relationsWithinUnits() map[*unit][]*relation {
+	out := map[*unit][]*relation{}
+	for _, r := range im.relations {
+		if r.b == nil {
+			continue
+		}
+		others := r.b.units()
+		for _, u := range r.a.units() {
+			if slices.Contains(others, u) {
+				out[u] = append(out[u], r)
+			}
+		}
+	}
+	return out
+}
+
 // orderMembers sorts the members of a unit into start order. The order within Pacemaker groups takes
 // precedence, followed by order constraints. Where these leave the order open, the resource types decide, and
 // finally the target of a colocation starts first.
-func (im *importer) orderMembers(u *unit) {
+func (u *unit) orderMembers(relations []*relation) {
+	order := newClosure(u.members)
+	follows := order.reaches
 	before := map[*resource][]*resource{}
-	follows := func(a, b *resource) bool {
-		return slices.Contains(reachableFrom(a, func(p *resource) []*resource { return before[p] }), b)
-	}
 	addEdge := func(a, b *resource) {
-		if a.unit == u && b.unit == u && !slices.Contains(before[a], b) && !follows(b, a) {
+		if a.unit == u && b.unit == u && !follows(a, b) && !follows(b, a) {
 			before[a] = append(before[a], b)
+			order.addEdge(a, b)
 		}
 	}
 	applyRelations := func(counts func(*relation) bool) {
-		for _, r := range im.relations {
-			if !counts(r) || !slices.Contains(r.a.units(), u) {
+		for _, r := range relations {
+			if !counts(r) {
 				continue
 			}
 			for _, a := range r.a.primitives() {
@@ -250,11 +275,12 @@ func (im *importer) orderMembers(u *unit) {
 	}
 	applyRelations(func(r *relation) bool { return r.kind == relWith && r.required })
 	u.members = nil
+	placed := map[*resource]bool{}
 	for len(remaining) > 0 {
 		i := slices.IndexFunc(remaining, func(r *resource) bool {
-			return !slices.ContainsFunc(before[r], func(o *resource) bool { return slices.Contains(remaining, o) })
+			return !slices.ContainsFunc(before[r], func(o *resource) bool { return !placed[o] })
 		})
-		u.members = append(u.members, remaining[i])
+		u.members, placed[remaining[i]] = append(u.members, remaining[i]), true
 		remaining = slices.Delete(remaining, i, i+1)
 	}
 }

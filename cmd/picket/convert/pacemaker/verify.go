@@ -147,9 +147,13 @@ func (im *importer) constraintVerdict(c *constraint) verdict {
 		}
 	}
 	var all []verdict
+	seen := map[verdict]bool{}
 	for _, r := range c.relations {
-		if v := im.relationVerdict(r); !slices.Contains(all, v) {
-			all = append(all, v)
+		if r.oneOf != nil && r.kind == relAfter && r.b != r.oneOf[0] && r.a != r.oneOf[0] && !r.a.inPromotableClone() {
+			continue // The relation to the first alternative has the same verdict.
+		}
+		if v := im.relationVerdict(r); !seen[v] {
+			all, seen[v] = append(all, v), true
 		}
 	}
 	if len(all) == 0 {
@@ -263,7 +267,7 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 	switch r.kind {
 	case relWith:
 		switch {
-		case y.inPromotableClone() && !y.isDRBD() && u.isColocatedWith(o) && !im.isColocatedWithPromoted(r):
+		case y.inPromotableClone() && !y.isDRBD() && im.areColocated(u, o) && !im.isColocatedWithPromoted(r):
 			return verdict{
 				convert.Todo, a + " could run with any instance of " + b + ", but now runs with the promoted instance",
 				"if any instance is acceptable, put it in a separate group with a 'follow:' resource (docs/how-to/replicated-agents.md)",
@@ -272,9 +276,9 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 			return keptVerdict("enforced within group %s, whose start order the importer chose", u.name), true
 		case u == o:
 			return keptVerdict("enforced within group %s", u.name), true
-		case u.reaches(o, colocationEdges):
+		case im.paths.with.reaches(u, o):
 			return keptVerdict("group %s runs on the same node as %s ('with')", u.name, o.name), true
-		case u.isColocatedWith(o):
+		case im.areColocated(u, o):
 			return keptVerdict("groups %s and %s run on the same node ('with'), but %s does not wait for %s",
 				u.name, o.name, u.name, o.name), true
 		}
@@ -286,7 +290,7 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 			return keptVerdict("group %s avoids the node of %s ('apart')", u.name, o.name), true
 		case slices.Contains(o.apart, u):
 			return keptVerdict("group %s avoids the node of %s ('apart')", o.name, u.name), true
-		case u.isColocatedWith(o):
+		case im.areColocated(u, o):
 			return r.brokenVerdict("decide which constraint should apply",
 				"%s and %s run on the same node, because other constraints require it", a, b), true
 		case !r.mandatory && u.state == stateStarted && o.state == stateStarted:
@@ -308,13 +312,13 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 	switch {
 	case u == o && slices.Index(u.members, y) < slices.Index(u.members, x):
 		return keptVerdict("enforced within group %s", u.name), true
-	case u != o && u.reaches(o, afterEdges):
+	case u != o && im.paths.after.reaches(u, o):
 		return keptVerdict("group %s starts after %s ('after')", u.name, o.name), true
 	case !r.required && y.state == stateStopped:
 		return droppedVerdict("%s does not wait for %s, which is stopped", a, b), true
 	case u == o && !r.required && x.inPromotableClone():
 		return droppedVerdict("%s is stopped before %s is demoted, because a group stops in the reverse of its start order", b, a), true
-	case u == o, o.reaches(u, waitEdges):
+	case u == o, im.paths.waits.reaches(o, u):
 		return r.brokenVerdict("decide which constraint should apply",
 			"%s does not wait for %s, because other constraints require the opposite order", a, b), true
 	}

@@ -1,0 +1,263 @@
+package pacemaker
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/convert"
+)
+
+// Limits on the input, which docs/reference/limits.md lists. Each is checked before the stage whose cost it bounds.
+const (
+	// maxGroups and maxResources are the limits of a cluster configuration.
+	maxGroups    = 256
+	maxResources = 1024
+	// maxDefinitions limits the primitives, groups, clones, bundles and templates. It leaves room for those that do
+	// not become resources, such as fence devices.
+	maxDefinitions = 4096
+	// maxNodeEntries includes remote nodes, and the repeated entries of pcs output.
+	maxNodeEntries = 1024
+	// maxSettings limits the attributes of an element, and the elements within one object.
+	maxSettings = 4096
+	// maxElems limits the elements outside the status section, including the copies that references and templates
+	// stand for.
+	maxElems     = 400_000
+	maxTreeDepth = 64
+	// maxWords and maxLineLength apply to the output of pcs and crm.
+	maxWords      = 500_000
+	maxLineLength = 1 << 20
+	// maxRelations limits the size of the graph, because sets and tags multiply the number of relations.
+	maxRelations = 50_000
+)
+
+var (
+	definitionNames = []string{"primitive", "group", "clone", "master", "master_slave", "bundle", "template"}
+	constraintNames = []string{"rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket"}
+)
+
+// within reports whether n is at most limit. If it is not, it records an error in which what has a verb for limit.
+func (im *importer) within(n, limit, line int, fix, what string) bool {
+	if n > limit {
+		im.FailOversized("", line, fix, what, limit)
+	}
+	return n <= limit
+}
+
+const toolOutputRemedy = "import the unchanged output of 'cibadmin -Q'"
+
+// census counts the elements of an input.
+type census struct {
+	*importer
+	elems, definitions, nodeEntries, constraints int
+}
+
+// count adds an element at the given depth, and reports whether the input is still within the limits.
+func (c *census) count(name string, line, depth int) bool {
+	c.elems++
+	switch {
+	case name == "node":
+		c.nodeEntries++
+	case slices.Contains(definitionNames, name):
+		c.definitions++
+	case slices.Contains(constraintNames, name):
+		c.constraints++
+	}
+	const fix = convert.SplitClusterRemedy
+	return c.checkDepth(depth, line) && c.checkElemCount(c.elems, line) &&
+		c.within(c.definitions, maxDefinitions, line, fix, "the input defines more than %d resources") &&
+		c.within(c.nodeEntries, maxNodeEntries, line, fix, "the input has more than %d node entries") &&
+		c.within(c.constraints, maxRelations, line, fix, "the input has more than %d constraints")
+}
+
+func (im *importer) checkDepth(depth, line int) bool {
+	return im.within(depth, maxTreeDepth, line, toolOutputRemedy, "the input is nested more than %d levels deep")
+}
+
+func (im *importer) checkElemCount(n, line int) bool {
+	return im.within(n, maxElems, line, convert.SplitClusterRemedy, "the configuration expands to more than %d elements")
+}
+
+func (im *importer) checkSettingCount(n, line int) bool {
+	return im.within(n, maxSettings, line, "remove the settings that are not needed", "one object has more than %d settings")
+}
+
+// checkXMLSize counts the tags of text without allocating memory. It leaves syntax errors to the parser.
+func (im *importer) checkXMLSize(text string) bool {
+	c := census{importer: im}
+	line, depth, statusDepth, siblings := 1, 0, 0, 0
+	skipPast := func(end string) {
+		before, after, _ := strings.Cut(text, end)
+		line, text = line+strings.Count(before, "\n"), after
+	}
+	for skipPast("<"); text != ""; skipPast("<") {
+		switch {
+		case strings.HasPrefix(text, "!--"):
+			skipPast("-->")
+		case strings.HasPrefix(text, "![CDATA["):
+			skipPast("]]>")
+		case text[0] == '?':
+			skipPast("?>")
+		case text[0] == '!':
+		case text[0] == '/':
+			depth--
+		default:
+			name, attrs, isEmpty := scanStartTag(text)
+			if depth++; name == "status" && statusDepth == 0 {
+				statusDepth = depth
+			}
+			if siblings++; name != "nvpair" && name != "op" || statusDepth > 0 {
+				siblings = 0
+			}
+			if !im.checkSettingCount(max(attrs, siblings), line) || !im.checkDepth(depth, line) || statusDepth == 0 && !c.count(name, line, depth) {
+				return false
+			}
+			if isEmpty {
+				depth--
+			}
+		}
+		if depth < statusDepth {
+			statusDepth = 0
+		}
+	}
+	return true
+}
+
+// scanStartTag describes the start tag whose '<' precedes s. isEmpty is true if the tag also ends its element.
+func scanStartTag(s string) (name string, attrs int, isEmpty bool) {
+	s, _, _ = strings.Cut(s, "<")
+	name = s[:max(strings.IndexAny(s, " \t\r\n/>"), 0)]
+	var quote byte
+	for i := len(name); i < len(s); i++ {
+		switch c := s[i]; {
+		case c == quote:
+			quote = 0
+		case quote != 0:
+		case c == '"' || c == '\'':
+			quote = c
+		case c == '=':
+			attrs++
+		case c == '>':
+			return name, attrs, i > 0 && s[i-1] == '/'
+		}
+	}
+	return name, attrs, true
+}
+
+// checkTextSize measures the output of pcs or crm before it is parsed. It counts only the statements that are
+// obvious from the start of a line; checkTree counts the rest.
+func (im *importer) checkTextSize(lines []string) bool {
+	c, words, settings := census{importer: im}, 0, 0
+	for i, l := range lines {
+		if l = strings.TrimSpace(l); l == "" || l[0] == '#' {
+			continue
+		}
+		for w := range strings.FieldsSeq(l) {
+			if words++; strings.Contains(w, "=") {
+				settings++
+			} else if w != `\` {
+				settings = 0
+			}
+		}
+		name, _, _ := strings.Cut(l, " ")
+		switch {
+		case name == "Resource:" && strings.Contains(l, "(class="):
+			name = "primitive"
+		case name == "location", name == "colocation", name == "order":
+			name = "rsc_" + name
+		}
+		if !im.within(len(l), maxLineLength, i+1, toolOutputRemedy, "the line is longer than %d bytes") || !im.checkSettingCount(settings, i+1) ||
+			!im.within(words, maxWords, i+1, convert.SplitClusterRemedy, "the input has more than %d words") || !c.count(name, i+1, 0) {
+			return false
+		}
+	}
+	return true
+}
+
+// checkOutlineDepth reports whether the rows below r, which is at the given depth, are within maxTreeDepth.
+func (im *importer) checkOutlineDepth(r *row, depth int) bool {
+	return im.checkDepth(depth, r.line) && !slices.ContainsFunc(r.children, func(k *row) bool { return !im.checkOutlineDepth(k, depth+1) })
+}
+
+// checkTree reports whether a tree is within the limits. An element that references share counts once for each.
+func (im *importer) checkTree(root *elem) bool {
+	c := census{importer: im}
+	clusterWide := 0 // Properties and defaults can be spread over many elements.
+	var walk func(e *elem, depth int, settings *int) bool
+	walk = func(e *elem, depth int, settings *int) bool {
+		switch {
+		case e.name == "cluster_property_set", e.name == "rsc_defaults", e.name == "op_defaults":
+			settings = &clusterWide
+		case slices.Contains(definitionNames, e.name), settings == nil && (e.name == "node" || e.name == "alert" || e.name == "rule"):
+			settings = new(int)
+		}
+		n := len(e.attrs)
+		if settings != nil {
+			*settings++
+			n = max(n, *settings)
+		}
+		return c.count(e.name, e.line, depth) && im.checkSettingCount(n, e.line) &&
+			!slices.ContainsFunc(e.children, func(k *elem) bool { return !walk(k, depth+1, settings) })
+	}
+	return !slices.ContainsFunc(root.children, func(e *elem) bool { return !walk(e, 1, nil) })
+}
+
+// checkInheritedSettings limits the settings that primitives receive from templates, parents and defaults.
+func (im *importer) checkInheritedSettings() bool {
+	total := 0
+	size := map[*resource]int{} // the settings that each resource passes on
+	for _, p := range im.primitives {
+		sources := []*resource{im.byID[p.template]}
+		for o := p.parent; o != nil; o = o.parent {
+			sources = append(sources, o)
+		}
+		size[p] = p.countSettings()
+		for _, o := range sources {
+			if o != nil {
+				n := max(size[o], o.countSettings())
+				size[p], total = size[p]+n, total+n
+			}
+		}
+		if total += len(im.cib.rscDefaults) + len(im.cib.opDefaults); !im.checkElemCount(total, p.line) {
+			return false
+		}
+	}
+	return true
+}
+
+func (r *resource) countSettings() int {
+	n := len(r.params) + len(r.meta) + len(r.utilization)
+	for _, o := range r.ops {
+		n += 1 + len(o.pairs)
+	}
+	return n
+}
+
+// checkRelationCount reports whether n relations, or n references to resources, are within the limit. It returns
+// false once any limit has been exceeded.
+func (im *importer) checkRelationCount(n, line int) bool {
+	return !im.IsOversized() && im.within(n, maxRelations, line, convert.SplitClusterRemedy,
+		"the constraints expand to more than %d relations between resources")
+}
+
+// checkResourceCount reports whether the converted primitives fit into a cluster configuration.
+func (im *importer) checkResourceCount() bool {
+	n := 0
+	for _, p := range im.primitives {
+		if p.becomesGroupResource() && p.converted.IsImported() {
+			n++
+		}
+		if !im.within(n, maxResources, p.line, convert.SplitClusterRemedy, "the configuration has more than the %d resources that picket supports") {
+			return false
+		}
+	}
+	return true
+}
+
+// checkGroupCount reports whether the units fit into a cluster configuration.
+func (im *importer) checkGroupCount() bool {
+	if len(im.units) > maxGroups {
+		im.FailOversized("", im.units[maxGroups].firstLine(), "put resources that run together into groups, or split the cluster",
+			"the resources form %d groups, but picket supports at most %d", len(im.units), maxGroups)
+	}
+	return len(im.units) <= maxGroups
+}

@@ -33,9 +33,10 @@ const (
 var bulkKeys = [...]string{"params", "args", "monitor", "headers"}
 
 const (
-	maxBulkValues = MaxTotalResources + MaxGroups + MaxNodes*MaxDevices
-	maxBulkTokens = 1280
-	bulkKeyDepth  = 3 // the number of keys above a bulk key, as in groups, NAME and resources
+	maxBulkValues       = MaxTotalResources + MaxGroups + MaxNodes*MaxDevices
+	maxBulkTokens       = 1280
+	maxAlertParamTokens = 9 * maxMappingKeys // The parameters of an alert have no limit of their own.
+	bulkKeyDepth        = 3                  // the number of keys above a bulk key, as in groups, NAME and resources
 )
 
 // A file beyond these sizes gets no advice that requires parsing it again.
@@ -138,7 +139,8 @@ type sizeMeter struct {
 
 	bulkTokens    int
 	bulkValues    [len(bulkKeys)]int
-	isBulkTooMuch bool // the values of the bulk keys cannot be valid
+	alertParams   int
+	isBulkInvalid bool // the values of the bulk keys cannot be valid
 
 	previous *token.Token
 	brackets []token.Type // the open brackets
@@ -150,11 +152,11 @@ type openKey struct {
 	name             string
 	column, brackets int
 	pathBytes        int // its length plus that of the keys around it
-	bulkStart        int // the number of the token at which the enclosing bulk value starts, or 0
+	bulkEnd          int // the number of the token at which the enclosing bulk value must end, or 0
 }
 
 func (m *sizeMeter) countedTokens() int {
-	if m.isBulkTooMuch {
+	if m.isBulkInvalid {
 		return m.tokens
 	}
 	return m.tokens - m.bulkTokens
@@ -184,12 +186,12 @@ func (m *sizeMeter) add(t *token.Token) {
 	}
 	key := m.innermostKey()
 	m.pathBytes += max(key.pathBytes-freePathBytes, 0)
-	if key.bulkStart > 0 {
+	if key.bulkEnd > 0 {
 		m.bulkTokens++
-		m.isBulkTooMuch = m.isBulkTooMuch || m.tokens-key.bulkStart > maxBulkTokens
+		m.isBulkInvalid = m.isBulkInvalid || m.tokens > key.bulkEnd
 	}
 	switch {
-	case key.bulkStart > 0 && !m.isBulkTooMuch:
+	case key.bulkEnd > 0 && !m.isBulkInvalid:
 	case len(m.keys) > 1 && m.keys[0].name == "groups":
 		m.groupTokens++
 	default:
@@ -215,11 +217,15 @@ func (m *sizeMeter) closeKeysFrom(column int) {
 func (m *sizeMeter) openKey(name string, column int) {
 	m.closeKeysFrom(column)
 	parent := m.innermostKey()
-	key := openKey{name, column, len(m.brackets), parent.pathBytes + len(name), parent.bulkStart}
+	key := openKey{name, column, len(m.brackets), parent.pathBytes + len(name), parent.bulkEnd}
 	if i := slices.Index(bulkKeys[:], name); i >= 0 && len(m.keys) == bulkKeyDepth {
-		key.bulkStart = m.tokens
+		key.bulkEnd = m.tokens + maxBulkTokens
 		m.bulkValues[i]++
-		m.isBulkTooMuch = m.isBulkTooMuch || m.bulkValues[i] > maxBulkValues
+		m.isBulkInvalid = m.isBulkInvalid || m.bulkValues[i] > maxBulkValues
+	}
+	if name == "params" && len(m.keys) == 1 && parent.name == "alerts" && m.alertParams < MaxAlerts {
+		key.bulkEnd = m.tokens + maxAlertParamTokens
+		m.alertParams++
 	}
 	if len(m.keys) == 1 {
 		m.groupTokens = 0

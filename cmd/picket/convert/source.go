@@ -30,8 +30,8 @@ type Text struct {
 func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
 	s, err := plaintext.Decode(data)
 	delete(l.sourceLines, file)
-	if strings.Count(s, "\n") > maxLines {
-		l.FailOversized(file, maxLines+1, "import only the configuration", "the input has more than %d lines", maxLines)
+	if line := findExcessLine(s); line > 0 {
+		l.FailOversized(file, line, "import only the configuration", "the input has more than %d lines", maxLines)
 		return Text{}, false
 	}
 	var bad *plaintext.Error
@@ -67,6 +67,18 @@ func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
 		lines = strings.Split(plain, "\n")
 	}
 	return Text{Lines: lines, Exact: exact}, true
+}
+
+// findExcessLine returns the number of the line at which text exceeds maxLines, or 0. It includes the escaped line
+// breaks of an Ansible log.
+func findExcessLine(text string) int {
+	number, escaped := 0, 0
+	for line := range strings.Lines(text) {
+		if number, escaped = number+1, escaped+strings.Count(line, `\n`); number+escaped > maxLines {
+			return number
+		}
+	}
+	return 0
 }
 
 // consistsOf reports whether joining lines would only make a copy of text.

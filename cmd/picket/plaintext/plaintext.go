@@ -122,11 +122,17 @@ func decodeUnicode(b []byte) (string, error) {
 }
 
 func decodeUTF16(b []byte, order binary.ByteOrder) (string, error) {
-	units := make([]uint16, 0, len(b)/2)
+	var out strings.Builder
+	out.Grow(len(b) / 2)
 	for ; len(b) >= 2; b = b[2:] {
-		units = append(units, order.Uint16(b))
+		r := rune(order.Uint16(b))
+		if utf16.IsSurrogate(r) && len(b) >= 4 {
+			b = b[2:]
+			r = utf16.DecodeRune(r, rune(order.Uint16(b)))
+		}
+		out.WriteRune(r) // An unpaired surrogate becomes utf8.RuneError.
 	}
-	text := string(utf16.Decode(units))
+	text := out.String()
 	if i := strings.IndexRune(text, utf8.RuneError); len(b) > 0 || i >= 0 {
 		const what = "the file mixes UTF-16 with another encoding"
 		return "", &Error{Text: what, Fix: "recreate it and " + saveAdvice}

@@ -2,6 +2,7 @@ package keepalived
 
 import (
 	"fmt"
+	"iter"
 	"regexp"
 	"strconv"
 	"strings"
@@ -14,7 +15,7 @@ import (
 type expander struct {
 	tree
 	nodeID       string // ID that '@ID' conditions are compared with
-	include      func(at position, pattern string) []configFile
+	include      func(at position, pattern string) iter.Seq[configFile]
 	defs         map[string]definition
 	mentionedIDs []string // all IDs that appear in conditions
 	lineCount    int
@@ -129,7 +130,7 @@ func (r *expander) includeOrAddLine(at position, s string, depth int) {
 		r.checkTree(at)
 		return
 	}
-	for _, f := range r.include(at, strings.Trim(pattern, `" `)) {
+	for f := range r.include(at, strings.Trim(pattern, `" `)) {
 		r.expandFile(f, depth+1)
 	}
 }

@@ -2,6 +2,8 @@ package keepalived
 
 import (
 	"fmt"
+	"iter"
+	"maps"
 	"net/netip"
 	"path"
 	"regexp"
@@ -68,23 +70,25 @@ func (n *node) parse(id string) {
 
 // readIncludes returns the files in Source.Beside that match an include pattern, sorted by name. It records a
 // loss if none matches.
-func (n *node) readIncludes(at position, pattern string) []configFile {
+func (n *node) readIncludes(at position, pattern string) iter.Seq[configFile] {
 	names := n.source.matchIncludes(pattern)
-	var out []configFile
-	for _, name := range names {
-		if _, ok := n.included[name]; !ok && !n.log.IsOversized() {
-			base := path.Base(name)
-			file, _ := n.log.ReadConfig(printable(base), base, n.source.Beside[name], n.syntax)
-			n.included[name] = configFile{printable(base), file.Lines}
-		}
-		out = append(out, n.included[name])
-	}
 	if len(names) == 0 {
 		n.parsed.addLoss(at, "copy it to the same relative location next to "+printable(path.Base(n.source.Path))+
 			", or remove the line if the nodes do not have the file either",
 			"the included file %s was not found", printable(pattern))
 	}
-	return out
+	return func(yield func(configFile) bool) {
+		for _, name := range names {
+			if _, ok := n.included[name]; !ok && !n.log.IsOversized() {
+				base := path.Base(name)
+				file, _ := n.log.ReadConfig(printable(base), base, n.source.Beside[name], n.syntax)
+				n.included[name] = configFile{printable(base), file.Lines}
+			}
+			if !yield(n.included[name]) {
+				return
+			}
+		}
+	}
 }
 
 // matchIncludes returns the sorted names of the files in Beside that match an include pattern.
@@ -120,13 +124,27 @@ func (s Source) findScript(p string) ([]byte, bool) {
 	return nil, false
 }
 
-var (
-	includeDirective = regexp.MustCompile(`(?m)^[ \t]*include[rmwba]?[ \t]+"?([^\s"#!]+)`)
-	absolutePath     = regexp.MustCompile(`(?m)(?:^|[\s"'=;&|(])(/[\w./-]*\w)`)
-)
+var includeDirective = regexp.MustCompile(`(?m)^[ \t]*include[rmwba]?[ \t]+"?([^\s"#!]+)`)
+
+// absolutePaths returns the distinct absolute paths that begin a word of a configuration or a script.
+func absolutePaths(text string) iter.Seq[string] {
+	const pathBytes = "./-_0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	found := map[string]bool{}
+	for i := range len(text) {
+		if text[i] == '/' && (i == 0 || strings.IndexByte(" \t\n\f\r\"'=;&|(", text[i-1]) >= 0) {
+			end := len(text) - len(strings.TrimLeft(text[i:], pathBytes))
+			found[strings.TrimRight(text[i:end], "./-")] = true
+		}
+	}
+	delete(found, "")
+	return maps.Keys(found)
+}
 
 // findInLines returns the submatches of re in the lines of text. To save time, it skips the lines that lack hint.
 func findInLines(re *regexp.Regexp, text, hint string) (out [][]string) {
+	if !strings.Contains(text, hint) {
+		return nil
+	}
 	for line := range strings.Lines(text) {
 		if strings.Contains(line, hint) {
 			out = append(out, re.FindAllStringSubmatch(line, -1)...)
@@ -144,8 +162,8 @@ func ReferencedFiles(b []byte) []string {
 	for _, m := range findInLines(includeDirective, s, "include") {
 		out = append(out, relativePath(m[1]))
 	}
-	for _, m := range findInLines(absolutePath, s, "/") {
-		out = append(out, relativePath(m[1]), path.Base(m[1]))
+	for p := range absolutePaths(s) {
+		out = append(out, relativePath(p), path.Base(p))
 	}
 	slices.Sort(out)
 	return slices.Compact(out)

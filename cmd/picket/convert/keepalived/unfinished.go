@@ -23,8 +23,8 @@ func (s Source) syntax() convert.Syntax {
 	mayLackDefinitions := false
 	for _, data := range append(slices.Collect(maps.Values(s.Beside)), s.Text) {
 		text, _ := plaintext.Decode(data)
-		for _, declaration := range parameterDeclaration.FindAllString(text, -1) {
-			for _, name := range parameterName.FindAllString(declaration, -1) {
+		for _, declaration := range slices.Concat(findInLines(parameterDeclaration, text, "$"), findInLines(parameterDeclaration, text, "~")) {
+			for _, name := range parameterName.FindAllString(declaration[0], -1) {
 				defined[name] = true
 			}
 		}

@@ -81,10 +81,10 @@ func (im *importer) checkSettingCount(n, line int) bool {
 	return im.within(n, maxSettings, line, "remove the settings that are not needed", "one object has more than %d settings")
 }
 
-// checkXMLSize counts the tags of text without allocating memory. It leaves syntax errors to the parser.
-func (im *importer) checkXMLSize(text string) bool {
-	c := census{importer: im}
-	line, depth, statusDepth, siblings := 1, 0, 0, 0
+// countXML counts the tags of text, which starts on the given line, and reports whether they are within the limits.
+// It allocates no memory, and leaves syntax errors to the parser.
+func (c *census) countXML(text string, line int) bool {
+	depth, statusDepth, siblings := 0, 0, 0
 	skipPast := func(end string) {
 		before, after, _ := strings.Cut(text, end)
 		line, text = line+strings.Count(before, "\n"), after
@@ -108,7 +108,7 @@ func (im *importer) checkXMLSize(text string) bool {
 			if siblings++; name != "nvpair" && name != "op" || statusDepth > 0 {
 				siblings = 0
 			}
-			if !im.checkSettingCount(max(attrs, siblings), line) || !im.checkDepth(depth, line) || statusDepth == 0 && !c.count(name, line, depth) {
+			if !c.checkSettingCount(max(attrs, siblings), line) || !c.checkDepth(depth, line) || statusDepth == 0 && !c.count(name, line, depth) {
 				return false
 			}
 			if isEmpty {
@@ -160,6 +160,8 @@ func (im *importer) checkTextSize(lines []string) bool {
 		}
 		name, _, _ := strings.Cut(l, " ")
 		switch {
+		case name == "xml" && !c.countXML(l, i+1):
+			return false
 		case name == "Resource:" && strings.Contains(l, "(class="):
 			name = "primitive"
 		case name == "location", name == "colocation", name == "order":

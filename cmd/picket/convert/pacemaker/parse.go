@@ -16,7 +16,7 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 	all := func() string { return strings.Join(lines, "\n") }
 	var bad *plaintext.Error
 	form := detectFormat(lines)
-	if form == "xml" && !im.checkXMLSize(file.Exact) || form != "xml" && !im.checkTextSize(lines) {
+	if form == "xml" && !(&census{importer: im}).countXML(file.Exact, 1) || form != "xml" && !im.checkTextSize(lines) {
 		return nil, nil
 	}
 	switch form {

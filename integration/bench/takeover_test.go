@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/harness"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
@@ -262,21 +261,17 @@ func (bc *benchCluster) measureCrash(ctx context.Context, leads bool) (map[strin
 	if err != nil {
 		return nil, "", err
 	}
-	owner := st.Group(cluster.WebGroup).Owner
-	note := "power off " + owner + ", leader " + st.Leader
-	if leads { // Wait, because replacing a leader takes longer if it crashes soon after its election; see docs/evidence/bench.md.
-		profile, err := state.Profile(opt.timing)
-		if err != nil {
-			return nil, note, err
-		}
-		if err := harness.Sleep(ctx, 8*profile.Dead); err != nil {
-			return nil, note, err
-		}
-	}
 	busy, err := bc.prepareRun(ctx)
 	if err != nil {
-		return nil, note, err
+		return nil, "", err
 	}
+	return bc.measurePowerCut(ctx, st, busy)
+}
+
+// measurePowerCut cuts the power of the owner in st, and measures the failover. busy is the result of prepareRun.
+func (bc *benchCluster) measurePowerCut(ctx context.Context, st cluster.Status, busy float64) (map[string]float64, string, error) {
+	owner := st.Group(cluster.WebGroup).Owner
+	note, leads := "power off "+owner+", leader "+st.Leader, owner == st.Leader
 	from := check.Now()
 	if err := bc.Lab.SetPower(ctx, owner, false); err != nil {
 		return nil, note, err

@@ -112,6 +112,9 @@ func (k *stepGenerator) attemptSteps(w *world, i int) {
 	if x.pending && x.on { // A power-off with a lost response would only do less harm.
 		k.yieldUpdatedAttempt(w, step{"outlet %[2]s of %[1]s comes on, but the response is lost", x.node, device}, i, takeEffect)
 	}
+	if f := w.log.Fence(x.fence); x.pending && !x.on && f != nil && w.log.NewBootOwnsGroups(f) {
+		k.yieldUpdatedAttempt(w, step{"a delayed command cuts outlet %[2]s of %[1]s", x.node, device}, i, takeEffect)
+	}
 	if x.ended {
 		if x.pending {
 			k.endAttempt(w, i, "log: the command to switch outlet %[2]s of %[1]s "+to+" has finished", fencing.OutcomeExpired, 0)

@@ -10,7 +10,7 @@ import (
 // noteworthyGroupCodes lists the reasons that are reported as conditions even if the group is neither held nor
 // failed.
 var noteworthyGroupCodes = []reason.Code{reason.LastResort, reason.RestartLasts, reason.StopLasts, reason.MonitorUnsure,
-	reason.FailedIgnored, reason.NobodyLeads, reason.ReadOnPrimary}
+	reason.FailedIgnored, reason.NobodyLeads, reason.ReadOnPrimary, reason.PowerOffRisked}
 
 // collectConditions returns the conditions of fences, groups, replicas, nodes and devices, most severe first.
 func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, placements []placement) []Condition {

@@ -72,7 +72,8 @@ func (v nodeViews) logReplicationExclusion(s state.State, g *state.Group, n ids.
 //   - a quarantined node, which may fail again, but without which the group would not run at all;
 //   - after restartLimitRetryDelay, a node on which the group exceeded its restart limit, because the cause may have gone
 //     away;
-//   - a node with a start blocker, because only a start can show whether the blocker is real.
+//   - a node with a start blocker, because only a start can show whether the blocker is real;
+//   - for a group without data, a node that a delayed command may still power off.
 func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherExclusion func(ids.Node) reason.Reason) {
 	if p.group.Epoch != 0 || !p.best.IsZero() {
 		return
@@ -106,6 +107,7 @@ func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherE
 			return
 		}
 	}
+	p.chooseDespitePowerOff(&s, f, v, otherExclusion)
 }
 
 // livenessWaitReason returns a reason to wait if the best node has yet to show that it is alive and stores

@@ -98,7 +98,7 @@ func assessNodes(s state.State, f Facts) nodeViews {
 		v.goingDown = v.fenceOpen || s.HasPendingPowerOff(n.Name) || s.IsPoweredOff(n)
 		for j := range s.Fences {
 			if fe := &s.Fences[j]; fe.Evidence != nil && fe.Target.Node == n.Name && fe.Target.Boot == n.Up.Boot {
-				v.proof, v.leftOff, v.powerOnError = fe.Evidence, wasAlreadyOff(fe), powerOnFailure(&s, fe)
+				v.proof, v.leftOff, v.powerOnError = fe.Evidence, wasAlreadyOff(fe) && !awaitsPowerOn(&s, n.Name), powerOnFailure(&s, fe)
 			}
 		}
 		v.logUnreachable = fact.Ever && !fact.Silent && !fact.Leaving && fact.Mute > 0 && fact.Lag >= logWarningFactor*t.Dead

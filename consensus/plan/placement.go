@@ -198,6 +198,8 @@ func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reas
 	switch {
 	case !v.get(best).quarantine.IsZero():
 		return v.lastResortReason(best)
+	case v.get(best).excluded.Code == reason.LateAttempt:
+		return reason.New(reason.PowerOffRisked, "node", string(best))
 	case best == p.group.MoveTo && p.group.Why.Code == reason.RanAlready && p.group.Why.Get("node") == string(best):
 		return p.group.Why
 	case best == p.group.MoveTo:
@@ -395,7 +397,7 @@ func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 		}
 		switch p.releaseReason.Code {
 		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeDrained, reason.Failback, reason.NoRoom, reason.ClientCheckFailed,
-			reason.ReadMoves, reason.ReadUnfit, reason.ReadIsPrimary:
+			reason.ReadMoves, reason.ReadUnfit, reason.ReadIsPrimary, reason.LateAttempt:
 			out[p.group.Name] = p.best.Node
 		}
 	}
@@ -442,6 +444,8 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 		return reason.Reason{} // The owner may have just failed, and other groups would stop for a move that never happens.
 	case p.group.MoveTo == p.best.Node:
 		return reason.New(reason.Moved, "node", string(p.best.Node))
+	case p.group.Why.Code == reason.PowerOffRisked && x.excluded.Code == reason.LateAttempt:
+		return x.excluded
 	}
 	if full := x.diskSpaceExclusion(p.group); !full.IsZero() {
 		return full

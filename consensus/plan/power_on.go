@@ -150,7 +150,7 @@ func isSupersededByLaterFence(s *state.State, fe *state.Fence, dev string) bool 
 		if !s.FormatEnabled(8) || o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.IsOpen() {
 			return false
 		}
-		return o.Evidence.Kind == state.Human || wasAlreadyOff(&o) ||
+		return o.Evidence.Kind == state.Human || wasAlreadyOff(&o) && !mayHavePoweredOff(s, fe, o.Target) ||
 			slices.ContainsFunc(o.Attempts, func(a state.Attempt) bool { return a.Device == dev && didPowerOff(a) })
 	})
 }

@@ -130,12 +130,13 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 
 // ownershipReason returns the reason why the group was granted to its owner. It returns a neutral reason
 // instead if the original one is outdated, because other nodes have become eligible or the owner's quarantine
-// has ended.
+// or pending power-off has ended.
 func (p *placement) ownershipReason(s *state.State) reason.Reason {
 	owner := p.group.Owner.Node
 	other := func(x Verdict) bool { return x.Is != "excluded" && x.Node != owner }
 	switch code := p.group.Why.Code; {
 	case code == reason.OnlyCandidate && slices.ContainsFunc(p.verdicts, other),
+		code == reason.PowerOffRisked && !s.HasPendingPowerOff(owner),
 		code == reason.LastResort && s.Node(owner).Quarantined == 0:
 		return reason.New(reason.Eligible, "node", string(owner))
 	}

@@ -114,6 +114,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		"group {group} was stopped after a failure (on_fail: stop): {why}",
 		"fix the cause, then run: picket group cleanup {group}"},
 	{LateAttempt, Warning, "a power command sent to {node} may still take effect", ""},
+	{PowerOffRisked, Warning, "no other node can run the group, so {node} does, although an earlier power command may still switch it off", ""},
 	{GroupStartFalse, Info, "the cluster configuration keeps group {group} stopped (start: false)", adviceEnableStart},
 	{NeedsStartFalse, Info,
 		"the group depends on group {group}, which the cluster configuration keeps stopped (start: false)",

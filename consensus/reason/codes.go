@@ -63,6 +63,7 @@ const (
 	CheckOutdated       Code = "CHECK_OUTDATED"
 	GroupByHand         Code = "GROUP_BY_HAND"
 	LateAttempt         Code = "FENCE_ATTEMPT_PENDING"
+	PowerOffRisked      Code = "POWER_OFF_RISKED"
 	GroupStopped        Code = "GROUP_STOPPED"
 	NeedsStartFalse     Code = "NEEDS_START_FALSE"
 	GroupStartFalse     Code = "GROUP_START_FALSE"

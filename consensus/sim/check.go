@@ -324,7 +324,7 @@ func (w *World) checkPowerOff(at *attempt, target *machine) {
 	case target.isOn() && target.boot != f.Target.Boot:
 		w.stats.Late++
 		w.tracef("late shot: boot %s of %s is powered off for %s", target.boot, target.name, f.Target.Boot)
-		if len(w.ledger.head.OwnedGroups(target.name, target.boot)) > 0 && !w.ledger.head.IsMarkedForFencing(target.name, target.boot) {
+		if w.mustSpareFromLatePowerOff(target) {
 			w.violationf("late shot: %s owns %v and is powered off for its old boot", target.name, w.ledger.head.OwnedGroups(target.name, target.boot))
 		}
 	}

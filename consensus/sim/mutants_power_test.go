@@ -9,6 +9,16 @@ var powerMutants = []mutant{
 		{"plan/power_on.go", "late := s.LatePowerOff(fe); late != nil", "late := s.LatePowerOff(fe); late != nil && late.N < 0"}}, 400, caughtByPower},
 	{"a new boot that was powered off in place of the fenced boot is not powered on again", []sourceEdit{
 		{"plan/power_on.go", "!s.FormatEnabled(8) || n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, 1, ""},
+	{"pending power-off: a group with data is granted", []sourceEdit{
+		{"state/power_last_resort.go", "isBeingFenced || holdsData(resources)", "isBeingFenced"}}, 1, ""},
+	{"pending power-off: an address waits although no other node can serve", []sourceEdit{
+		{"state/power_last_resort.go", "isBeingFenced || holdsData(resources)", "isBeingFenced || true"}}, 1, ""},
+	{"pending power-off: a group stays although another node has become eligible", []sourceEdit{
+		{"plan/placement.go", "p.group.Why.Code == reason.PowerOffRisked &&", "false &&"}}, 1, ""},
+	{"pending power-off: a group is granted while further commands may be sent", []sourceEdit{
+		{"state/power_last_resort.go", "f.Target.Node == n && f.IsOpen()", "false"}}, 0, caughtByState},
+	{"pending power-off: data is added to a running group", []sourceEdit{
+		{"state/held.go", "c.s.exposesDataToPowerOff(g, now)", "false"}}, 0, caughtByState},
 	{"a hypervisor's off reading is trusted before any command was sent", []sourceEdit{
 		{"sim/power.go", "at.offBeforeCommand && at.b.virtual", "false"}}, 60, caughtByPower},
 	{"the off reading of a recently restarted fence device is trusted", []sourceEdit{

@@ -278,7 +278,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 			violate("orders", "group %s is granted to %s, which is quarantined", o.Name, n.Owner)
 		case o.Epoch == 0 && n.Epoch != 0 && n.Epoch <= o.LastEpoch:
 			violate("rule 1", "group %s: epoch %d is not greater than %d", o.Name, n.Epoch, o.LastEpoch)
-		case o.Epoch == 0 && n.Epoch != 0 && (old.IsMarkedForFencing(n.Owner.Node, n.Owner.Boot) || old.HasPendingPowerOff(n.Owner.Node)):
+		case o.Epoch == 0 && n.Epoch != 0 && (old.IsMarkedForFencing(n.Owner.Node, n.Owner.Boot) || old.IsBarredByPowerOff(n.Owner.Node, n.Held)):
 			violate("rule 10", "group %s was granted to %s, which is marked for fencing or has a pending power command", n.Name, n.Owner)
 		}
 	}

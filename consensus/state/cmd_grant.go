@@ -59,7 +59,7 @@ func (cmd Grant) apply(c applyContext) Result {
 		return deny("the group is unmanaged")
 	case g.BanFrom(cmd.To.Node) != nil:
 		return deny("an operator banned the group from it")
-	case c.s.HasPendingPowerOff(cmd.To.Node):
+	case c.s.IsBarredByPowerOff(cmd.To.Node, gc.Resources):
 		return deny("a power command sent to it may still take effect")
 	}
 	if r, b := c.s.OutOfSyncResource(gc, cmd.To.Node); b != nil {

@@ -36,6 +36,9 @@ func (c applyContext) reconcileHeldResources() {
 		if len(dropped) > maxDropped || addsPromotable(g.Held, now) || (SameResources(g.Held, now) && g.HeldParallel == gc.Parallel) {
 			continue
 		}
+		if c.s.exposesDataToPowerOff(g, now) {
+			continue
+		}
 		g = c.mutableGroup(g.Name)
 		c.recordAddedResources(g, now)
 		g.Held = now

@@ -66,8 +66,8 @@ func (s *State) IsAttemptUnsettled(a Attempt) bool {
 	return a.End == 0 || a.MayStillPowerOff() || s.FormatEnabled(8) && a.mayTakeEffect()
 }
 
-// HasPendingPowerOff reports whether a power-off command for node n may still take effect. While it may, no
-// boot of the node can be granted a group (rule 16).
+// HasPendingPowerOff reports whether a power-off command for node n may still take effect. While it may,
+// [State.IsBarredByPowerOff] limits the groups that the node can be granted (rule 16).
 func (s *State) HasPendingPowerOff(n ids.Node) bool {
 	for i := range s.Fences {
 		if s.Fences[i].Target.Node != n {

@@ -82,6 +82,24 @@ func (w *World) checkUnblockedAddresses(m *machine) {
 	}
 }
 
+// checkDeclaredDeadline checks that the kernel enforces the deadline that the committed log records for the machine. A violation
+// would become visible only if the daemon froze at this very moment.
+func (w *World) checkDeclaredDeadline(m *machine) {
+	n := w.ledger.head.Node(m.name)
+	if n == nil || n.AddressDeadline.After == 0 || n.Up.Boot != m.boot || !m.isOn() {
+		return
+	}
+	for _, r := range m.runningResources() {
+		addr, expires := m.addrs.address[r]
+		if g := w.ledger.head.Group(m.running[r].group); !expires || g == nil || g.LapseAt != 0 {
+			continue
+		}
+		if at, ok := m.addrs.blocks[addr]; !ok || at > m.clock()+n.AddressDeadline.After {
+			w.violationf("rule 29: the log records a deadline of %v that %s does not enforce for %v", n.AddressDeadline.After, m.name, addr)
+		}
+	}
+}
+
 // reportEarlierRounds tells the core when this server last took part in a round before the given term, as the driver does.
 func (s *raftServer) reportEarlierRounds(term uint64) {
 	last := s.lastRoundAt[0]

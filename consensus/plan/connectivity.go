@@ -176,7 +176,7 @@ type connectivityRanking struct {
 // rankByConnectivity builds the group's connectivity ranking. order lists its nodes by preference, ignoring
 // connectivity. nics lists the NICs of this group and of the groups that must run with it, so that it is placed
 // where clients can reach all of them.
-func (p *placement) rankByConnectivity(s state.State, f Facts, order []ids.Node, nics []string, isEligible func(ids.Node) bool) *connectivityRanking {
+func (p *placement) rankByConnectivity(s *state.State, f *Facts, order []ids.Node, nics []string, isEligible func(ids.Node) bool) *connectivityRanking {
 	out := &connectivityRanking{
 		conf:        s.Config.Connectivity,
 		pingLeads:   f.Ahead,
@@ -187,16 +187,44 @@ func (p *placement) rankByConnectivity(s state.State, f Facts, order []ids.Node,
 	if len(f.Reach) == 0 {
 		return out
 	}
-	out.byNode = make(map[ids.Node]nodeConnectivity, len(order))
+	out.byNode = p.connectivityCache.evaluate(f.Reach, out, p.conf.Nodes)
 	for _, n := range order {
-		if i := slices.IndexFunc(f.Reach, func(r ReachFact) bool { return r.Node == n }); i >= 0 {
-			out.byNode[n] = f.Reach[i].connectivityForNICs(out.conf, out.nics, out.carrierOnly)
-		}
 		if isEligible(n) {
 			out.nodes = append(out.nodes, n)
 		}
 	}
 	return out
+}
+
+// connectivityCache holds the connectivity that one decision has evaluated so far. Most groups have the same nodes and
+// NICs as some other group, and share its result.
+type connectivityCache []cachedConnectivity
+
+type cachedConnectivity struct {
+	nodes   []ids.Node
+	ranking *connectivityRanking
+}
+
+// maxCachedConnectivity keeps the search of a connectivityCache short.
+const maxCachedConnectivity = 16
+
+// evaluate returns the value of r.byNode for a group with the given nodes.
+func (c *connectivityCache) evaluate(reports []ReachFact, r *connectivityRanking, nodes []ids.Node) map[ids.Node]nodeConnectivity {
+	for _, x := range *c {
+		if x.ranking.carrierOnly == r.carrierOnly && slices.Equal(x.ranking.nics, r.nics) && slices.Equal(x.nodes, nodes) {
+			return x.ranking.byNode
+		}
+	}
+	byNode := make(map[ids.Node]nodeConnectivity, len(nodes))
+	for _, n := range nodes {
+		if i := slices.IndexFunc(reports, func(r ReachFact) bool { return r.Node == n }); i >= 0 {
+			byNode[n] = reports[i].connectivityForNICs(r.conf, r.nics, r.carrierOnly)
+		}
+	}
+	if len(*c) < maxCachedConnectivity {
+		*c = append(*c, cachedConnectivity{nodes, r})
+	}
+	return byNode
 }
 
 // addressProbeExclusion excludes node n if one of the group's virtual IPs has just failed to start on a node
@@ -237,8 +265,9 @@ func addressInterfaces(gc *state.GroupConfig) []string {
 // not worse than that of any eligible node.
 func (s *connectivityRanking) betterNodes(n ids.Node) []ids.Node {
 	var out []ids.Node
+	own := s.byNode[n]
 	for _, m := range s.nodes {
-		if s.byNode[n].deficitAgainst(s.byNode[m]) != noDeficit && !s.hasBetterNode(m) {
+		if m != n && own.deficitAgainst(s.byNode[m]) != noDeficit && !s.hasBetterNode(m) {
 			out = append(out, m)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 // the operations, and the surviving nodes and the fence devices carry them out.
 type world struct {
 	s      state.State
+	draft  state.Draft // applies the entries to s
 	f      Facts
 	assume Assumptions
 	out    Forecast
@@ -153,7 +154,10 @@ func (w *world) stepPlanner() bool {
 		if b, ok := op.Cmd.(state.FenceBegin); ok && b.Op == fencing.OpOff && w.attemptsExhausted(b.Fence) {
 			continue
 		}
-		before := w.s
+		var before state.Group
+		if g := w.s.Group(state.MovedGroup(op.Cmd)); g != nil {
+			before = *g
+		}
 		if !w.tryApply(op.Cmd) {
 			continue // An earlier operation of the same plan conflicts with this one.
 		}
@@ -165,7 +169,7 @@ func (w *world) stepPlanner() bool {
 
 // tryApply applies cmd to the state and reports whether the state machine accepted it.
 func (w *world) tryApply(cmd state.Command) bool {
-	next, r := state.Apply(w.s, w.s.Index+1, state.Entry{Cmd: cmd})
+	next, r := w.draft.Apply(w.s, w.s.Index+1, state.Entry{Cmd: cmd})
 	if r.OK() {
 		w.s = next
 	}
@@ -191,8 +195,8 @@ func (w *world) attemptsExhausted(fence uint64) bool {
 }
 
 // recordAppliedCommand adds the step for an applied command, and updates the facts as the leader would. before is the
-// state before the command.
-func (w *world) recordAppliedCommand(before state.State, cmd state.Command) {
+// former state of the group that the command moves.
+func (w *world) recordAppliedCommand(before state.Group, cmd state.Command) {
 	switch c := cmd.(type) {
 	case state.FenceIntent:
 		w.f.Fences = append(w.f.Fences, FenceFact{ID: w.s.Index, SinceProof: -1, SinceEnd: -1, SinceIntent: maxAge})
@@ -207,16 +211,16 @@ func (w *world) recordAppliedCommand(before state.State, cmd state.Command) {
 		r := state.ConfirmationReason(fe)
 		w.addStep(Step{Kind: StepProof, Node: fe.Target.Node, Reason: r, Text: fmt.Sprintf("%s is confirmed down: %s", fe.Target.Node, r.Text())})
 	case state.Lapse:
-		owner := before.Group(c.Group).Owner.Node
+		owner := before.Owner.Node
 		w.addStep(Step{
 			Kind:   StepRevoke,
 			Node:   owner,
 			Group:  c.Group,
 			Reason: c.Why,
-			Text:   fmt.Sprintf("the %s of group %s on %s are no longer renewed: %s", before.Group(c.Group).DescribeExpiring(), c.Group, owner, c.Why.Text()),
+			Text:   fmt.Sprintf("the %s of group %s on %s are no longer renewed: %s", before.DescribeExpiring(), c.Group, owner, c.Why.Text()),
 		})
 	case state.Lapsed:
-		step := Step{Kind: StepProof, Node: before.Group(c.Group).Owner.Node, Group: c.Group}
+		step := Step{Kind: StepProof, Node: before.Owner.Node, Group: c.Group}
 		if g := w.s.Group(c.Group); g != nil { // A group that was removed from the configuration no longer exists.
 			step.Reason, step.Text = g.Why, g.Why.Text()
 		} else {
@@ -224,7 +228,7 @@ func (w *world) recordAppliedCommand(before state.State, cmd state.Command) {
 		}
 		w.addStep(step)
 	case state.Revoke:
-		owner := before.Group(c.Group).Owner.Node
+		owner := before.Owner.Node
 		w.addStep(Step{
 			Kind:   StepRevoke,
 			Node:   owner,

@@ -24,10 +24,11 @@ type placement struct {
 	// group that must stop first.
 	releaseReason, releaseWait reason.Reason
 	// quorumShutdown is set if clean shutdowns are about to end quorum (see quorumShutdownReason).
-	quorumShutdown reason.Reason
-	verdicts       []Verdict
-	connectivity   *connectivityRanking
-	clients        clientTally
+	quorumShutdown    reason.Reason
+	verdicts          []Verdict
+	connectivity      *connectivityRanking
+	connectivityCache *connectivityCache // shared by all placements
+	clients           clientTally
 	// readRank ranks the nodes of a read group, and lower is better. It is nil for any other group.
 	readRank map[ids.Node]int
 	// checksWaivedOn is a node that its cloned health checks do not exclude (see nodeLeftInVain).
@@ -51,9 +52,10 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 	v.computeExclusions(s, f)
 	v.fillGroupCounts(s)
 	out := make([]placement, len(s.Groups))
+	cache := new(connectivityCache)
 	reserved, quorumShutdown := s.Reserved(), quorumShutdownReason(s, f)
 	for i := range s.Groups {
-		out[i] = placement{group: &s.Groups[i], conf: s.Config.Group(s.Groups[i].Name), quorumShutdown: quorumShutdown}
+		out[i] = placement{group: &s.Groups[i], conf: s.Config.Group(s.Groups[i].Name), quorumShutdown: quorumShutdown, connectivityCache: cache}
 	}
 	r := buildConstraints(out)
 	for _, i := range r.order {
@@ -65,10 +67,10 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 			}
 			r.fillAvoidedAndDisplaced(out, i)
 			p.rankReadNodes(&s, out)
-			p.chooseNode(s, f, v, reserved, r, out, i)
+			p.chooseNode(s, &f, v, reserved, r, out, i)
 			if p.checksWaivedOn = p.nodeLeftInVain(&s); p.checksWaivedOn != "" {
 				p.verdicts, p.needsDrainedNode = nil, false
-				p.chooseNode(s, f, v, reserved, r, out, i)
+				p.chooseNode(s, &f, v, reserved, r, out, i)
 			}
 		}
 		if g := p.group; (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && v.canRevoke(g) {
@@ -108,7 +110,8 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 
 // chooseNode gives each of the group's nodes a verdict, selects the best one, and determines whether the grant
 // must wait. at is the index of p in all.
-func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved state.Reserved, r constraints, all []placement, at int) {
+func (p *placement) chooseNode(s state.State, facts *Facts, v nodeViews, reserved state.Reserved, r constraints, all []placement, at int) {
+	f := *facts // The ranking keeps the pointer, so that the facts are not allocated for each group.
 	// otherExclusion covers the exclusions that groupExclusion does not.
 	otherExclusion := func(n ids.Node) reason.Reason {
 		excluded := banReason(f, p.group, n)
@@ -142,9 +145,10 @@ func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved sta
 		return otherExclusion(n)
 	}
 	order := p.candidateOrder(&s)
-	p.connectivity = p.rankByConnectivity(s, f, order, r.nics[at], func(n ids.Node) bool { excluded := anyExclusion(n); return excluded.IsZero() })
+	p.connectivity = p.rankByConnectivity(&s, facts, order, r.nics[at], func(n ids.Node) bool { excluded := anyExclusion(n); return excluded.IsZero() })
 	order = moveToFront(order, p.connectivity.bestNode(p.group))
 	eligible := 0
+	p.verdicts = slices.Grow(p.verdicts, len(order))
 	for _, name := range order {
 		excluded := anyExclusion(name)
 		verdict := Verdict{Node: name, Is: "eligible", Reason: excluded}

@@ -35,7 +35,7 @@ var expiryMutants = []mutant{
 		caughtByCore,
 	},
 	{"expiry ignores resources that were dropped from the group but may still run", []sourceEdit{
-		{"state/lapse.go", "return expiresAfter(slices.Concat(g.Held, g.Dropped))", "return expiresAfter(g.Held)"}}, 0, caughtByState},
+		{"state/lapse.go", "return expiresAfter(append(slices.Clip(g.Held), g.Dropped...))", "return expiresAfter(g.Held)"}}, 0, caughtByState},
 	{"a resource without a lifetime is assumed to expire", []sourceEdit{
 		{"state/lapse.go", "\treturn 0, r.Twice || r.needsNoProof()\n", "	return 0, true\n"}}, 0, caughtByState},
 	{"a file system without a disk reservation is assumed to expire", []sourceEdit{

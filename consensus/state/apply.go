@@ -25,7 +25,10 @@ func refuse(c reason.Code, kv ...string) Result { return Result{Refused: reason.
 
 // Apply applies the committed entry e, which has the given log index, and returns the next state. It does not
 // modify s. Apply is total: every command yields a state and a result on every state, and never a panic.
-func Apply(s State, index uint64, e Entry) (State, Result) {
+func Apply(s State, index uint64, e Entry) (State, Result) { return applyEntry(s, index, e, nil) }
+
+// applyEntry implements Apply. d may be nil.
+func applyEntry(s State, index uint64, e Entry, d *Draft) (State, Result) {
 	s.Index = index
 	if e.Cmd == nil {
 		return s, refuse(reason.RefusedUnknown, "what", "command", "name", "?")
@@ -34,7 +37,7 @@ func Apply(s State, index uint64, e Entry) (State, Result) {
 		return s, r
 	}
 	next := s
-	c := applyContext{s: &next, index: index, at: e.At}
+	c := applyContext{s: &next, index: index, at: e.At, draft: d}
 	if r := c.refuseDuplicateOrRecordID(e); !r.OK() {
 		return s, r
 	}
@@ -56,6 +59,7 @@ type applyContext struct {
 	s     *State
 	index uint64
 	at    int64
+	draft *Draft
 }
 
 // mutableNode clones the list of nodes and returns a pointer to node n in the clone, which the caller may
@@ -73,7 +77,9 @@ func (c applyContext) mutableGroup(g ids.Group) *Group {
 	if c.s.Group(g) == nil {
 		return nil
 	}
-	c.s.Groups = slices.Clone(c.s.Groups)
+	if c.draft == nil || c.draft.group != g {
+		c.s.Groups = slices.Clone(c.s.Groups)
+	}
 	return c.s.Group(g)
 }
 

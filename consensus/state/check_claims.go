@@ -73,11 +73,12 @@ func (s *State) countHeldResources() int {
 // current epochs. The result is keyed by Claim.What.
 func usesOfClaims(s *State, wanted map[string]bool) map[string][]claimUse {
 	out := make(map[string][]claimUse, len(wanted))
+	var buf claimBuffer
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		for _, list := range [][]ResourceConfig{g.Held, g.Dropped} {
 			for j := range list {
-				for _, c := range list[j].Claims() {
+				for _, c := range list[j].claimsIn(buf[:]) {
 					if wanted[c.What] {
 						out[c.What] = append(out[c.What], claimUse{i, &list[j], c})
 					}

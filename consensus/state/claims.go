@@ -51,7 +51,15 @@ const (
 // Claims returns the objects that the resource uses according to its parameters. The first claim is the
 // resource's own ID.
 func (r *ResourceConfig) Claims() []Claim {
-	return slices.DeleteFunc(r.unfilteredClaims(), Claim.isDeviceDirectory)
+	return r.claimsIn(nil)
+}
+
+// claimBuffer has room for the claims of a typical resource. A loop over all resources keeps one on its stack.
+type claimBuffer [4]Claim
+
+// claimsIn is like Claims, but uses the storage of buf.
+func (r *ResourceConfig) claimsIn(buf []Claim) []Claim {
+	return slices.DeleteFunc(r.unfilteredClaims(buf), Claim.isDeviceDirectory)
 }
 
 // isDeviceDirectory reports whether the claim names a directory in which programs search for disks, such as
@@ -66,8 +74,8 @@ func (c Claim) isDeviceDirectory() bool {
 }
 
 // unfilteredClaims returns the claims as format 7 defines them, which includes device directories.
-func (r *ResourceConfig) unfilteredClaims() []Claim {
-	out := []Claim{{What: string(r.ID)}}
+func (r *ResourceConfig) unfilteredClaims(buf []Claim) []Claim {
+	out := append(buf[:0], Claim{What: string(r.ID)})
 	switch {
 	case r.IP != nil:
 		var text [64]byte // Avoids an allocation for each of possibly hundreds of addresses whose claim equals their ID.

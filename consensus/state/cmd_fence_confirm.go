@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/picket-ha/picket/consensus/reason"
 )
@@ -27,8 +28,9 @@ func (cmd FenceConfirm) apply(c applyContext) Result {
 	f = c.mutableFence(cmd.Fence)
 	ev := sanitizeEvidence(cmd.Evidence)
 	f.Confirmed, f.Evidence, f.DoneAt = c.index, &ev, c.at
+	c.s.Groups = slices.Clone(c.s.Groups) // mutableGroup would copy the list once for each group.
 	for _, name := range c.s.OwnedGroups(f.Target.Node, f.Target.Boot) {
-		g := c.mutableGroup(name)
+		g := c.s.Group(name)
 		c.markFencedByOwnFailure(f, g)
 		c.endOwnership(g, evidenceReason(f, ev))
 		c.dropIfUnconfigured(name)

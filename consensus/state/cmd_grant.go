@@ -81,7 +81,7 @@ func (cmd Grant) apply(c applyContext) Result {
 			}
 		}
 	}
-	reserved := c.s.Reserved()
+	reserved := c.reservedForGrant()
 	for i := range gc.Resources {
 		if why := reserved.ConflictReason(c.s, cmd.Group, &gc.Resources[i]); !why.IsZero() {
 			return Result{Refused: why}

@@ -35,3 +35,11 @@ func (s *State) groupAt(i int, g ids.Group) *Group {
 func Untouched[T any](a, b []T) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
+
+// groupAt is like State.groupAt, for the configuration of a group.
+func (c *Config) groupAt(i int, g ids.Group) *GroupConfig {
+	if i < len(c.Groups) && c.Groups[i].Name == g {
+		return &c.Groups[i]
+	}
+	return c.Group(g)
+}

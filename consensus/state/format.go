@@ -211,7 +211,8 @@ func RequiredFormat(c *Config) (format int, what string) {
 		}
 	}
 	for i := range c.Groups {
-		for _, r := range c.Groups[i].Resources {
+		for j := range c.Groups[i].Resources {
+			r := &c.Groups[i].Resources[j]
 			if r.Other != nil {
 				needs(7, r.Other.Kind)
 			}

@@ -20,7 +20,7 @@ func (c applyContext) reconcileHeldResources() {
 	var reserved Reserved
 	for i := range c.s.Groups {
 		g := &c.s.Groups[i]
-		gc := c.s.Config.Group(g.Name)
+		gc := c.s.Config.groupAt(i, g.Name)
 		if gc == nil || (g.Phase != PhaseGranted && g.Phase != PhaseStarted) ||
 			(SameResources(g.Held, gc.Resources) && g.HeldParallel == gc.Parallel) {
 			continue

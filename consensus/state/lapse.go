@@ -70,7 +70,7 @@ func (g *Group) ExpiresAfter() (lifetime time.Duration, ok bool) {
 	if g.Epoch == 0 || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.hasExpiringReservation(d) }) {
 		return 0, false
 	}
-	return expiresAfter(slices.Concat(g.Held, g.Dropped))
+	return expiresAfter(append(slices.Clip(g.Held), g.Dropped...)) // This copies nothing unless a resource was dropped.
 }
 
 // hasExpiringReservation reports whether disk d will reject the group's owner once another node has reserved

@@ -337,7 +337,10 @@ func (c applyContext) reconcileReplicas() {
 		add(c.s.Groups[i].Dropped)
 	}
 	slices.SortFunc(list, func(a, b Replica) int { return cmp.Compare(a.Resource, b.Resource) })
-	c.s.Replicas = slices.CompactFunc(list, func(a, b Replica) bool { return a.Resource == b.Resource })
+	same := func(a, b Replica) bool { return a.Resource == b.Resource }
+	if list = slices.CompactFunc(list, same); !slices.EqualFunc(list, c.s.Replicas, same) {
+		c.s.Replicas = list
+	}
 }
 
 // dropNodeReplicas removes a node that leaves the cluster from every in-sync set, because another machine may

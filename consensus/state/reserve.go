@@ -34,11 +34,17 @@ func (r Reserved) add(s *State, g *Group) {
 	if g.Epoch == 0 {
 		return
 	}
+	var buf claimBuffer
+	sole := []holder{{g.Name, g.Owner.Node, false}} // Shared by all objects that only this group uses. It has no room to append.
 	for _, list := range [][]ResourceConfig{g.Held, g.Dropped} {
 		for i := range list {
-			for _, c := range s.effectiveClaims(&list[i]) {
-				if !strings.HasPrefix(c.What, directoryPrefix) || !s.configHasClaim(g.Name, c) {
-					r[c.What] = append(r[c.What], holder{g.Name, g.Owner.Node, c.Shared})
+			for _, c := range s.effectiveClaims(&list[i], buf[:]) {
+				switch others := r[c.What]; {
+				case strings.HasPrefix(c.What, directoryPrefix) && s.configHasClaim(g.Name, c):
+				case others == nil && !c.Shared:
+					r[c.What] = sole
+				default:
+					r[c.What] = append(others, holder{g.Name, g.Owner.Node, c.Shared})
 				}
 			}
 		}
@@ -54,14 +60,14 @@ func (r Reserved) add(s *State, g *Group) {
 
 // effectiveClaims returns the claims of r under the enabled format. Before format 7, that is only the
 // resource's ID.
-func (s *State) effectiveClaims(r *ResourceConfig) []Claim {
+func (s *State) effectiveClaims(r *ResourceConfig, buf []Claim) []Claim {
 	switch {
 	case !s.FormatEnabled(7):
 		return []Claim{{What: string(r.ID)}}
 	case !s.FormatEnabled(8):
-		return r.unfilteredClaims()
+		return r.unfilteredClaims(buf)
 	}
-	return r.Claims()
+	return r.claimsIn(buf)
 }
 
 // configHasClaim reports whether the current configuration gives group g a resource with claim c.
@@ -74,7 +80,8 @@ func (s *State) configHasClaim(g ids.Group, c Claim) bool {
 // ConflictReason returns a reason that names the other owner which may still be using something that res, a
 // resource of group g, needs. It returns the zero Reason if there is no conflict.
 func (r Reserved) ConflictReason(s *State, g ids.Group, res *ResourceConfig) reason.Reason {
-	for _, c := range s.effectiveClaims(res) {
+	var buf claimBuffer
+	for _, c := range s.effectiveClaims(res, buf[:]) {
 		for _, k := range r[c.What] {
 			switch {
 			case k.group == g || c.Shared && k.shared:

@@ -1,0 +1,98 @@
+package state_test
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/property"
+	"pgregory.net/rapid"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// moveEntries returns one kind of step for every group in a random order, whether or not it is valid for the group.
+func (g generator) moveEntries() (out []state.Entry) {
+	kind := g.intN(7)
+	for _, x := range rapid.Permutation(g.s.Groups).Draw(g.t, "order") {
+		grant := state.Grant{Group: x.Name, To: g.s.Nodes[g.intN(min(2, len(g.s.Nodes)))].Up, Revision: g.s.Revision}
+		out = append(out, state.Entry{At: 3, Cmd: []state.Command{
+			grant, grant,
+			state.Started{Group: x.Name, Inc: x.Owner, Epoch: x.Epoch},
+			state.Revoke{Group: x.Name, Epoch: x.Epoch, For: state.MaxTimeout},
+			state.Released{Group: x.Name, Inc: x.Owner, Epoch: x.Epoch},
+			state.Lapse{Group: x.Name, Epoch: x.Epoch},
+			state.Lapsed{Group: x.Name, Epoch: x.Epoch, At: x.LapseAt, Waited: x.LapseFor},
+		}[kind]})
+	}
+	return out
+}
+
+// TestBatchEqualsSingleEntries checks that it makes no difference how a node divides the log into batches.
+func TestBatchEqualsSingleEntries(t *testing.T) {
+	batched := map[string]int{}
+	property.CheckRound(t, 0, func(t *rapid.T) {
+		s := initialState(t)
+		for range 25 {
+			g := generator{t, s}
+			other := g.command()
+			if g.oneIn(4) {
+				other = state.ConfigSet{Base: s.Revision, Config: sampleConfig(t, g.intN(11))}
+			}
+			for entries := slices.Concat(g.moveEntries(), g.moveEntries(), []state.Entry{{Cmd: other}}); len(entries) > 0; {
+				before, want, cmd := s.Digest(), s, entries[0].Cmd
+				next, results := state.ApplyBatch(s, s.Index+1, entries)
+				for i, got := range results {
+					var r state.Result
+					if want, r = state.Apply(want, want.Index+1, entries[i]); r.Refused.String() != got.Refused.String() {
+						t.Fatalf("%#v: got %q in a batch and %q alone", entries[i].Cmd, got.Refused, r.Refused)
+					}
+					if i > 0 && r.OK() {
+						batched[typeName(cmd)]++
+					}
+				}
+				if s.Digest() != before || next.Digest() != want.Digest() {
+					t.Fatalf("the batch %#v modified its input or produced another state", entries[:len(results)])
+				}
+				if v := append(state.Check(next), state.CheckStep(s, next, cmd)...); len(v) > 0 {
+					t.Fatalf("after the batch %#v: %v", entries[:len(results)], v)
+				}
+				s, entries = next, entries[len(results):]
+			}
+		}
+	})
+	if len(batched) != 6 {
+		t.Errorf("the batches contained only %v, want all six kinds", batched)
+	}
+}
+
+// TestMovesCopyTheGroupsOnce checks that the memory for moving a group does not grow with the number of groups.
+func TestMovesCopyTheGroupsOnce(t *testing.T) {
+	bytesPerGroup := func(groups int) uint64 {
+		inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}
+		s := state.State{Format: state.Format, Nodes: []state.Node{{Name: "n1", Role: state.Member, Up: inc}}}
+		var grants []state.Entry
+		for i := range groups {
+			name := ids.Group(fmt.Sprintf("g%04d", i))
+			s.Groups = append(s.Groups, state.Group{Name: name})
+			s.Config.Groups = append(s.Config.Groups, state.GroupConfig{Name: name, Nodes: []ids.Node{"n1"}, Resources: []state.ResourceConfig{{ID: ids.Resource(name)}}})
+			grants = append(grants, state.Entry{Cmd: state.Grant{Group: name, To: inc}})
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		s, _ = state.ApplyBatch(s, 2, grants)
+		granted := len(s.OwnedGroups("n1", "a"))
+		s.Fences = []state.Fence{{ID: 1, Target: inc}}
+		s, r := state.Apply(s, s.Index+1, state.Entry{Cmd: state.FenceConfirm{Fence: 1, Evidence: state.Evidence{Kind: state.Human, Operator: "op", Why: "off"}}})
+		runtime.ReadMemStats(&after)
+		if granted != groups || !r.OK() {
+			t.Fatalf("%d of %d groups were granted, and the confirmation returned %q", granted, groups, r.Refused)
+		}
+		return (after.TotalAlloc - before.TotalAlloc) / uint64(groups)
+	}
+	if few, many := bytesPerGroup(20), bytesPerGroup(500); many > 2*few {
+		t.Errorf("a group takes %d bytes among 20 and %d among 500", few, many)
+	}
+}

@@ -148,7 +148,21 @@ func (c *Core) Step(now time.Duration, ev Event) []Action {
 		return append(c.actions, c.denyAfterReset(ev)...)
 	}
 	_, c.inHeartbeatStep = ev.(Beat)
+	c.handleEvent(ev)
+	c.stepComponents()
+	c.owner.fillRecordAction()
+	out := c.actions
+	c.actions = nil
+	return out
+}
+
+// handleEvent passes an event to the components that it concerns.
+func (c *Core) handleEvent(ev Event) {
 	switch e := ev.(type) {
+	case Batch:
+		for _, x := range e {
+			c.handleEvent(x)
+		}
 	case Applied:
 		c.handleApplied(e)
 	case Restored:
@@ -168,11 +182,6 @@ func (c *Core) Step(now time.Duration, ev Event) []Action {
 	default:
 		c.handleOtherEvent(ev)
 	}
-	c.stepComponents()
-	c.owner.fillRecordAction()
-	out := c.actions
-	c.actions = nil
-	return out
 }
 
 // denyAfterReset handles an event on a boot that is about to be reset. It denies a GateAsked, which must not
@@ -184,7 +193,7 @@ func (c *Core) denyAfterReset(ev Event) []Action {
 	return nil
 }
 
-// handleOtherEvent dispatches the events that Step does not handle directly.
+// handleOtherEvent dispatches the events that handleEvent does not handle directly.
 func (c *Core) handleOtherEvent(ev Event) {
 	switch e := ev.(type) {
 	case Carrier:

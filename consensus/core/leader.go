@@ -40,7 +40,8 @@ type termState struct {
 	configChange     ids.Node                     // the node whose change of the Raft configuration is in progress
 	notices          map[ids.Group]prepareNotice  // the switchovers for which the next owner was asked to prepare
 	expiryNotices    map[Ready]ids.Node           // the same for failovers by address deadline
-	revokeBudget     map[ids.Node]int             // how many more groups the current decision may revoke from each owner
+	revokeBudget     map[ids.Node]workBudget      // what the current decision may still revoke from each owner
+	stopped          map[ids.Node]throughput      // the addresses that each owner has recently stopped
 	replacement      voteReplacement
 }
 
@@ -87,6 +88,7 @@ func newTermState() termState {
 		cleanups:         map[ids.Node]cleanupReport{},
 		blockedCleanups:  map[ids.Node]blockedCleanup{},
 		startingSince:    map[ids.Node]time.Duration{},
+		stopped:          map[ids.Node]throughput{},
 		rounds:           map[uint64]*leaseRound{},
 		permissionChecks: map[uint64]permissionCheck{},
 		permittedAt:      map[attemptKey]time.Duration{},
@@ -157,7 +159,7 @@ func (d *leader) step() {
 
 // decide reconciles the Raft configuration, makes a new plan and acts on it.
 func (d *leader) decide() {
-	d.decidedAt, d.revokeBudget = d.now, map[ids.Node]int{}
+	d.decidedAt, d.revokeBudget = d.now, map[ids.Node]workBudget{}
 	d.syncVoteRecord()
 	d.reconcileMembership()
 	d.planFacts = d.facts()
@@ -291,6 +293,7 @@ func (d *leader) handleReport(from ids.Node, b []byte) {
 	notify := !started
 	key := "report/" + string(from) + "/" + reportKey(e.Cmd, b)
 	if state.IsPerGroup(e.Cmd) {
+		d.measureStop(e.Cmd)
 		d.queue.enqueueReport(key, e.Cmd, notify)
 		return
 	}
@@ -329,15 +332,32 @@ func (d *leader) admitUnderRevokeBudget(cmd state.Command) bool {
 		if age, ok := d.leaseStamps.LeaseAge(d.now, n, g.Owner.Boot); ok {
 			late = age - d.timing.Renew
 		}
-		free = concurrencyLimit(d.timing.Renew, late)
+		free = newWorkBudget(d.now, d.timing.Renew, late, new(d.stopped[n]))
 		for i := range d.st.Groups {
 			o := &d.st.Groups[i]
+			if o.Owner.Node == n && o.Phase != state.PhaseRevoked && d.queue.isInFlight("revoke/"+string(o.Name)) {
+				free.charge(o.Held)
+			}
 			if at, ok := d.times.revoke[o.Name]; ok && o.Phase == state.PhaseRevoked && o.Owner.Node == n &&
 				!d.queue.hasReportedRelease(o) && !d.elapsedOrWake(at, d.timing.Renew) {
-				free-- // Only recent stops count. A longer one is waiting for its own resources.
+				free.charge(o.Held) // Only recent stops count. A longer one is waiting for its own resources.
 			}
 		}
 	}
-	d.revokeBudget[n] = free - 1
-	return free > 0
+	admitted := free.admit(g.Held)
+	d.revokeBudget[n] = free
+	return admitted
+}
+
+// measureStop counts the first report of a release toward the owner's throughput, like owner.measureStart.
+func (d *leader) measureStop(cmd state.Command) {
+	r, _ := cmd.(state.Released)
+	g := d.st.Group(r.Group)
+	if g == nil || g.Epoch != r.Epoch || g.Phase != state.PhaseRevoked || d.queue.hasReportedRelease(g) ||
+		d.now-d.times.revoke[g.Name] > d.timing.Renew/2 {
+		return
+	}
+	t := d.stopped[g.Owner.Node]
+	t.add(d.now, d.timing.Renew, countPlainAddresses(g.Held))
+	d.stopped[g.Owner.Node] = t
 }

@@ -12,10 +12,10 @@ func (d *leader) prepareExpiringGroups() {
 		d.expiryNotices = nil
 		return
 	}
-	sent := map[Ready]ids.Node{}
+	sent, free := map[Ready]ids.Node{}, workBudget{maxPrepareNotices, maxAddressesInProgress}
 	for _, view := range d.plan.Groups {
 		g, to := d.st.Group(view.Name), view.FailoverTarget()
-		if to == "" || g.LapseDeadline == 0 || len(sent) >= maxPrepareNotices {
+		if to == "" || g.LapseDeadline == 0 {
 			continue
 		}
 		probe := d.probeDuration(g.Name)
@@ -24,6 +24,9 @@ func (d *leader) prepareExpiringGroups() {
 		}
 		if early := g.LapseFor - d.lapseAge(g) - probe - prepareMargin; early > 0 {
 			d.wakeAt(d.now + early)
+			continue
+		}
+		if !free.admit(g.Held) {
 			continue
 		}
 		notice := Ready{g.Name, g.Epoch}

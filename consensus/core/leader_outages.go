@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -32,7 +33,7 @@ func (d *leader) updateOutages(cmd state.Command) {
 		}
 	}
 	startFailed, _ := cmd.(state.StartFailed)
-	affected := state.AffectedGroup(cmd)
+	affected := cmp.Or(state.AffectedGroup(cmd), state.MovedGroup(cmd))
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
 		if affected != "" && g.Name != affected {

@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -10,7 +11,8 @@ import (
 
 const (
 	// maxInFlight limits the number of per-group entries that the leader has in flight, because a renewal waits
-	// behind them in Raft's queue, on the disks and in the state machine. It is half of Raft's batch size.
+	// behind them in Raft's queue, on the disks and in the state machine. It is half of Raft's batch size. A log
+	// that has been observed to be fast gets more (see hasRoomForGroupEntry).
 	maxInFlight = 32
 	// maxBacklog limits the number of reports that wait to be proposed. An owner resends a report that is
 	// dropped.
@@ -64,9 +66,7 @@ func (q *proposalQueue) proposeOps(ops []plan.Op) {
 // onApplied discards the deferred operations, unless the entry is a normal step of moving a group. After any
 // other entry, the next plan decides what is needed.
 func (q *proposalQueue) onApplied(cmd state.Command) {
-	switch cmd.(type) {
-	case state.Revoke, state.Released, state.Grant, state.Started:
-	default:
+	if state.MovedGroup(cmd) == "" {
 		q.deferredOps = nil
 	}
 }
@@ -89,7 +89,7 @@ func (q *proposalQueue) flush() {
 		}
 	}
 	q.backlog = q.backlog[n:]
-	if len(q.deferredOps) > 0 && q.groupEntries < maxInFlight {
+	if len(q.deferredOps) > 0 && q.hasRoomForGroupEntry() {
 		q.proposeOps(slices.Clone(q.deferredOps))
 	}
 }
@@ -108,6 +108,7 @@ func (q *proposalQueue) notifyCommit(ok, notify bool) {
 type proposal struct {
 	key              string
 	notify, perGroup bool
+	at               time.Duration
 }
 
 // proposalQueue tracks the entries that the leader has in flight, and the reports and operations that are
@@ -117,7 +118,8 @@ type proposalQueue struct {
 	admit         func(state.Command) bool
 	inflight      map[string]uint64 // proposal ID by key
 	byID          map[uint64]proposal
-	groupEntries  int // number of per-group entries in flight
+	groupEntries  int        // number of per-group entries in flight
+	committed     throughput // per-group entries that were recently committed
 	backlog       []queuedReport
 	backlogKeys   map[string]bool         // keys of the reports in backlog
 	notifyPending bool                    // the followers have yet to be sent the commit index
@@ -151,7 +153,7 @@ func (q *proposalQueue) propose(key string, cmd state.Command, notify bool) {
 	if _, busy := q.inflight[key]; busy || !q.canPropose(cmd) {
 		return
 	}
-	id, p := q.nextID(), proposal{key, notify, state.IsPerGroup(cmd)}
+	id, p := q.nextID(), proposal{key, notify, state.IsPerGroup(cmd), q.now}
 	q.inflight[key], q.byID[id] = id, p
 	if p.perGroup {
 		q.groupEntries++
@@ -179,6 +181,9 @@ func (q *proposalQueue) handleProposed(e Proposed) {
 	q.requestReplan()
 	if p.perGroup {
 		q.groupEntries--
+		if span := q.timing.Renew; e.OK && q.now-p.at <= span/throughputGain {
+			q.committed.add(q.now, span, 1)
+		}
 	}
 	q.notifyCommit(e.OK, p.notify)
 }
@@ -186,7 +191,13 @@ func (q *proposalQueue) handleProposed(e Proposed) {
 // canPropose reports whether cmd may be proposed now. If an operation of a plan is rejected, the next plan
 // contains it again.
 func (q *proposalQueue) canPropose(cmd state.Command) bool {
-	return (!state.IsPerGroup(cmd) || q.groupEntries < maxInFlight) && q.admit(cmd)
+	return (!state.IsPerGroup(cmd) || q.hasRoomForGroupEntry()) && q.admit(cmd)
+}
+
+// hasRoomForGroupEntry reports whether another per-group entry may be in flight. Beyond maxInFlight, the log must
+// have shown that it commits all of them within the time between two renewals.
+func (q *proposalQueue) hasRoomForGroupEntry() bool {
+	return q.groupEntries < maxInFlight || q.groupEntries < min(maxFastInFlight, q.committed.capacity(q.now, q.timing.Renew))
 }
 
 func (q *proposalQueue) isInFlight(key string) bool {

@@ -23,7 +23,8 @@ const (
 	// prepareMargin is the additional time that the next owner may need to receive the notice and begin the
 	// probe.
 	prepareMargin = 10 * time.Millisecond
-	// maxPrepareNotices limits the groups that are prepared at a time to those that will be revoked next.
+	// maxPrepareNotices limits the groups that are prepared at a time to those that will be revoked next. Groups
+	// of a few addresses may exceed it, as they exceed the limit on stops.
 	maxPrepareNotices = 2 * maxInFlight
 	// prepareResendInterval is how often a notice is resent. A preparation lasts for one second.
 	prepareResendInterval = 800 * time.Millisecond
@@ -42,6 +43,7 @@ type prepareNotice struct {
 // after the stop, it would add to the downtime.
 func (d *leader) delayRevokesForPrepare(p plan.Plan) []plan.Op {
 	notices := make(map[ids.Group]prepareNotice, len(d.notices))
+	free := workBudget{maxPrepareNotices, maxAddressesInProgress}
 	ops := slices.DeleteFunc(slices.Clone(p.Ops), func(op plan.Op) bool {
 		r, ok := op.Cmd.(state.Revoke)
 		if !ok {
@@ -52,8 +54,9 @@ func (d *leader) delayRevokesForPrepare(p plan.Plan) []plan.Op {
 			return false
 		}
 		t, known := d.notices[r.Group]
+		admitted := free.admit(d.st.Group(r.Group).Held)
 		if !known || t.Epoch != r.Epoch || t.to != to {
-			if len(notices) >= maxPrepareNotices {
+			if !admitted {
 				return true
 			}
 			t = prepareNotice{Ready{r.Group, r.Epoch}, to, d.now, 0}

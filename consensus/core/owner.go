@@ -59,7 +59,7 @@ func (o *owner) applyTiming() {
 // beginStep resets the owner's per-step state. A step that begins late shows that the node is slow, however
 // fast its newest renewal was, so the delay counts as renewal latency.
 func (o *owner) beginStep(late time.Duration) {
-	o.recordPos, o.pacing.startsLeft, o.pacing.monitorsLeft = 0, -1, -1
+	o.recordPos, o.pacing.startsLeft, o.pacing.monitorsLeft = 0, nil, -1
 	o.pacing.renewalLatency = max(o.pacing.renewalLatency, late)
 }
 
@@ -193,7 +193,7 @@ func runEntryFor(g *state.Group) RunEntry {
 func (o *owner) renewLease() {
 	var newest time.Duration
 	need := false
-	for _, l := range o.byName {
+	for _, l := range o.sortedGroups() {
 		if l.state.holdsGrant() {
 			need = true
 			newest = max(newest, o.watchdog.minRenewalTimeForStart(l.grantedAt))
@@ -245,7 +245,7 @@ func (o *owner) stepGroup(l *localGroup) {
 	case g == nil || g.Owner != o.inc || g.Epoch != l.epoch:
 	case o.applyConfigChange(l, g, phase):
 	case phase == resources.PhaseStopped:
-		if o.stage == lifeUp && !o.st.IsUnmanaged(g) && o.leaseAllowsStart(l) && o.areDisksAvailable(l, g) && o.admitStart() {
+		if o.stage == lifeUp && !o.st.IsUnmanaged(g) && o.leaseAllowsStart(l) && o.areDisksAvailable(l, g) && o.admitStart(l) {
 			o.startGroup(l)
 		}
 	case phase == resources.PhaseStartFailed: // Everything that may have been running is verified to be stopped.
@@ -364,6 +364,7 @@ func (o *owner) handleRunDone(e RunDone) {
 			l.firstStoppedAt = o.now
 		}
 		o.deadline.afterRun(l, &e.Result)
+		o.measureStart(l, e.Result)
 		o.emitRuns(l, l.runner.HandleResult(o.now, e.Result))
 	}
 }

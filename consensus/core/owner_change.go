@@ -24,7 +24,7 @@ func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources
 		return false // The resources that an earlier process left running must first be adopted unchanged.
 	}
 	if phase == resources.PhaseRunning {
-		if o.isDrainingConnections(l) || !o.leaseAllowsStart(l) || !o.admitStart() {
+		if o.isDrainingConnections(l) || !o.leaseAllowsStart(l) || !o.admitStart(l) {
 			return false
 		}
 		l.startedAt = o.now
@@ -92,7 +92,7 @@ func (o *owner) stopIfHalfChanged(l *localGroup) bool {
 // Without one it waits, and the end of the lease stops the group.
 func (o *owner) restartIfOrdered(l *localGroup, g *state.Group) {
 	if o.st.IsUnmanaged(g) || g.RestartAt <= l.lastRestart || g.Phase == state.PhaseRevoked ||
-		o.isDrainingConnections(l) || !o.leaseAllowsStart(l) || !o.admitStart() {
+		o.isDrainingConnections(l) || !o.leaseAllowsStart(l) || !o.admitStart(l) {
 		return
 	}
 	l.lastRestart, l.startedAt = g.RestartAt, o.now

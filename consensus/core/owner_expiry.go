@@ -25,10 +25,12 @@ func (o *owner) extendExpiringResources() {
 	}
 	var list []ids.Group
 	window := lease.ExtensionWindow(state.MaxLifetime)
-	for _, l := range o.byName {
+	for _, l := range o.sortedGroups() {
+		if l.extendedRenewal == at || !hasExpiringResource(l) || o.maySkipExtension(l, at) {
+			continue
+		}
 		g := o.st.Group(l.name)
-		if l.extendedRenewal == at || !l.state.holdsGrant() || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
-			g.LapseAt != 0 || o.maySkipExtension(l, at) || !hasExpiringResource(l) {
+		if !l.state.holdsGrant() || g == nil || g.LapseAt != 0 || g.Owner != o.inc || g.Epoch != l.epoch {
 			continue
 		}
 		if l.extendedRenewal = at; o.now <= at+extensionWindow(l.held) {
@@ -37,7 +39,6 @@ func (o *owner) extendExpiringResources() {
 		list, window = append(list, l.name), min(window, extensionWindow(l.held), extensionWindow(l.dropped))
 	}
 	if len(list) > 0 {
-		slices.Sort(list)
 		o.emit(ExtendAddresses{Until: at + window, Groups: list})
 	}
 }

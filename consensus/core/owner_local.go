@@ -173,27 +173,31 @@ func (l *localGroup) resourceFor(r resources.Request) (state.ResourceConfig, boo
 // groupSet holds the groups on this node.
 type groupSet struct {
 	byName map[ids.Group]*localGroup // modified only by put and drop
-	sorted []*localGroup             // cache for sortedGroups; nil if it must be rebuilt
+	sorted []*localGroup             // the same groups, sorted by name
 }
 
 // sortedGroups returns the groups sorted by name. The returned slice is never modified, so the caller may add
 // or remove groups while it iterates.
-func (s *groupSet) sortedGroups() []*localGroup {
-	if s.sorted == nil && len(s.byName) > 0 {
-		s.sorted = make([]*localGroup, 0, len(s.byName))
-		for _, l := range s.byName {
-			s.sorted = append(s.sorted, l)
-		}
-		slices.SortFunc(s.sorted, func(a, b *localGroup) int { return strings.Compare(string(a.name), string(b.name)) })
-	}
-	return s.sorted
-}
+func (s *groupSet) sortedGroups() []*localGroup { return s.sorted }
 
-func (s *groupSet) put(l *localGroup) { s.byName[l.name], s.sorted = l, nil }
+func (s *groupSet) put(l *localGroup) {
+	s.byName[l.name] = l
+	s.replaceSorted(l.name, l)
+}
 
 func (s *groupSet) drop(g ids.Group) {
 	delete(s.byName, g)
-	s.sorted = nil
+	s.replaceSorted(g)
+}
+
+// replaceSorted replaces the named group, which may be absent, in a copy of the sorted list.
+func (s *groupSet) replaceSorted(name ids.Group, with ...*localGroup) {
+	i, found := slices.BinarySearchFunc(s.sorted, name, func(l *localGroup, n ids.Group) int { return strings.Compare(string(l.name), string(n)) })
+	rest := s.sorted[i:]
+	if found {
+		rest = rest[1:]
+	}
+	s.sorted = slices.Concat(s.sorted[:i], with, rest)
 }
 
 // mayBeRunning reports whether any resource may be running on this node. If none is, a lost lease no longer

@@ -29,8 +29,10 @@ func (m Message) Urgent() bool {
 type pacing struct {
 	// renewalLatency is the time from sending the newest granted renewal to receiving its grant.
 	renewalLatency time.Duration
-	// startsLeft is how many more starts may begin in this step, or -1 if that has not been computed yet.
-	startsLeft int
+	// startsLeft is what may still start in this step, or nil if that has not been computed yet.
+	startsLeft *workBudget
+	// started counts the addresses that have recently been started.
+	started throughput
 	// monitorsLeft is how many more groups may begin health checks in this step, or -1 if that has not been
 	// computed yet.
 	monitorsLeft int
@@ -56,21 +58,17 @@ func (o *owner) handleRenewed(r Renewed) {
 // admitted while nothing else is running, so that pacing never delays a failover. No start is admitted while
 // other groups are running and half of the usable lease has passed, because a timely renewal would have
 // prevented that.
-func (o *owner) admitStart() bool {
-	if o.pacing.startsLeft < 0 {
-		o.pacing.startsLeft = o.startBudget()
+func (o *owner) admitStart(l *localGroup) bool {
+	if o.pacing.startsLeft == nil {
+		o.pacing.startsLeft = new(o.startBudget())
 	}
-	if o.pacing.startsLeft == 0 {
-		return false
-	}
-	o.pacing.startsLeft--
-	return true
+	return o.pacing.startsLeft.admit(l.held)
 }
 
-// startBudget returns how many starts may begin in this step.
-func (o *owner) startBudget() int {
-	limit := concurrencyLimit(o.timing.Renew, max(o.pacing.renewalLatency, o.lease.OldestUnansweredAge(o.now)))
-	busy, waiting, anyRunning := 0, 0, false
+// startBudget returns what may start in this step.
+func (o *owner) startBudget() workBudget {
+	free := newWorkBudget(o.now, o.timing.Renew, max(o.pacing.renewalLatency, o.lease.OldestUnansweredAge(o.now)), &o.pacing.started)
+	limit, waiting, anyRunning := free.groups, 0, false
 	for _, l := range o.sortedGroups() {
 		if !l.state.holdsGrant() || l.isStopped() {
 			waiting++
@@ -78,17 +76,25 @@ func (o *owner) startBudget() int {
 		}
 		anyRunning = true
 		if o.isStarting(l, limit == maxStarts) && !o.elapsedOrWake(l.startedAt, o.timing.Renew) {
-			busy++ // Only recent operations count. A longer one is waiting for its own resource.
+			free.charge(l.held) // Only recent operations count. A longer one is waiting for its own resource.
 		}
 	}
 	at, _ := o.lease.LeaseStart()
 	if anyRunning && o.now-at > (o.timing.Lease-o.timing.StopBudget)/2 {
-		return 0
+		return workBudget{}
 	}
-	if free := limit - busy; free >= min(waiting, (limit+1)/2) {
-		return free
+	if free.groups < min(waiting, (limit+1)/2) {
+		free.groups = 0 // Wait until a batch can start, because every batch rewrites the record.
 	}
-	return 0 // Wait until a batch can start, because every batch rewrites the record.
+	return free
+}
+
+// measureStart counts the start of an address toward the node's throughput. A start that took long does not count,
+// because results that have piled up say nothing about the rate.
+func (o *owner) measureStart(l *localGroup, r resources.Result) {
+	if r.Op == resources.OpStart && r.Err == "" && o.now-l.startedAt <= o.timing.Renew/2 && countPlainAddresses(l.held) > 0 {
+		o.pacing.started.add(o.now, o.timing.Renew, 1)
+	}
 }
 
 // isMonitorDue reports whether health checks are the only thing that is due for the group.
@@ -127,13 +133,13 @@ func concurrencyLimit(renew, latency time.Duration) int {
 // nothing, while the owner waits for its lease. It does nothing if many groups are waiting, because the results
 // would be outdated by the time the group starts.
 func (o *owner) prepareGrantedGroup(g *state.Group) {
-	waiting := 0
+	free := workBudget{maxStarts, maxAddressesInProgress}
 	for _, l := range o.sortedGroups() {
-		if l.startedAt == 0 && l.state != localStray && !l.leftover {
-			waiting++
+		if l.startedAt == 0 && l.state != localStray && !l.leftover && l.name != g.Name {
+			free.charge(l.held)
 		}
 	}
-	if waiting > maxStarts {
+	if !free.admit(g.Held) {
 		return
 	}
 	for _, r := range g.Held {

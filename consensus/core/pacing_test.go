@@ -28,11 +28,37 @@ func TestConcurrencyLimit(t *testing.T) {
 }
 
 // TestBurstIsBounded checks that the entries and the operations in flight stay within their limits when
-// hundreds of groups start or move at once.
+// hundreds of groups start or move at once, and that only work that has proved to be fast gets the higher limits.
 func TestBurstIsBounded(t *testing.T) {
-	w := newTestCluster(t)
-	c := manyGroups(256, 1)
-	w.apply(c)
+	services := manyGroups(256, 1)
+	for _, g := range services.Groups {
+		g.Resources[0] = state.ResourceConfig{ID: "systemd:" + ids.Resource(g.Name), Systemd: &state.SystemdResource{Unit: string(g.Name)}}
+	}
+	const slow = 440 * time.Millisecond
+	for name, c := range map[string]struct {
+		config              state.Config
+		operation, commit   time.Duration
+		operations, entries int
+	}{
+		"services":       {services, 0, 0, maxStarts, 0},
+		"slow addresses": {manyGroups(256, 1), slow, 0, maxStarts, 0},
+		"slow log":       {manyGroups(256, 1), 0, slow / 2, 0, maxInFlight},
+		"fast addresses": {manyGroups(600, 4), 0, 0, maxAddressesInProgress / 4, maxFastInFlight}, // A group starts one at a time.
+	} {
+		w := newTestCluster(t)
+		w.operationTime, w.commitTime = c.operation, c.commit
+		w.apply(c.config)
+		w.switchOver()
+		for what, most := range map[string]int{"entries": c.entries, "operations on n2": c.operations, "operations on n3": c.operations} {
+			if n := w.maxInFlight[what]; most > 0 && (n > most || n < most/2) {
+				t.Errorf("%s: %d %s were in progress concurrently, want about %d", name, n, what, most)
+			}
+		}
+	}
+}
+
+// switchOver puts n2 on standby and waits until all groups run on n3.
+func (w *testCluster) switchOver() {
 	w.commit(state.NodeMode{Node: "n2", Standby: true, Operator: "op"})
 	left := func() int {
 		n := 0
@@ -45,14 +71,9 @@ func TestBurstIsBounded(t *testing.T) {
 	}
 	for i := 0; left() > 0; i++ {
 		if i == 3000 {
-			t.Fatalf("%d groups have not moved", left())
+			w.t.Fatalf("%d groups have not moved", left())
 		}
 		w.advance(20 * time.Millisecond)
-	}
-	for what, most := range map[string]int{"entries": maxInFlight, "operations": maxStarts} {
-		if n := w.maxInFlight[what]; n > most || n < most/2 {
-			t.Errorf("%d %s were in progress concurrently, want about %d", n, what, most)
-		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
@@ -27,9 +28,13 @@ type testCluster struct {
 	nodes []ids.Node
 	cores map[ids.Node]*Core
 	queue []func()
+	// operationTime delays starts and stops, and commitTime per-group entries. delayed holds what is waiting for them.
+	operationTime, commitTime time.Duration
+	delayed                   map[time.Duration][]func()
 	// spent holds the processor time that each node or activity has used so far.
-	spent map[string]time.Duration
-	count map[string]int
+	spent    map[string]time.Duration
+	count    map[string]int
+	lastPlan *plan.NodeView // identifies the plan that was counted last
 	// inFlight counts the per-group entries and the operations in progress, and maxInFlight holds the peak
 	// values.
 	inFlight, maxInFlight map[string]int
@@ -70,6 +75,7 @@ func newTestCluster(t testing.TB) *testCluster {
 		t:           t,
 		now:         100 * secs,
 		nodes:       []ids.Node{"n1", "n2", "n3"},
+		delayed:     map[time.Duration][]func(){},
 		cores:       map[ids.Node]*Core{},
 		spent:       map[string]time.Duration{},
 		count:       map[string]int{},
@@ -115,12 +121,19 @@ func threadCPUTime() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// step delivers one event to one node and queues the responses to its actions.
+// step delivers one event to one node and queues the responses to its actions, in batches as the driver does.
 func (w *testCluster) step(n ids.Node, ev Event) {
 	begin := threadCPUTime()
 	acts := w.cores[n].Step(w.now, ev)
 	w.spent[string(n)] += threadCPUTime() - begin
 	w.count[string(n)]++
+	if lead := w.cores[n].lead; len(lead.plan.Nodes) > 0 && &lead.plan.Nodes[0] != w.lastPlan {
+		w.lastPlan = &lead.plan.Nodes[0]
+		w.count["plans"]++
+	}
+	var proposals []Propose
+	var results []RunDone
+	bundles := map[ids.Node][]Received{}
 	for _, a := range acts {
 		switch a := a.(type) {
 		case Barrier:
@@ -128,22 +141,27 @@ func (w *testCluster) step(n ids.Node, ev Event) {
 		case Propose:
 			if state.IsPerGroup(a.Cmd) {
 				w.trackInFlight("entries")
+				proposals = append(proposals, a)
+				continue
 			}
 			w.queue = append(w.queue, func() {
-				if state.IsPerGroup(a.Cmd) {
-					w.inFlight["entries"]--
-				}
 				w.commit(a.Cmd)
 				w.step(n, Proposed{ID: a.ID, OK: true, Known: true})
 			})
 		case Send:
-			w.enqueue(a.To, Received{From: n, Msg: a.Msg})
+			if a.Msg.Report != nil || a.Msg.Ready != nil {
+				bundles[a.To] = append(bundles[a.To], Received{From: n, Msg: a.Msg})
+			} else {
+				w.enqueue(a.To, Received{From: n, Msg: a.Msg})
+			}
 		case Run:
-			w.trackInFlight("operations")
-			w.queue = append(w.queue, func() {
-				w.inFlight["operations"]--
-				w.step(n, RunDone{Serial: a.Serial, Result: resources.Result{Seq: a.Request.Seq, Group: a.Request.Group, Resource: a.Request.Resource, Op: a.Request.Op}})
-			})
+			done := RunDone{Serial: a.Serial, Result: resources.Result{Seq: a.Request.Seq, Group: a.Request.Group, Resource: a.Request.Resource, Op: a.Request.Op}}
+			if a.Request.Op == resources.OpMonitor {
+				w.enqueue(n, done)
+				continue
+			}
+			w.trackInFlight("operations on " + string(n))
+			results = append(results, done)
 		case Record:
 			w.count["recorded"] += len(a.Entries)
 			w.count["records"]++
@@ -155,37 +173,73 @@ func (w *testCluster) step(n ids.Node, ev Event) {
 			}
 		}
 	}
+	for _, to := range w.nodes {
+		if len(bundles[to]) > 0 {
+			w.enqueue(to, BatchOf(bundles[to]))
+		}
+	}
+	if len(results) > 0 {
+		w.after(w.operationTime, func() {
+			w.inFlight["operations on "+string(n)] -= len(results)
+			w.step(n, BatchOf(results))
+		})
+	}
+	if len(proposals) > 0 {
+		w.after(w.commitTime, func() {
+			var cmds []state.Command
+			var answers []Proposed
+			for _, a := range proposals {
+				cmds, answers = append(cmds, a.Cmd), append(answers, Proposed{ID: a.ID, OK: true, Known: true})
+			}
+			w.inFlight["entries"] -= len(cmds)
+			w.commit(cmds...)
+			w.step(n, BatchOf(answers))
+		})
+	}
+}
+
+// after queues f when d, a multiple of the tick, has passed.
+func (w *testCluster) after(d time.Duration, f func()) {
+	if d == 0 {
+		w.queue = append(w.queue, f)
+	} else {
+		w.delayed[w.now+d] = append(w.delayed[w.now+d], f)
+	}
 }
 
 func (w *testCluster) enqueue(n ids.Node, ev Event) {
 	w.queue = append(w.queue, func() { w.step(n, ev) })
 }
 
-// commit applies a command as a node would, and delivers the entry to all cores.
-func (w *testCluster) commit(cmd state.Command) {
-	b, err := state.Encode(state.Entry{At: w.now.Milliseconds(), Cmd: cmd})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	begin := threadCPUTime()
-	e, err := state.Decode(b)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	old := w.s
-	s, r := state.Apply(old, old.Index+1, e)
-	w.spent["apply"] += threadCPUTime() - begin
-	begin = threadCPUTime()
-	if _, tick := e.Cmd.(state.LeaseTick); !tick {
-		for _, v := range append(state.Check(s), state.CheckStep(old, s, cmd)...) {
-			w.t.Errorf("%s: %s", v.Rule, v.Text)
+// commit applies commands as a node would, and delivers the entries to all cores.
+func (w *testCluster) commit(cmds ...state.Command) {
+	entries := make([]state.Entry, len(cmds))
+	for i, cmd := range cmds {
+		b, err := state.Encode(state.Entry{At: w.now.Milliseconds(), Cmd: cmd})
+		if err == nil {
+			entries[i], err = state.Decode(b)
+		}
+		if err != nil {
+			w.t.Fatal(err)
 		}
 	}
-	w.spent["check"] += threadCPUTime() - begin
-	w.count["entries"]++
-	w.s = s
-	for _, n := range w.nodes {
-		w.step(n, Applied{Index: s.Index, Entry: e, Result: r, State: s})
+	for len(entries) > 0 {
+		begin, old, cmd := threadCPUTime(), w.s, entries[0].Cmd
+		applied := ApplyEntries(old, old.Index+1, 0, entries)
+		w.s, entries = applied[0].State, entries[len(applied):]
+		w.spent["apply"] += threadCPUTime() - begin
+		begin = threadCPUTime()
+		if _, tick := cmd.(state.LeaseTick); !tick {
+			for _, v := range append(state.Check(w.s), state.CheckStep(old, w.s, cmd)...) {
+				w.t.Errorf("%s: %s", v.Rule, v.Text)
+			}
+			w.count["checks"]++
+			w.count["entries"] += len(applied)
+		}
+		w.spent["check"] += threadCPUTime() - begin
+		for _, n := range w.nodes {
+			w.step(n, BatchOf(applied))
+		}
 	}
 }
 
@@ -194,6 +248,7 @@ func (w *testCluster) commit(cmd state.Command) {
 func (w *testCluster) advance(d time.Duration) {
 	for end := w.now + d; w.now < end; {
 		w.now += 20 * time.Millisecond
+		w.queue = append(w.queue, w.delayed[w.now]...)
 		for _, n := range w.nodes {
 			if w.now%(200*time.Millisecond) == 0 {
 				w.seq++
@@ -281,6 +336,22 @@ func TestCostOfAnEvent(t *testing.T) {
 		few, many := cost(8, ev), cost(256, ev)
 		if many > few+8 {
 			t.Errorf("%s makes %.0f allocations with 8 groups and %.0f with 256, want at most 8 more", name, few, many)
+		}
+	}
+}
+
+// TestCostOfASwitchover counts the work of moving 1,000 addresses in 250 groups. Whatever takes time in proportion to the
+// number of groups must happen only a few times.
+func TestCostOfASwitchover(t *testing.T) {
+	w := newTestCluster(t)
+	w.apply(manyGroups(250, 4))
+	w.advance(2 * secs)
+	clear(w.count)
+	w.switchOver()
+	t.Log(w.count)
+	for what, most := range map[string]int{"entries": 4*250 + 1, "checks": 24, "plans": 12, "records": 10, "n1": 90, "n2": 60, "n3": 60} {
+		if w.count[what] > most {
+			t.Errorf("the count of %s is %d, want at most %d", what, w.count[what], most)
 		}
 	}
 }

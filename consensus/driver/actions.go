@@ -219,7 +219,7 @@ func (d *Driver) runResourceOp(a core.Run) {
 			r.Unsure = errors.Is(err, resources.ErrUnsure) || errors.Is(err, context.DeadlineExceeded)
 			r.Unasked = errors.Is(err, resources.ErrNotAsked)
 		}
-		d.post(core.RunDone{Serial: a.Serial, Result: r})
+		d.results.finish(core.RunDone{Serial: a.Serial, Result: r})
 		d.mu.Lock()
 		delete(d.running, key)
 		d.mu.Unlock()

@@ -5,7 +5,6 @@ package driver
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
@@ -82,6 +81,7 @@ type Driver struct {
 	dropped atomic.Uint64
 	// activeCalls holds the keys of the core.ReportByCall actions in progress.
 	activeCalls sync.Map
+	results     resultBatcher
 
 	mu             sync.Mutex
 	sendQueues     map[sendQueueKey]chan []byte
@@ -104,8 +104,9 @@ type Driver struct {
 	responsive         []ids.Node
 	prevUnresponsive   []ids.Node // result of Log.Mute at the previous poll
 	lastPoll           time.Duration
-	proposals          []proposal    // proposals of the current step, not yet submitted
-	submitted          chan struct{} // closed once all earlier proposals are submitted
+	proposals          []proposal                  // proposals of the current step, not yet submitted
+	bundles            map[ids.Node][]core.Message // per-group messages of the current step, not yet queued
+	submitted          chan struct{}               // closed once all earlier proposals are submitted
 	lastIterationEnd   time.Duration
 	iteration          iterationTimer
 }
@@ -126,8 +127,10 @@ func New(o Options) *Driver {
 		diskWaiters:    map[uint64]chan core.DiskAnswer{},
 		replicaWaiters: map[uint64]chan reason.Reason{},
 		running:        map[resourceOpKey]resourceOp{},
+		bundles:        map[ids.Node][]core.Message{},
 		peerRefusing:   map[ids.Node]bool{},
 	}
+	d.results.post = d.post
 	if o.Watchdog != nil {
 		d.watchdog = newWatchdogLoop(d)
 	}
@@ -242,6 +245,8 @@ func (d *Driver) readClocks() time.Duration {
 // after an action, it skips the remaining ones and stops the driver.
 func (d *Driver) executeAll(acts []core.Action) {
 	defer d.submitProposals()
+	defer d.sendBundles()
+	d.results.expect(acts)
 	for _, a := range acts {
 		d.trace("out", a)
 		if !d.execute(a) {
@@ -288,15 +293,15 @@ func (d *Driver) TryPost(ev core.Event) {
 // DroppedEventCount returns the number of events that Beat and Offer have dropped because the queue was full.
 func (d *Driver) DroppedEventCount() uint64 { return d.dropped.Load() }
 
-// HandleMessage decodes a message from another node and queues it. It never blocks, and returns an error if the
-// queue is full.
+// HandleMessage decodes a message or a bundle from another node and queues it. It never blocks, and returns an error
+// if the queue is full.
 func (d *Driver) HandleMessage(from ids.Node, b []byte) error {
-	var m core.Message
-	if err := json.Unmarshal(b, &m); err != nil {
+	list, err := decodeMessages(b)
+	if err != nil {
 		return err
 	}
 	select {
-	case d.inboundQueueFor(m) <- func() { d.step(core.Received{From: from, Msg: m}) }:
+	case d.inboundQueueFor(list[0]) <- func() { d.step(receivedFrom(from, list)) }:
 		return nil
 	case <-d.ctx.Done():
 		return d.ctx.Err()

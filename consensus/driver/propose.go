@@ -45,25 +45,55 @@ func (d *Driver) submitProposals() {
 			<-previous
 		}
 		ctx, cancel := context.WithDeadline(d.ctx, deadline)
-		waits := make([]func() error, len(list))
-		for i, e := range list {
-			wait, err := d.log.Submit(ctx, e.data)
-			if err != nil {
-				wait = func() error { return err }
-			}
-			waits[i] = wait
-		}
-		d.spawn(func() { // The results are reported in order, too.
+		waits := d.submit(ctx, list)
+		d.spawn(func() {
 			defer cancel()
-			for i, e := range list {
-				err := waits[i]()
-				answer := core.Proposed{ID: e.id, OK: err == nil, Known: err == nil || !d.log.Unknown(err)}
-				if refused := (*RefusedError)(nil); errors.As(err, &refused) {
-					d.spawn(func() { d.postAfter(refusalDelay, answer) })
-					continue
-				}
-				d.post(answer)
-			}
+			d.reportOutcomes(list, waits)
 		})
 	})
+}
+
+// BatchLog is a Log that accepts several entries at a lower cost than one at a time.
+type BatchLog interface {
+	Log
+	// SubmitAll is like Submit for each entry in turn, except that all errors come from the wait functions. If any of
+	// the entries must not be written, it submits none and returns nil.
+	SubmitAll(ctx context.Context, data [][]byte) (waits []func() error)
+}
+
+// submit passes proposals to the log, and returns a function for each that waits for its outcome.
+func (d *Driver) submit(ctx context.Context, list []proposal) (waits []func() error) {
+	if log, ok := d.log.(BatchLog); ok && len(list) > 1 {
+		data := make([][]byte, len(list))
+		for i, e := range list {
+			data[i] = e.data
+		}
+		if waits = log.SubmitAll(ctx, data); waits != nil {
+			return waits
+		}
+	}
+	for _, e := range list {
+		wait, err := d.log.Submit(ctx, e.data)
+		if err != nil {
+			wait = func() error { return err }
+		}
+		waits = append(waits, wait)
+	}
+	return waits
+}
+
+// reportOutcomes waits for the proposals of one step and reports their outcomes together. If it reported them one by
+// one, the core would replace each with a single new proposal, and the batches would fall apart.
+func (d *Driver) reportOutcomes(list []proposal, waits []func() error) {
+	var answers []core.Proposed
+	for i, e := range list {
+		err := waits[i]()
+		answer := core.Proposed{ID: e.id, OK: err == nil, Known: err == nil || !d.log.Unknown(err)}
+		if refused := (*RefusedError)(nil); errors.As(err, &refused) {
+			d.spawn(func() { d.postAfter(refusalDelay, answer) })
+		} else {
+			answers = append(answers, answer)
+		}
+	}
+	d.post(core.BatchOf(answers))
 }

@@ -1,8 +1,11 @@
 package driver
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
+	"slices"
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -19,12 +22,70 @@ type sendQueueKey struct {
 	urgent bool
 }
 
-// enqueueMessage queues a message. Each send queue is bounded and has its own goroutine, so that a dead peer does not
+// maxBundle is the largest number of messages that are sent as one.
+const maxBundle = 128
+
+// enqueueMessage queues a message, or keeps it for sendBundles.
+func (d *Driver) enqueueMessage(a core.Send) {
+	if d.core.MayBundle(a.Msg) {
+		d.bundles[a.To] = append(d.bundles[a.To], a.Msg)
+		return
+	}
+	d.enqueueBundle(a.To, []core.Message{a.Msg})
+}
+
+// sendBundles queues the messages that enqueueMessage has kept during a step.
+func (d *Driver) sendBundles() {
+	for to, all := range d.bundles {
+		for list := range slices.Chunk(all, maxBundle) {
+			d.enqueueBundle(to, list)
+		}
+	}
+	clear(d.bundles)
+}
+
+// encodeMessages encodes one message as a JSON object, and several as an array.
+func encodeMessages(list []core.Message) ([]byte, error) {
+	if len(list) == 1 {
+		return json.Marshal(list[0])
+	}
+	return json.Marshal(list)
+}
+
+// decodeMessages reverses encodeMessages.
+func decodeMessages(b []byte) (list []core.Message, err error) {
+	if !bytes.HasPrefix(b, []byte("[")) {
+		list = make([]core.Message, 1)
+		return list, json.Unmarshal(b, &list[0])
+	}
+	var bundle [maxBundle]*core.Message // Further elements are skipped, which bounds the memory and the step.
+	err = json.Unmarshal(b, &bundle)
+	for _, m := range bundle {
+		if m != nil {
+			list = append(list, *m)
+		}
+	}
+	if err == nil && len(list) == 0 {
+		err = errors.New("the bundle contains no message")
+	}
+	return list, err
+}
+
+// receivedFrom returns the event that delivers a node's messages.
+func receivedFrom(from ids.Node, list []core.Message) core.Event {
+	events := make([]core.Received, len(list))
+	for i, m := range list {
+		events[i] = core.Received{From: from, Msg: m}
+	}
+	return core.BatchOf(events)
+}
+
+// enqueueBundle queues messages as one. Each send queue is bounded and has its own goroutine, so that a dead peer does not
 // delay messages to other peers. If the queue is full, the message is dropped, just as the network might drop
 // it.
-func (d *Driver) enqueueMessage(a core.Send) {
-	if a.To == d.opts.Core.Self {
-		q, ev := d.inboundQueueFor(a.Msg), core.Received{From: d.opts.Core.Self, Msg: a.Msg}
+func (d *Driver) enqueueBundle(to ids.Node, list []core.Message) {
+	if to == d.opts.Core.Self {
+		q, ev := d.inboundQueueFor(list[0]), receivedFrom(to, list)
 		select {
 		case q <- func() { d.step(ev) }:
 		default:
@@ -32,18 +93,18 @@ func (d *Driver) enqueueMessage(a core.Send) {
 		}
 		return
 	}
-	b, err := json.Marshal(a.Msg)
+	b, err := encodeMessages(list)
 	if err != nil {
 		d.opts.Logger.Error("failed to encode a message", "code", reason.InternalError, "err", err)
 		return
 	}
-	w := sendQueueKey{a.To, a.Msg.Urgent()}
+	w := sendQueueKey{to, list[0].Urgent()}
 	d.mu.Lock()
 	q := d.sendQueues[w]
 	if q == nil {
 		q = make(chan []byte, sendQueueLen)
 		d.sendQueues[w] = q
-		d.spawn(func() { d.sendLoop(a.To, q) })
+		d.spawn(func() { d.sendLoop(to, q) })
 	}
 	d.mu.Unlock()
 	select {

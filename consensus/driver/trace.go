@@ -16,6 +16,11 @@ func (d *Driver) trace(dir string, x any) {
 	if !d.opts.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
+	if batch, ok := x.(core.Batch); ok {
+		for _, ev := range batch {
+			d.trace(dir, ev)
+		}
+	}
 	what := describeForTrace(x)
 	if what == "" {
 		return

@@ -17,13 +17,46 @@ type fsmAdapter struct {
 	fatal   func(error)
 }
 
-var _ raft.FSM = (*fsmAdapter)(nil)
+var _ raft.BatchingFSM = (*fsmAdapter)(nil)
 
 // Apply applies one command to the FSM and records its index.
 func (m *fsmAdapter) Apply(l *raft.Log) any {
 	r := m.fsm.Apply(l.Index, l.Term, l.Data)
 	m.applied.Store(l.Index)
 	return r
+}
+
+// BatchFSM is an FSM that applies several entries at a lower cost than one at a time.
+type BatchFSM interface {
+	FSM
+	// ApplyAll applies committed entries of one term, whose indexes begin at index and are consecutive, and returns
+	// their results.
+	ApplyAll(index, term uint64, data [][]byte) []any
+}
+
+// ApplyBatch applies the commands among entries that were committed together.
+func (m *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
+	fsm, batches := m.fsm.(BatchFSM)
+	results := make([]any, 0, len(logs))
+	for len(results) < len(logs) {
+		switch first := logs[len(results)]; {
+		case first.Type != raft.LogCommand:
+			results = append(results, nil)
+		case !batches:
+			results = append(results, m.Apply(first))
+		default:
+			var data [][]byte
+			for i, l := range logs[len(results):] {
+				if l.Type != raft.LogCommand || l.Term != first.Term || l.Index != first.Index+uint64(i) {
+					break
+				}
+				data = append(data, l.Data)
+			}
+			results = append(results, fsm.ApplyAll(first.Index, first.Term, data)...)
+			m.applied.Store(logs[len(results)-1].Index)
+		}
+	}
+	return results
 }
 
 // Snapshot captures the current state. Raft writes it to disk while later entries are being applied.

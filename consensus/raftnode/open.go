@@ -164,6 +164,7 @@ func (n *Node) raftConfig(hl *hclogAdapter) *raft.Config {
 	c.LocalID = raft.ServerID(n.opts.Name)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.opts.Timing.RaftHeartbeat, n.opts.Timing.RaftElection, n.lease
 	c.CommitTimeout, c.MaxAppendEntries = commitTimeout, maxBatch
+	c.BatchApplyCh = true // Without the buffer, entries that one goroutine submits get a disk write each.
 	c.SnapshotThreshold, c.SnapshotInterval = n.opts.SnapshotThreshold, snapshotCheckInterval
 	c.TrailingLogs = n.opts.TrailingLogs
 	c.NotifyCh = n.leaderCh

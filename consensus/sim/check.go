@@ -63,6 +63,10 @@ func (w *World) auditEvent(p *process, ev core.Event) {
 				p.audit.grantedRenewalAt, p.audit.hasLeaseGrant = max(p.audit.grantedRenewalAt, at), true
 			}
 		}
+	case core.Batch:
+		for _, x := range e {
+			w.auditEvent(p, x)
+		}
 	case core.Applied:
 		w.recordAnnouncementAndGrants(p, e.State)
 	case core.Restored:

@@ -43,7 +43,7 @@ func (op *operation) finish(err string) {
 	op.finished = true
 	r := op.run.Request
 	delete(op.p.ops, opID{op.run.Serial, r.Seq})
-	op.p.step(core.RunDone{
+	op.p.deliverResult(core.RunDone{
 		Serial: op.run.Serial,
 		Result: resources.Result{
 			Seq:       r.Seq,

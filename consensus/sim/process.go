@@ -11,6 +11,8 @@ import (
 // process is one run of the daemon on a machine. It takes the place of consensus/driver around a real
 // core.Core.
 type process struct {
+	results []core.RunDone // see deliverResult
+
 	m              *machine
 	core           *core.Core
 	raft           *raftServer

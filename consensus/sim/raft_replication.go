@@ -219,6 +219,9 @@ func (s *raftServer) advanceCommit() {
 func (s *raftServer) applyCommitted() {
 	w := s.p.m.w
 	for s.applied < s.commit && !s.p.dead {
+		if s.applyBatch() {
+			continue
+		}
 		e := s.storage.log[s.applied-s.storage.snapIndex]
 		w.ledger.commit(w, e)
 		s.applied = e.index

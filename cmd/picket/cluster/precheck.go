@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/picket-ha/picket/consensus/driver"
@@ -46,18 +47,67 @@ func (r *StateMachine) Precheck(data []byte) (done func(), err error) {
 	}
 	x.state = next
 	x.inFlight++
-	return func() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.inFlight--
-	}, nil
+	return x.finishEntry, nil
+}
+
+// finishEntry records that the outcome of an entry in flight is known.
+func (x *pendingState) finishEntry() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.inFlight--
+}
+
+// precheckAll is like Precheck for several entries, which it tests in batches. It reports whether all of them may be
+// written, in which case the caller must call pendingState.finishEntry for each. Otherwise it has no effect.
+func (r *StateMachine) precheckAll(data [][]byte) bool {
+	entries := make([]state.Entry, len(data))
+	for i := range data {
+		var err error
+		if entries[i], err = state.Decode(data[i]); err != nil {
+			return false
+		}
+	}
+	applied, x := r.State(), &r.pending
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	predicted, differs := applied, x.inFlight > 0
+	if differs {
+		predicted = x.state
+		predicted.Index = max(predicted.Index, applied.Index)
+	}
+	for len(entries) > 0 {
+		next, n := r.dryRunBatch(applied, entries)
+		if differs && n > 0 {
+			next, n = r.dryRunBatch(predicted, entries[:n])
+		}
+		if n == 0 {
+			return false
+		}
+		predicted, entries, differs = next, entries[n:], true
+	}
+	x.state = predicted
+	x.inFlight += len(data)
+	return true
+}
+
+// dryRunBatch applies the first n entries to s as one batch. n is 0 if one of them must not be written to the log.
+func (r *StateMachine) dryRunBatch(s state.State, entries []state.Entry) (next state.State, n int) {
+	next, results := state.ApplyBatch(s, s.Index+1, entries)
+	if slices.ContainsFunc(results, needsNewerFormat) || len(r.violations(s, next, entries[0].Cmd)) > 0 {
+		return s, 0
+	}
+	return next, len(results)
+}
+
+// needsNewerFormat reports whether an entry was refused because an older version would exit on it.
+func needsNewerFormat(res state.Result) bool {
+	return res.Refused.Code == reason.RefusedOlder || res.Refused.Code == reason.RefusedNotFinal
 }
 
 // dryRun returns the state after applying e to s, or the reason why e must not be written to the log.
 func (r *StateMachine) dryRun(s state.State, e state.Entry) (state.State, reason.Reason) {
 	next, res := state.Apply(s, s.Index+1, e)
-	// an older version would exit on this entry
-	if c := res.Refused.Code; c == reason.RefusedOlder || c == reason.RefusedNotFinal {
+	if needsNewerFormat(res) {
 		return s, res.Refused
 	}
 	if v := r.violations(s, next, e.Cmd); len(v) > 0 {

@@ -2,8 +2,12 @@ package cluster
 
 import (
 	"errors"
+	"slices"
 	"testing"
+	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/status/statustest"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/driver"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -50,5 +54,34 @@ func TestPrecheck(t *testing.T) {
 	m.Apply(6, 1, encodeEntry(t, state.NodeUp{Node: "node1", Boot: "b", Session: 9, Version: state.VersionWithFormat("9.0.0")}))
 	if _, err := m.Precheck(encodeEntry(t, state.Lapse{Group: "web"})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedNotFinal {
 		t.Errorf("command that would prevent a downgrade: got error %v, want RefusedNotFinal", err)
+	}
+}
+
+// TestEntriesAreCheckedInBatches checks that the entries of many groups share their invariant checks, that those checks
+// still refuse a bad entry among them, and that every node stops at the index at which checksums are compared.
+func TestEntriesAreCheckedInBatches(t *testing.T) {
+	m := &StateMachine{state: statustest.LeaderView(100).State}
+	m.state.Index = 10*256 - 30
+	var data [][]byte
+	for _, g := range m.state.Groups {
+		data = append(data, encodeEntry(t, state.Revoke{Group: g.Name, Epoch: g.Epoch, For: time.Second}))
+	}
+	checks, forbidden := 0, true
+	m.Check = func(_, next state.State, _ state.Command) []state.Violation {
+		if checks++; forbidden && next.Groups[50].Phase == state.PhaseRevoked {
+			return []state.Violation{{Rule: "rule 99"}}
+		}
+		return nil
+	}
+	if m.precheckAll(data) || m.pending.inFlight != 0 {
+		t.Fatal("a batch with a violation was accepted or counts as in flight")
+	}
+	if checks, forbidden = 0, false; !m.precheckAll(data) || m.pending.inFlight != len(data) {
+		t.Fatal("a valid batch was refused or does not count as in flight")
+	}
+	var sizes []int
+	m.AppliedBatch = func(a []core.Applied) { sizes = append(sizes, len(a)) }
+	if results := m.ApplyAll(m.state.Index+1, 1, data); len(results) != len(data) || checks != 3 || !slices.Equal(sizes, []int{30, len(data) - 30}) {
+		t.Errorf("got %d results, %d checks and batches of %v; want 3 checks and two batches, the first of 30", len(results), checks, sizes)
 	}
 }

@@ -22,7 +22,10 @@ type Log struct {
 	Heirs   *EarlyElection
 }
 
-var _ driver.Log = Log{}
+var (
+	_ driver.BatchLog   = Log{}
+	_ raftnode.BatchFSM = (*StateMachine)(nil)
+)
 
 // Submit prechecks an entry and passes it to Raft. The caller must call the returned function, which waits for
 // the outcome.
@@ -31,6 +34,26 @@ func (l Log) Submit(ctx context.Context, data []byte) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
+	return l.submitChecked(ctx, data, done)
+}
+
+// SubmitAll implements driver.BatchLog.
+func (l Log) SubmitAll(ctx context.Context, data [][]byte) (waits []func() error) {
+	if !l.Replica.precheckAll(data) {
+		return nil
+	}
+	for _, entry := range data {
+		wait, err := l.submitChecked(ctx, entry, l.Replica.pending.finishEntry)
+		if err != nil {
+			wait = func() error { return err }
+		}
+		waits = append(waits, wait)
+	}
+	return waits
+}
+
+// submitChecked passes a prechecked entry to Raft, and calls done once its outcome is known.
+func (l Log) submitChecked(ctx context.Context, data []byte, done func()) (func() error, error) {
 	p, err := l.Node.Submit(ctx, data)
 	if err != nil {
 		done()

@@ -17,6 +17,9 @@ type StateMachine struct {
 	state state.State
 	// Applied is called for each applied entry, in log order.
 	Applied func(core.Applied)
+	// AppliedBatch, if not nil, is called instead of Applied, and allows several entries to be applied together (see
+	// core.ApplyEntries).
+	AppliedBatch func([]core.Applied)
 	// Restored is called with the new state after a snapshot has been restored, in order with Applied.
 	Restored func(state.State)
 	// Changed is called when the set of nodes, the configuration or the heartbeat keys may have changed.
@@ -39,25 +42,56 @@ type StateMachine struct {
 // violates an invariant, because a node must not guess what a committed entry means (rule 17). The leader has
 // already tested the entry with Precheck.
 func (r *StateMachine) Apply(index, term uint64, data []byte) any {
-	e, err := state.Decode(data)
-	if err != nil {
-		panic(fmt.Sprintf("committed entry %d: %v", index, err))
+	return r.ApplyAll(index, term, [][]byte{data})[0]
+}
+
+// ApplyAll is like Apply for consecutive entries. It implements raftnode.BatchFSM.
+func (r *StateMachine) ApplyAll(index, term uint64, data [][]byte) []any {
+	entries := make([]state.Entry, len(data))
+	for i := range data {
+		var err error
+		if entries[i], err = state.Decode(data[i]); err != nil {
+			panic(fmt.Sprintf("committed entry %d: %v", index+uint64(i), err))
+		}
+	}
+	results := make([]any, 0, len(entries))
+	for len(results) < len(entries) {
+		for _, a := range r.applyBatch(index+uint64(len(results)), term, entries[len(results):]) {
+			results = append(results, a.Result)
+		}
+	}
+	return results
+}
+
+// applyBatch applies, checks and reports as many of the first entries as form a batch.
+func (r *StateMachine) applyBatch(index, term uint64, entries []state.Entry) []core.Applied {
+	if r.AppliedBatch == nil {
+		entries = entries[:1]
+	}
+	old, e := r.State(), entries[0]
+	applied := core.ApplyEntries(old, index, term, entries)
+	next := applied[0].State
+	if v := r.violations(old, next, e.Cmd); len(v) > 0 {
+		which := fmt.Sprintf("entry %d", index)
+		if len(applied) > 1 {
+			which = fmt.Sprintf("entries %d to %d", index, next.Index)
+		}
+		panic(fmt.Sprintf("committed %s (%T) violated invariant %s: %s", which, e.Cmd, v[0].Rule, v[0].Text))
 	}
 	r.mu.Lock()
-	old := r.state
-	next, res := state.Apply(old, index, e)
 	r.state = next
 	r.mu.Unlock()
-	if v := r.violations(old, next, e.Cmd); len(v) > 0 {
-		panic(fmt.Sprintf("committed entry %d (%T) violated invariant %s: %s", index, e.Cmd, v[0].Rule, v[0].Text))
+	if r.AppliedBatch != nil {
+		r.AppliedBatch(applied)
+	} else {
+		r.Applied(applied[0])
 	}
-	r.Applied(core.Applied{Index: index, Term: term, Entry: e, Result: res, State: next})
 	switch e.Cmd.(type) {
 	case state.NodeAdmit, state.NodeRemove, state.NodeLinks, state.Renumber, state.ConfigSet, state.ConfigRollback, state.KeyRotate,
 		state.CARotate, state.NodeUp: // this node's own NodeUp shows that it has caught up
 		r.Changed()
 	}
-	return res
+	return applied
 }
 
 // Snapshot returns the encoding of the current state.

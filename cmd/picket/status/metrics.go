@@ -208,13 +208,30 @@ func (l MeteredLog) Submit(ctx context.Context, data []byte) (func() error, erro
 	if err != nil {
 		return nil, err
 	}
+	return l.measureWait(began, wait), nil
+}
+
+var _ driver.BatchLog = MeteredLog{}
+
+// SubmitAll is like Submit for a batch. It returns nil if the wrapped log does not accept the batch.
+func (l MeteredLog) SubmitAll(ctx context.Context, data [][]byte) (waits []func() error) {
+	began := time.Now()
+	if log, ok := l.Log.(driver.BatchLog); ok {
+		for _, wait := range log.SubmitAll(ctx, data) {
+			waits = append(waits, l.measureWait(began, wait))
+		}
+	}
+	return waits
+}
+
+func (l MeteredLog) measureWait(began time.Time, wait func() error) func() error {
 	return func() error {
 		err := wait()
 		if err == nil {
 			l.Meters.commitLatency.Observe(time.Since(began).Seconds())
 		}
 		return err
-	}, nil
+	}
 }
 
 // SinceEarlierRounds implements driver.RoundHistory. If the wrapped log does not, it returns 0, which shortens no wait.

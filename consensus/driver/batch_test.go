@@ -1,0 +1,64 @@
+package driver
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+)
+
+// TestResultsAreBatched checks that a few results are not delayed, that many share one event, and that an operation
+// that hangs does not hold back the others.
+func TestResultsAreBatched(t *testing.T) {
+	for _, c := range []struct{ begun, finished, atOnce, later int }{
+		{1, 1, 1, 1}, {fewOperations, 3, 3, 3}, {1000, 1000, 1, 1}, {1000, 999, 0, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			events := make(chan core.Event, c.begun)
+			b := resultBatcher{post: func(ev core.Event) { events <- ev }}
+			b.expect(slices.Repeat([]core.Action{core.Run{}}, c.begun))
+			for i := range c.finished {
+				b.finish(core.RunDone{Serial: uint64(i)})
+			}
+			atOnce := len(events)
+			time.Sleep(maxResultDelay)
+			if synctest.Wait(); atOnce != c.atOnce || len(events) != c.later {
+				t.Fatalf("%+v: got %d events at once and %d later", c, atOnce, len(events))
+			}
+			if batch, ok := (<-events).(core.Batch); ok && len(batch) != c.finished {
+				t.Errorf("%+v: the batch has %d results", c, len(batch))
+			}
+		})
+	}
+}
+
+// TestBundles checks the encoding of bundles, and that none is sent while an older node may be in the cluster.
+func TestBundles(t *testing.T) {
+	m := core.Message{Ready: &core.Ready{Group: "web", Epoch: 5}}
+	for _, n := range []int{1, 2, maxBundle, maxBundle + 1} {
+		list := slices.Repeat([]core.Message{m}, n)
+		b, _ := encodeMessages(list)
+		if got, err := decodeMessages(b); err != nil || !reflect.DeepEqual(got, list[:min(n, maxBundle)]) || (b[0] == '{') != (n == 1) {
+			t.Errorf("%d messages were decoded as %d: %v", n, len(got), err)
+		}
+	}
+	for format, want := range map[int]int{8: 200, 9: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFakeEnv(t)
+			w.st.Format = format
+			w.d.core.Step(0, core.Restored{State: w.st})
+			w.d.executeAll(slices.Repeat([]core.Action{core.Send{To: "b", Msg: m}}, 200))
+			if synctest.Wait(); w.sent["b"] != want {
+				t.Errorf("format %d: 200 messages took %d calls, want %d", format, w.sent["b"], want)
+			}
+			for _, bad := range []string{"[]", "[null]", "[1]", "["} {
+				if w.d.HandleMessage("b", []byte(bad)) == nil {
+					t.Errorf("%s was accepted", bad)
+				}
+			}
+		})
+	}
+}

@@ -188,7 +188,7 @@ func (m *monitor) watch(ctx context.Context) error {
 			if !ok {
 				return errSubscriptionLost
 			}
-			if addrTimer == nil && m.isRelevant(u.LinkIndex) {
+			if addrTimer == nil && m.isRelevant(u.LinkIndex) && !m.isRefresh(u) {
 				addrTimer = time.After(m.addrReadDelay())
 			}
 		}
@@ -236,6 +236,20 @@ func (m *monitor) isRelevant(index int, names ...string) bool {
 	listed := func(name string) bool { return slices.Contains(m.opts.Interfaces, name) }
 	return slices.Contains(m.indexes, index) || slices.ContainsFunc(names, listed) ||
 		(len(names) == 0 && slices.Contains(m.indexes, 0))
+}
+
+// isRefresh reports whether a notification only repeats a usable address that has already been reported. The kernel
+// sends one whenever the lifetime of an address is extended.
+func (m *monitor) isRefresh(u netlink.AddrUpdate) bool {
+	i := slices.Index(m.indexes, u.LinkIndex)
+	if i < 0 || !u.NewAddr || u.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0 {
+		return false
+	}
+	ip, _ := netip.AddrFromSlice(u.LinkAddress.IP)
+	ones, _ := u.LinkAddress.Mask.Size()
+	e, p := m.reported[i], netip.PrefixFrom(ip.Unmap(), ones)
+	_, known := slices.BinarySearchFunc(e.Addrs, p, netip.Prefix.Compare)
+	return known && !slices.Contains(e.Tentative, p) && !slices.Contains(e.Duplicate, p)
 }
 
 // readAll reads every monitored interface, and calls OnEvent for those that have changed.

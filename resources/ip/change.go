@@ -1,6 +1,7 @@
 package ip
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -17,7 +18,7 @@ import (
 // addrWriter adds and removes addresses. It builds the netlink requests itself, because the netlink library
 // cannot set the metric of an address's route.
 type addrWriter struct {
-	sockets  map[int]*nl.SocketHandle
+	socket   *nl.NetlinkSocket
 	deadline deadline.Timer
 }
 
@@ -27,23 +28,43 @@ func (c *addrWriter) open() error {
 	if err != nil {
 		return fmt.Errorf("cannot open a netlink socket: %w", err)
 	}
-	c.sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}
+	c.socket = s
 	timeout := unix.NsecToTimeval(int64(netlinkTimeout))
-	return errors.Join(s.SetSendTimeout(&timeout), s.SetReceiveTimeout(&timeout))
+	return s.SetSendTimeout(&timeout)
 }
 
 func (c *addrWriter) close() {
-	if c.sockets != nil {
+	if c.socket != nil {
 		c.deadline.Close()
-		c.sockets[unix.NETLINK_ROUTE].Close()
+		c.socket.Close()
 	}
 }
 
-// execute sends a request and returns the kernel's result.
+// execute sends a request and returns the kernel's result. The kernel handles the request and queues its
+// acknowledgment within the system call that sends it (netlink_unicast_kernel in net/netlink/af_netlink.c).
+//
+// The netlink library would receive the result into 64 KB on the stack, which adds up to more than 100 MB for the
+// goroutines of a thousand addresses.
 func (c *addrWriter) execute(r *nl.NetlinkRequest) error {
-	r.Sockets = c.sockets
-	_, err := r.Execute(unix.NETLINK_ROUTE, 0)
-	return err
+	if err := c.socket.Send(r); err != nil {
+		return err
+	}
+	for {
+		var ack [unix.SizeofNlMsghdr + 4]byte // struct nlmsghdr, and the error of struct nlmsgerr (netlink(7))
+		n, from, err := unix.Recvfrom(c.socket.GetFd(), ack[:], unix.MSG_DONTWAIT)
+		if err != nil {
+			return fmt.Errorf("the kernel did not acknowledge the request: %w", err)
+		}
+		sender, _ := from.(*unix.SockaddrNetlink)
+		kind, seq := binary.NativeEndian.Uint16(ack[4:]), binary.NativeEndian.Uint32(ack[8:])
+		if n < len(ack) || sender == nil || sender.Pid != 0 || kind != unix.NLMSG_ERROR || seq != r.Seq {
+			continue
+		}
+		if code := int32(binary.NativeEndian.Uint32(ack[unix.SizeofNlMsghdr:])); code != 0 {
+			return unix.Errno(-code)
+		}
+		return nil
+	}
 }
 
 // executeBefore sends a request before the given CLOCK_BOOTTIME reading, or fails with deadline.ErrLate.

@@ -107,7 +107,7 @@ func (a *Address) applyLifetime(ctx context.Context, l link) error {
 
 // desiredConfig returns the configuration for the address, given the other addresses that the node has now.
 func (a *Address) desiredConfig(l link) (addrConfig, error) {
-	all, err := a.ns.cache.get(a.opt.Lifetime)
+	all, err := a.ns.ownAddrs.get(a.opt.Lifetime)
 	if err != nil {
 		return addrConfig{}, fmt.Errorf("cannot list the addresses of this node: %w", err)
 	}

@@ -112,8 +112,9 @@ type Address struct {
 	log *slog.Logger
 	ns  *namespace
 
-	mu     sync.Mutex // serializes Start, Stop, Monitor and Close
-	closed bool
+	mu        sync.Mutex // serializes Start, Stop, Monitor and Close
+	closed    bool
+	lastCheck passedCheck
 	// foreignIfaces is true for the index of each interface on which Start found the address configured by
 	// something other than picket.
 	foreignIfaces map[int]bool

@@ -32,10 +32,36 @@ func (a *Address) monitorAddress(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if maxAge > 0 && a.checkAddress(l, maxAge) == nil {
+	changes, quiet := a.ns.changes.read()
+	now := passedCheck{changes, l.index, time.Now()}
+	if a.lastCheck.stillHolds(now) {
 		return nil
 	}
-	return a.checkAndRepairViaAnnouncer(ctx, a.checkAddress(l, 0)) // The address may be newer than the cached list.
+	if maxAge > 0 && a.checkAddress(l, maxAge) == nil {
+		if quiet > maxAge { // The cached list is newer than the latest change.
+			a.lastCheck = now
+		}
+		return nil
+	}
+	mayRepair := a.opt.MayRepair == nil || a.opt.MayRepair()
+	missing := a.checkAddress(l, 0) // The address may be newer than the cached list.
+	if err = a.checkAndRepairViaAnnouncer(ctx, missing); err == nil && missing == nil && mayRepair {
+		a.lastCheck = now
+	}
+	return err
+}
+
+// passedCheck describes the conditions under which a health check found the address in place.
+type passedCheck struct {
+	changes uint64 // the reading of the changeCounter before the check
+	ifindex int
+	at      time.Time
+}
+
+// stillHolds reports whether another check would have the same result. It is repeated after repairWindow regardless,
+// because a repair that had reached its limit is then allowed again.
+func (c passedCheck) stillHolds(now passedCheck) bool {
+	return c.changes == now.changes && c.ifindex == now.ifindex && now.at.Sub(c.at) < repairWindow
 }
 
 // checkAddress returns an error if the address is missing from l or has failed duplicate address detection. It

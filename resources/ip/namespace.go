@@ -41,6 +41,9 @@ type namespace struct {
 	refs   int    // guarded by namespacesMu
 	cache  addressCache
 
+	ownAddrs addressCache // only the addresses that are not virtual IPs
+	changes  changeCounter
+
 	// changeMu is held while addresses are changed or listed. The kernel interrupts a dump on every change, so
 	// a dump that competes with a thousand starts might never complete.
 	changeMu sync.Mutex
@@ -122,10 +125,11 @@ func openNamespace() (*namespace, error) {
 		return nil, fmt.Errorf("cannot set the netlink timeout: %w", err)
 	}
 	s := &namespace{nl: h, handle: ns, key: key, refs: 1}
-	if err := s.writer.open(); err != nil {
+	if err := errors.Join(s.writer.open(), s.changes.open()); err != nil {
 		return nil, errors.Join(err, s.closeHandles())
 	}
 	s.cache.read, s.cache.isExpensive = s.listAddrs, isLongList
+	s.ownAddrs.read = s.listOwnAddrs
 	namespaces[key] = s
 	return s, nil
 }
@@ -145,6 +149,7 @@ func (s *namespace) unref() error {
 func (s *namespace) closeHandles() error {
 	s.nl.Close()
 	s.writer.close()
+	s.changes.close()
 	return s.handle.Close()
 }
 
@@ -269,6 +274,19 @@ func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
 		out[addr] = append(out[addr], ifAddr{addr: addr, bits: bits, label: a.Label, flags: a.Flags, index: a.LinkIndex, position: i})
 	}
 	return out, nil
+}
+
+// listOwnAddrs returns the addresses that are not virtual IPs. Only they affect the configuration of a virtual IP, so
+// the extensions of a thousand lifetimes need not each search a thousand addresses.
+func (s *namespace) listOwnAddrs() (map[netip.Addr][]ifAddr, error) {
+	all, err := s.cache.get(sharedResultMaxAge)
+	own := map[netip.Addr][]ifAddr{}
+	for addr, found := range all {
+		if !s.isVIP(addr) {
+			own[addr] = found
+		}
+	}
+	return own, err
 }
 
 // linkName returns the name of an interface, or a placeholder such as "interface 7" if the lookup fails because

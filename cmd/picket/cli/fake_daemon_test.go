@@ -134,6 +134,9 @@ func (b *fakeBackend) FenceHistory(context.Context) ([]control.FenceRecord, erro
 func (b *fakeBackend) Config(_ context.Context, rev uint64) (control.ConfigText, error) {
 	for _, t := range cannedConfigs() {
 		if rev == t.Revision || rev == 0 && t.Revision == 7 {
+			if b.state == "slot at risk" {
+				t.Source += "      - postgresql: /var/lib/postgresql/18/main\n"
+			}
 			if b.state == "stored-template" && t.Revision == 7 {
 				t.Source += "      - {script: /etc/ha.d/resource.d/web, args: ['{{host}}']}\n"
 			}

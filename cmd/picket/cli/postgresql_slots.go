@@ -73,6 +73,12 @@ func (r *runner) warnOfForecastSlotLoss(ctx context.Context, f control.Forecast)
 }
 
 func (r *runner) warnOfSlotsIn(ctx context.Context, moves func(control.Status, control.GroupStatus) bool) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, quickQueryTimeout)
+	defer cancel()
+	// The status includes forecasts, which would delay the switchover of a large cluster that has no database.
+	if c, _ := r.client().Config(ctx, 0); c.Source != "" && !strings.Contains(c.Source, "postgresql") {
+		return nil
+	}
 	s := r.statusOrEmpty(ctx)
 	for _, c := range s.Conditions {
 		if (c.Code == string(reason.DatabaseSlotAtRisk) || c.Code == string(reason.DatabaseSlotNotSynced)) &&

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -26,13 +27,19 @@ const (
 )
 
 // addressLayout is a number of virtual IPs and the number of groups that they are divided into.
-type addressLayout struct{ addresses, groups int }
+type addressLayout struct {
+	addresses, groups int
+	expiry            bool // the groups have 'proof: expiry', and the nodes have no fence device
+}
 
 func (s addressLayout) String() string {
+	if s.expiry {
+		return fmt.Sprintf("%d-expiring-addresses-in-%d-groups", s.addresses, s.groups)
+	}
 	return fmt.Sprintf("%d-addresses-in-%d-groups", s.addresses, s.groups)
 }
 
-var addressLayouts = []addressLayout{{50, 1}, {50, 50}, {1000, 20}, {1000, 250}}
+var addressLayouts = []addressLayout{{50, 1, false}, {50, 50, false}, {1000, 20, false}, {1000, 250, false}}
 
 // baseClusterFile returns the lab's cluster configuration with the timing profile in -address-timing. Three
 // nodes and a client of a thousand addresses keep one machine busy, and the fast profile would declare a node
@@ -49,9 +56,14 @@ const observerInterval = 50 * time.Millisecond
 // parallel and prefer the first node.
 func (s addressLayout) clusterFile(nodes []string) string {
 	var b strings.Builder
-	b.WriteString(s.baseClusterFile(nodes))
+	base, proof := s.baseClusterFile(nodes), ""
+	if s.expiry {
+		proof = "    proof: expiry\n"
+		base = regexp.MustCompile(`\n    fence:\n.*`).ReplaceAllString(base, " {}") + proof
+	}
+	b.WriteString(base)
 	for g := range s.groups {
-		fmt.Fprintf(&b, "  g%03d:\n    nodes: [%s]\n    parallel: true\n    resources:\n", g, strings.Join(nodes[:2], ", "))
+		fmt.Fprintf(&b, "  g%03d:\n    nodes: [%s]\n    parallel: true\n%s    resources:\n", g, strings.Join(nodes[:2], ", "), proof)
 		for i := g; i < s.addresses; i += s.groups {
 			fmt.Fprintf(&b, "      - {ip: %s/32, interface: eth0}\n", sweepAddr(i))
 		}
@@ -65,33 +77,39 @@ func BenchmarkAddresses(b *testing.B) {
 	if !isFirstCall(b) {
 		return
 	}
-	picket, err := os.Executable() // The test binary can act as a daemon with profiling; see profiledPicketMain.
-	if err != nil {
-		b.Fatal(err)
-	}
-	if !opt.addressProfile {
-		picket = buildPicket(b)
-	}
+	picket := picketForAddresses(b)
 	for _, s := range addressLayouts {
 		if opt.shape == "" || opt.shape == s.String() {
-			s.measure(b, picket)
+			runOnce(b, s.String(), func(b *testing.B) { s.measure(b, picket) })
 		}
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
+// picketForAddresses returns the program to measure. The environment variable PICKET_BINARY selects another build.
+func picketForAddresses(b *testing.B) string {
+	if opt.addressProfile {
+		self, err := os.Executable() // The test binary can act as a daemon with profiling; see profiledPicketMain.
+		if err != nil {
+			b.Fatal(err)
+		}
+		return self
+	}
+	if path := os.Getenv("PICKET_BINARY"); path != "" {
+		return path
+	}
+	return buildPicket(b)
+}
+
 func (s addressLayout) measure(b *testing.B, picket string) {
 	ctx := b.Context()
 	nodes := []string{"node1", "node2", "node3"}
-	bc := newUnprobedCluster(b, cluster.Options{File: s.baseClusterFile(nodes), Lab: netlab.Options{Picket: picket, Nodes: nodes, EchoEvery: observerInterval}})
+	bc := newUnprobedCluster(b, cluster.Options{File: s.baseClusterFile(nodes), Lab: netlab.Options{Picket: picket, Nodes: nodes, EchoEvery: observerInterval, Privileged: s.expiry}})
 	sweep, err := startSweep(b, bc.Lab, s.addresses)
 	if err != nil {
 		b.Fatal(err)
 	}
-	if err := bc.Apply(ctx, s.clusterFile(nodes)); err != nil {
-		b.Fatal(err)
-	}
-	if _, err := bc.AwaitHealthy(ctx, time.Minute); err != nil {
+	if err := bc.applyServiceTuning(ctx, s.clusterFile(nodes)); err != nil {
 		b.Fatal(err)
 	}
 	moves, crashes := newSeries(

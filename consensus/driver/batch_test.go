@@ -62,3 +62,13 @@ func TestBundles(t *testing.T) {
 		})
 	}
 }
+
+func FuzzBundle(f *testing.F) {
+	f.Add([]byte(`[{"ready":{"group":"web","epoch":5}},null,{"report":{}}]`))
+	f.Add([]byte(`{"unanswered":1}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if list, err := decodeMessages(b); err == nil && (len(list) == 0 || len(list) > maxBundle) {
+			t.Errorf("got %d messages", len(list))
+		}
+	})
+}

@@ -162,3 +162,15 @@ func TestFailedExtensionIsLoggedOnce(t *testing.T) {
 		t.Errorf("the failure was logged %d times, want once:\n%s", n, log.String())
 	}
 }
+
+// TestConflictAdviceIsEnclosed checks that the status, which appends "on node2", cannot turn the error into advice to
+// power off the healthy node.
+func TestConflictAdviceIsEnclosed(t *testing.T) {
+	l, grants := newLab(t), &fakeLease{}
+	grants.grant()
+	l.n2.addAddr("eth0", vipPrefix, "")
+	err := l.n1.newAddress(grants.options(Options{ProbeWait: 5 * time.Second})).Start(t.Context(), 1, false)
+	if err == nil || !strings.Contains(err.Error(), "power it off") || !strings.HasSuffix(err.Error(), ")") {
+		t.Errorf("got %v, want a conflict whose advice is in parentheses", err)
+	}
+}

@@ -46,12 +46,13 @@ func (a *Address) addWhenLeaseAllows(ctx context.Context, l link, config addrCon
 }
 
 // expiredHint returns a suffix for a conflict error that explains why another machine may still have an address
-// that should have expired. It returns "" if the address has no lifetime.
+// that should have expired. It returns "" if the address has no lifetime. The advice is in parentheses, because the
+// status appends "on NODE" with the name of this node, which is not the one to power off.
 func (a *Address) expiredHint() string {
 	if a.opt.Lifetime == 0 {
 		return ""
 	}
-	return "; if that machine is the previous active node, its kernel is hung and has not removed the address: power that machine off"
+	return " (if that machine is the previous active node, power it off, because its kernel is hung and has not removed the address)"
 }
 
 // Extend signals that a new lease grant allows the address's lifetime to be extended. The extension happens in

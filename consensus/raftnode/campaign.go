@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/picket-ha/picket/consensus/ids"
 )
 
 // Stand makes this node start an election immediately, and reports whether it will. It does not wait for the
@@ -49,12 +51,21 @@ func (n *Node) campaign() {
 // ownHeader returns the header of this node's requests.
 func (t *transport) ownHeader() raft.RPCHeader { return t.newHeartbeat(0).RPCHeader }
 
-// callVoter is like callHedged, but repeats a call that fails promptly. Connections between followers lie unused
-// between elections, so each of those in the pool may lead to a process that has since exited.
+// callVoter is callHedged for the requests of an election. An answer also shows that the voter is reachable, so that a
+// call that failed in an earlier term does not hold back the first entry of the next.
 func callVoter[R any](t *transport, target raft.ServerAddress, resp *R, call func(raft.ServerAddress, *R) error) error {
+	err := t.retryStaleConnections(func() error { return callHedged(t, target, 0, resp, call) })
+	if err == nil {
+		t.recordCallResult(ids.Node(target), nil)
+	}
+	return err
+}
+
+// retryStaleConnections repeats an idempotent call that fails promptly. Connections between followers lie unused
+// between elections, so each of those in the pool may lead to a process that has since exited.
+func (t *transport) retryStaleConnections(call func() error) error {
 	for start, failures := time.Now(), 0; ; failures++ {
-		err := callHedged(t, target, 0, resp, call)
-		if err == nil || failures == poolPerPeer || time.Since(start) >= electionGrace(t.timing.Load()) {
+		if err := call(); err == nil || failures == poolPerPeer || time.Since(start) >= electionGrace(t.timing.Load()) {
 			return err
 		}
 	}

@@ -179,6 +179,30 @@ func TestElectionAfterVoterRestart(t *testing.T) {
 	})
 }
 
+// TestFormerLeaderCommitsAtOnce checks that what a node remembers from an earlier term as the leader does not hold its
+// first entry back until its first heartbeat: neither failed calls, nor connections to a process that has exited.
+func TestFormerLeaderCommitsAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 2)
+		c.bootstrap()
+		former, other, voter := c.members[0].node, c.members[1], c.members[2]
+		if err := former.TransferLeadership(t.Context(), other.name); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		former.trans.recordCallResult(voter.name, errFollowerUnreachable)
+		c.stop(voter)
+		c.start(voter)
+		time.Sleep(3 * time.Second)
+		c.stop(other)
+		term, start := former.Term(), time.Now()
+		former.Stand(0)
+		if c.awaitLeaderAfter(term); time.Since(start) >= former.trans.heartbeatDelay {
+			t.Errorf("the first entry was committed after %v", time.Since(start))
+		}
+	})
+}
+
 // TestElectionClock checks that a node backs one contender at a time, and that a series of elections ends.
 func TestElectionClock(t *testing.T) {
 	timing := &state.Timing{Dead: time.Second, RaftElection: 400 * time.Millisecond}

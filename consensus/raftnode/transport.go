@@ -134,7 +134,9 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 		if !t.checkNotRolledBack(to) {
 			return errRolledBack
 		}
-		err = t.NetworkTransport.AppendEntries(id, t.connectedAddress(target), req, resp)
+		err = t.retryStaleConnections(func() error {
+			return t.NetworkTransport.AppendEntries(id, t.connectedAddress(target), req, resp)
+		})
 	}
 	if t.recordCallResult(to, err) {
 		t.wakeReplication() // The pipeline may still be connected to a process that has exited.

@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -364,4 +365,23 @@ func TestMovedInterface(t *testing.T) {
 	must(t, n.node.Link.LinkSetNsFd(inner, int(n.client.Handle)))
 	must(t, n.client.Do(func() error { return open(t).Clear(vips) }))
 	n.assertSilent("after another namespace cleared the address")
+}
+
+// TestRemoveEndsBlocksOnMovedInterface checks that no block is left where nothing could lift it.
+func TestRemoveEndsBlocksOnMovedInterface(t *testing.T) {
+	n := newNetwork(t)
+	f := open(t)
+	must(t, f.Set(blocks(0, time.Hour)))
+	container := testns.New(t)
+	eth0, err := n.node.Link.LinkByName("eth0")
+	must(t, err)
+	must(t, n.node.Link.LinkSetNsFd(eth0, int(container.Handle)))
+	container.AddrAdd(t, "eth0", "10.0.0.1/24")
+	container.AddrAdd(t, "eth0", vip4.String()+"/24")
+	container.Up(t, "eth0")
+	n.assertSilent("after the move")
+	must(t, f.Remove())
+	if n.isSilent(n.eth0) {
+		t.Error("the address is still blocked")
+	}
 }

@@ -168,6 +168,16 @@ func (t *table) clear(addrs []netip.Addr) error {
 	return nil
 }
 
+func (t *table) clearAll() error {
+	t.mu.Lock()
+	var addrs []netip.Addr
+	for k := range t.until {
+		addrs = append(addrs, netip.AddrFrom16(k))
+	}
+	t.mu.Unlock()
+	return t.clear(addrs)
+}
+
 func (t *table) close() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -75,7 +75,7 @@ var importRules = []importRule{
 	{"cmd/picket/convert/converttest", []string{"cmd/picket/config", "cmd/picket/convert"}, false, "it only provides helpers for the tests of the importers"},
 	{"cmd/picket/convert/heartbeat", []string{"cmd/picket/plaintext", "cmd/picket/convert"}, true, "the conversion must depend only on the text of the Heartbeat files"},
 	{"cmd/picket/convert/pacemaker", []string{"cmd/picket/plaintext", "cmd/picket/convert", "fencing/agent/known"}, true, "the conversion must depend only on the text of the Pacemaker configuration"},
-	{"cmd/picket/convert/keepalived", []string{"cmd/picket/plaintext", "cmd/picket/convert"}, true, "the conversion must depend only on the text of the keepalived files"},
+	{"cmd/picket/convert/keepalived", []string{"consensus/lease", "cmd/picket/plaintext", "cmd/picket/convert"}, true, "the conversion must depend only on the text of the keepalived files"},
 	{"cmd/picket/control", []string{"cmd/picket/config"}, false, "it defines the API between the daemon and its clients"},
 	{"cmd/picket/internal/waitfor", []string{"cmd/picket/control"}, true, "whether a condition holds must be a function of the status"},
 	{"cmd/picket/internal/health", []string{"cmd/picket/control", "consensus/core"}, false, "it answers unauthenticated clients, so it may only read what the core and the replicas have published"},

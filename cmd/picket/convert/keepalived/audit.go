@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -110,12 +111,7 @@ func (im *importer) chooseTiming() {
 	t, _ := state.Profile(im.timing)
 	im.noteMapped(allNodes,
 		"advert_int %v, which detected a failure after about %v, becomes 'timing: %s', with which a virtual IP fails "+
-			"over after %v; 'timing: fast' is quicker and suits machines and networks that never pause (docs/timing.md)",
-		advert, 3*advert+advert/2, im.timing, expiryFailoverTime(t))
-}
-
-// expiryFailoverTime returns how long a failover by address expiry takes (see docs/timing.md).
-func expiryFailoverTime(t state.Timing) time.Duration {
-	x := t.AddressLifetime()
-	return (x*115/100 + 1100*time.Millisecond).Round(100 * time.Millisecond)
+			"over after %.1fs (%.1fs before Linux 6.6); 'timing: fast' is quicker and suits machines and networks that never pause (docs/timing.md)",
+		advert, 3*advert+advert/2, im.timing,
+		lease.DeadlineWait(t.EffectiveAddressDeadline()).Seconds(), lease.ExpiryWait(t.AddressLifetime()).Seconds())
 }

@@ -58,19 +58,11 @@ func Decode(b []byte) (Entry, error) {
 	if b[2] == 0 || int(b[2]) > NewestKind {
 		return Entry{}, fmt.Errorf("decode entry: kind %d is not supported by this version: upgrade picket on this node", b[2])
 	}
-	var env struct {
-		At  int64           `json:"at"`
-		Cmd json.RawMessage `json:"cmd"`
-		ID  string          `json:"id"`
-	}
-	if err := unmarshalStrict(b[3:], &env); err != nil {
+	e, err := commands[b[2]].decode(b[3:])
+	if err != nil {
 		return Entry{}, fmt.Errorf("decode entry of kind %d: %w", b[2], err)
 	}
-	cmd, err := commands[b[2]].decode(env.Cmd)
-	if err != nil {
-		return Entry{}, fmt.Errorf("decode entry of kind %d: command: %w", b[2], err)
-	}
-	return Entry{At: env.At, Cmd: cmd, ID: env.ID}, nil
+	return e, nil
 }
 
 // unmarshalStrict decodes exactly one JSON object into v and rejects unknown fields. It also rejects null and

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"reflect"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -108,12 +109,12 @@ func RequiredLogKinds(format int) int {
 type commandKind struct {
 	typ    reflect.Type
 	format int // the format that must be enabled before the command is used
-	decode func([]byte) (Command, error)
+	decode func([]byte) (Entry, error)
 }
 
 // kindOf returns the table element for command type T, which the given format introduced.
 func kindOf[T Command](format int) commandKind {
-	return commandKind{reflect.TypeFor[T](), format, decodeCommand[T]}
+	return commandKind{reflect.TypeFor[T](), format, decodeEntry[T]}
 }
 
 // kindByType maps each command type to its kind byte.
@@ -125,14 +126,25 @@ var kindByType = func() map[reflect.Type]byte {
 	return out
 }()
 
-// decodeCommand decodes a command of type T, and validates it if T has a checkSupported method.
-func decodeCommand[T Command](b []byte) (Command, error) {
-	var c T
-	err := unmarshalStrict(b, &c)
-	if x, ok := any(c).(interface{ checkSupported() error }); err == nil && ok {
-		err = x.checkSupported()
+// decodeEntry decodes the body of an entry with a command of type T, and validates the command if T has a
+// checkSupported method.
+func decodeEntry[T Command](b []byte) (Entry, error) {
+	var body struct {
+		At  int64  `json:"at"`
+		Cmd *T     `json:"cmd"`
+		ID  string `json:"id"`
 	}
-	return c, err
+	if err := unmarshalStrict(b, &body); err != nil {
+		return Entry{}, err
+	}
+	if body.Cmd == nil {
+		return Entry{}, errors.New("command: not a JSON object")
+	}
+	e := Entry{At: body.At, Cmd: *body.Cmd, ID: body.ID}
+	if x, ok := e.Cmd.(interface{ checkSupported() error }); ok {
+		return e, x.checkSupported()
+	}
+	return e, nil
 }
 
 // Holds reports whether the encoded entry b contains a command of type T. It reads only the header.

@@ -74,6 +74,9 @@ func (c applyContext) clearExclusion(g *Group) {
 // failback.
 func (c applyContext) pruneFailures() {
 	for i := range c.s.Groups {
+		if len(c.s.Groups[i].Failures) == 0 {
+			continue
+		}
 		expired := func(f Failure) bool {
 			g, gc := &c.s.Groups[i], c.s.Config.Group(c.s.Groups[i].Name)
 			stays := f.Start && !(c.formatEnabled(7) && g.Phase == PhaseStarted && gc != nil && !gc.MovesBack())

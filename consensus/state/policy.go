@@ -138,13 +138,17 @@ func (s *State) whyPolicyDenies(gc *GroupConfig, to ids.Node) string {
 			return "the group must not share a node with group " + string(n) + ", which is on that node"
 		}
 	}
+	nc := s.Config.Node(to)
+	if nc == nil || nc.MaxGroups <= 0 {
+		return ""
+	}
 	owns := 0
 	for i := range s.Groups {
 		if o := &s.Groups[i]; o.Epoch != 0 && o.Owner.Node == to {
 			owns++
 		}
 	}
-	if nc := s.Config.Node(to); nc != nil && nc.MaxGroups > 0 && owns >= nc.MaxGroups {
+	if owns >= nc.MaxGroups {
 		return fmt.Sprintf("it has %d groups, and its max_groups is %d", owns, nc.MaxGroups)
 	}
 	return ""
@@ -161,7 +165,7 @@ func (g *GroupConfig) listsApart(n ids.Group) bool {
 func (c *Config) antiColocatedGroups(gc *GroupConfig) []ids.Group {
 	out := slices.Clone(gc.Apart)
 	for i := range c.Groups {
-		if c.Groups[i].listsApart(gc.Name) {
+		if len(c.Groups[i].Apart) > 0 && c.Groups[i].listsApart(gc.Name) {
 			out = append(out, c.Groups[i].Name)
 		}
 	}

@@ -207,6 +207,7 @@ func (d *Driver) runResourceOp(a core.Run) {
 	previous, supersedes := d.running[resourceOpKey{a.Serial, a.Request.Ends}]
 	d.running[key] = op
 	d.mu.Unlock()
+	cohort := d.cohort
 	d.spawn(func() {
 		defer cancel()
 		if supersedes {
@@ -219,7 +220,7 @@ func (d *Driver) runResourceOp(a core.Run) {
 			r.Unsure = errors.Is(err, resources.ErrUnsure) || errors.Is(err, context.DeadlineExceeded)
 			r.Unasked = errors.Is(err, resources.ErrNotAsked)
 		}
-		d.results.finish(core.RunDone{Serial: a.Serial, Result: r})
+		d.results.finish(cohort, core.RunDone{Serial: a.Serial, Result: r})
 		d.mu.Lock()
 		delete(d.running, key)
 		d.mu.Unlock()

@@ -19,9 +19,9 @@ func TestResultsAreBatched(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			events := make(chan core.Event, c.begun)
 			b := resultBatcher{post: func(ev core.Event) { events <- ev }}
-			b.expect(slices.Repeat([]core.Action{core.Run{}}, c.begun))
+			step := newCohort(slices.Repeat([]core.Action{core.Run{}}, c.begun))
 			for i := range c.finished {
-				b.finish(core.RunDone{Serial: uint64(i)})
+				b.finish(step, core.RunDone{Serial: uint64(i)})
 			}
 			atOnce := len(events)
 			time.Sleep(maxResultDelay)
@@ -30,6 +30,10 @@ func TestResultsAreBatched(t *testing.T) {
 			}
 			if batch, ok := (<-events).(core.Batch); ok && len(batch) != c.finished {
 				t.Errorf("%+v: the batch has %d results", c, len(batch))
+			}
+			before := len(events)
+			if b.finish(newCohort([]core.Action{core.Run{}}), core.RunDone{}); len(events) == before {
+				t.Errorf("%+v: the result of a later step was delayed", c)
 			}
 		})
 	}

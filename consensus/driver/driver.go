@@ -106,6 +106,7 @@ type Driver struct {
 	lastPoll           time.Duration
 	proposals          []proposal                  // proposals of the current step, not yet submitted
 	bundles            map[ids.Node][]core.Message // per-group messages of the current step, not yet queued
+	cohort             *cohort                     // resource operations of the current step
 	submitted          chan struct{}               // closed once all earlier proposals are submitted
 	lastIterationEnd   time.Duration
 	iteration          iterationTimer
@@ -128,6 +129,7 @@ func New(o Options) *Driver {
 		replicaWaiters: map[uint64]chan reason.Reason{},
 		running:        map[resourceOpKey]resourceOp{},
 		bundles:        map[ids.Node][]core.Message{},
+		cohort:         &cohort{},
 		peerRefusing:   map[ids.Node]bool{},
 	}
 	d.results.post = d.post
@@ -246,7 +248,7 @@ func (d *Driver) readClocks() time.Duration {
 func (d *Driver) executeAll(acts []core.Action) {
 	defer d.submitProposals()
 	defer d.sendBundles()
-	d.results.expect(acts)
+	d.cohort = newCohort(acts)
 	for _, a := range acts {
 		d.trace("out", a)
 		if !d.execute(a) {

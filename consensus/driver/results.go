@@ -2,50 +2,56 @@ package driver
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
 )
 
 const (
-	// fewOperations is the number of resource operations in progress up to which each result is delivered at once.
+	// fewOperations is the number of resource operations in one step up to which each result is delivered at once.
 	fewOperations = 8
-	// maxResultDelay is the longest time for which a result waits for others.
-	maxResultDelay = 10 * time.Millisecond
+	// A result waits for others for resultDelayPerOperation, which is about what an address takes, times the number of
+	// operations in progress, but for at most maxResultDelay.
+	resultDelayPerOperation = 250 * time.Microsecond
+	maxResultDelay          = 40 * time.Millisecond
 )
 
-// resultBatcher delivers the results of resource operations in the order of their arrival. While many operations are
-// in progress, it delivers them in batches, which then share a step, a write of the record, a message to the leader
-// and a write of the log.
+// resultBatcher delivers the results of resource operations in the order of their arrival. If one step has begun many
+// operations, it delivers their results in batches, which then share a step, a write of the record, a message to the
+// leader and a write of the log. A result never waits for the operations of another step, or slow services would
+// delay each resource of an ordered group in turn.
 type resultBatcher struct {
-	post    func(core.Event)
-	running atomic.Int64 // not guarded by mu, which is held while waiting for the event loop
+	post func(core.Event)
 
 	mu      sync.Mutex
 	waiting []core.RunDone
 	timer   *time.Timer // running while a result is waiting
 }
 
-// expect counts the operations among the actions of a step, before the first of them begins.
-func (b *resultBatcher) expect(acts []core.Action) {
+// cohort counts the operations that one step has begun. running is guarded by resultBatcher.mu.
+type cohort struct{ begun, running int }
+
+// newCohort returns the cohort of a step's actions.
+func newCohort(acts []core.Action) *cohort {
+	n := 0
 	for _, a := range acts {
 		if _, ok := a.(core.Run); ok {
-			b.running.Add(1)
+			n++
 		}
 	}
+	return &cohort{n, n}
 }
 
 // finish accepts the result of an operation.
-func (b *resultBatcher) finish(r core.RunDone) {
+func (b *resultBatcher) finish(c *cohort, r core.RunDone) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.waiting = append(b.waiting, r)
-	switch others := b.running.Add(-1); {
-	case others == 0, others < fewOperations && b.timer == nil:
+	switch c.running--; {
+	case c.running == 0, c.begun <= fewOperations:
 		b.flushLocked()
 	case b.timer == nil:
-		b.timer = time.AfterFunc(maxResultDelay, func() {
+		b.timer = time.AfterFunc(min(maxResultDelay, time.Duration(c.running)*resultDelayPerOperation), func() {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			b.flushLocked()

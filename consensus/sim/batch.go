@@ -58,7 +58,7 @@ func (p *process) deliverResult(r core.RunDone) {
 		return
 	}
 	if p.results = append(p.results, r); len(p.results) == 1 {
-		p.after(10*time.Millisecond, func() {
+		p.after(40*time.Millisecond, func() {
 			batch := core.BatchOf(p.results)
 			p.results = nil
 			p.step(batch)

@@ -176,7 +176,7 @@ func (c *Core) handleEvent(ev Event) {
 	case RunDone:
 		c.owner.handleRunDone(e)
 	case Proposed:
-		c.lead.queue.handleProposed(e)
+		c.lead.handleProposed(e)
 	case Leadership:
 		c.handleLeadership(e)
 	default:
@@ -326,7 +326,9 @@ func (c *Core) handleApplied(e Applied) {
 		c.prune()
 	}
 	c.journalAppliedEntry(e)
-	c.requestReplan()
+	if c.lead.needsNewPlan(e) {
+		c.requestReplan()
+	}
 }
 
 // handleRestored replaces the state with that of a snapshot.

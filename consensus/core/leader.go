@@ -21,6 +21,7 @@ type termState struct {
 	settledAt time.Duration // readyAt, shifted by this process's delays since then
 	decidedAt time.Duration
 	replanAt  time.Duration // when to make a new plan even if nothing has happened
+	bulkMove  bool          // the result of isBulkMove for the newest plan
 	// staleServers holds the nodes that were removed but still have a Raft server. A machine that has since
 	// joined under the same name has a different log.
 	staleServers     map[ids.Node]bool
@@ -164,6 +165,7 @@ func (d *leader) decide() {
 	d.reconcileMembership()
 	d.planFacts = d.facts()
 	d.plan = plan.Decide(d.st, d.planFacts)
+	d.bulkMove = d.isBulkMove()
 	d.recordDecision()
 	d.queue.proposeOps(d.delayRevokesForPrepare(d.plan))
 	d.prepareExpiringGroups()

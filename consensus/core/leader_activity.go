@@ -27,7 +27,7 @@ const inheritedCheckWindow = plan.SlowOperationThreshold / 2
 // withRenewal returns the report that replaces prev when renewal r arrives. It keeps the unanswered health
 // checks of a previous process for inheritedCheckWindow, unless r reports on the same group.
 func (prev activityReport) withRenewal(r Renew, now time.Duration) activityReport {
-	next := activityReport{list: r.Doings, at: now, inc: r.Inc, replacedAt: prev.replacedAt}
+	next := activityReport{list: slices.Clone(r.Doings), at: now, inc: r.Inc, replacedAt: prev.replacedAt}
 	if prev.inc != r.Inc {
 		next.replacedAt = now
 	}
@@ -35,7 +35,7 @@ func (prev activityReport) withRenewal(r Renew, now time.Duration) activityRepor
 		sameGroup := func(y plan.GroupActivity) bool { return y.Group == x.Group }
 		if now-next.replacedAt < inheritedCheckWindow && (prev.inc != r.Inc || x.Inherited) && x.Op == "monitor" && !slices.ContainsFunc(r.Doings, sameGroup) {
 			x.For, x.Inherited = x.For+now-prev.at, true
-			next.list = append(slices.Clip(next.list), x)
+			next.list = append(next.list, x)
 		}
 	}
 	return next

@@ -131,7 +131,7 @@ func (d *leader) handleRenewal(from ids.Node, r Renew) {
 	d.pendingRenewals[r.Inc.Node] = r
 	d.leaseStamps.RecordPossibleFeed(d.clock(), r.Inc.Node)
 	d.recordStopProgress(r)
-	if len(r.Doings)+len(d.activity[r.Inc.Node].list) > 0 {
+	if len(r.Doings)+len(d.activity[r.Inc.Node].list) > 0 && !d.bulkMove {
 		d.requestReplan()
 	}
 	d.activity[r.Inc.Node] = d.activity[r.Inc.Node].withRenewal(r, d.now)

@@ -28,7 +28,7 @@ func (d *leader) updateOutages(cmd state.Command) {
 	}
 	if c, ok := cmd.(state.Started); ok { // The owner's earlier activity report for the group is obsolete.
 		for n, x := range d.activity {
-			x.list = slices.DeleteFunc(slices.Clone(x.list), func(y plan.GroupActivity) bool { return y.Group == c.Group })
+			x.list = slices.DeleteFunc(x.list, func(y plan.GroupActivity) bool { return y.Group == c.Group })
 			d.activity[n] = x
 		}
 	}

@@ -171,14 +171,14 @@ func (q *proposalQueue) takeGroupFreeingCommands() []state.Command {
 	return cmds
 }
 
-func (q *proposalQueue) handleProposed(e Proposed) {
+// handleProposed removes a proposal, and reports whether it was in flight.
+func (q *proposalQueue) handleProposed(e Proposed) bool {
 	p, ok := q.byID[e.ID]
 	if !ok {
-		return
+		return false
 	}
 	delete(q.byID, e.ID)
 	delete(q.inflight, p.key)
-	q.requestReplan()
 	if p.perGroup {
 		q.groupEntries--
 		if span := q.timing.Renew; e.OK && q.now-p.at <= span/throughputGain {
@@ -186,6 +186,7 @@ func (q *proposalQueue) handleProposed(e Proposed) {
 		}
 	}
 	q.notifyCommit(e.OK, p.notify)
+	return true
 }
 
 // canPropose reports whether cmd may be proposed now. If an operation of a plan is rejected, the next plan

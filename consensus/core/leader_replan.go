@@ -12,6 +12,8 @@ const (
 	// busyReplanInterval is how often the leader decides while something is in progress, because ages grow
 	// without any event.
 	busyReplanInterval = 25 * time.Millisecond
+	// bulkReplanInterval replaces busyReplanInterval during a bulk move (see isBulkMove).
+	bulkReplanInterval = 100 * time.Millisecond
 	// maxReplanInterval is the longest time for which a plan remains in effect if nothing happens.
 	maxReplanInterval = 2 * time.Second
 )
@@ -20,6 +22,9 @@ const (
 // the planner on facts that are aged by the proposed lifetime, and accepts that lifetime if the plan is the
 // same. This code therefore does not have to know any of the planner's thresholds, and cannot overlook one.
 func (d *leader) planLifetime() time.Duration {
+	if d.bulkMove {
+		return bulkReplanInterval
+	}
 	if !d.isClusterSteady() {
 		return busyReplanInterval
 	}
@@ -33,6 +38,47 @@ func (d *leader) planLifetime() time.Duration {
 		return busyReplanInterval
 	}
 	return span
+}
+
+// isBulkMove reports whether the newest plan has many groups moving independently of each other, and no failure is
+// being detected or proven. Only the end of an ownership then allows a further operation.
+func (d *leader) isBulkMove() bool {
+	moving := len(d.plan.Ops)
+	for i := range d.st.Groups {
+		if p := d.st.Groups[i].Phase; p == state.PhaseGranted || p == state.PhaseRevoked {
+			moving++
+		}
+	}
+	if moving <= fewGroups || len(d.planFacts.Lapses) > 0 {
+		return false
+	}
+	for i := range d.st.Config.Groups {
+		if g := &d.st.Config.Groups[i]; len(g.With)+len(g.After)+len(g.Apart) > 0 || g.ReplicaOf != nil {
+			return false
+		}
+	}
+	for i := range d.st.Nodes {
+		if n := d.st.Nodes[i].Name; n != d.opt.Self && d.peers.view(n).Up == 0 && len(d.st.OwningBoots(n)) > 0 {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(d.st.Fences, func(f state.Fence) bool { return f.IsOpen() })
+}
+
+// needsNewPlan reports whether an applied entry calls for a decision now.
+func (d *leader) needsNewPlan(e Applied) bool {
+	switch e.Entry.Cmd.(type) {
+	case state.Revoke, state.Grant, state.Started:
+		return !d.bulkMove || !e.Result.OK() || len(d.times.outage) == 0
+	}
+	return true
+}
+
+// handleProposed records the outcome of a proposal. A new plan retries the operation if it is still needed.
+func (d *leader) handleProposed(e Proposed) {
+	if d.queue.handleProposed(e) && !(d.bulkMove && e.OK) {
+		d.requestReplan()
+	}
 }
 
 // isClusterSteady reports whether every node is up and stores the log, every group is in its intended state,

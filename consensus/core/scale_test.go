@@ -347,11 +347,39 @@ func TestCostOfASwitchover(t *testing.T) {
 	w.apply(manyGroups(250, 4))
 	w.advance(2 * secs)
 	clear(w.count)
+	w.operationTime, w.commitTime = 40*time.Millisecond, 20*time.Millisecond
 	w.switchOver()
-	t.Log(w.count)
-	for what, most := range map[string]int{"entries": 4*250 + 1, "checks": 24, "plans": 12, "records": 10, "n1": 90, "n2": 60, "n3": 60} {
+	for what, most := range map[string]int{"entries": 4*250 + 1, "checks": 26, "plans": 19, "records": 12, "n1": 150, "n2": 130, "n3": 130} {
 		if w.count[what] > most {
 			t.Errorf("the count of %s is %d, want at most %d", what, w.count[what], most)
+		}
+	}
+}
+
+// TestIdleLeaderRarelyPlans checks that the number of plans in an idle cluster does not depend on its groups.
+func TestIdleLeaderRarelyPlans(t *testing.T) {
+	plans := func(groups int) int {
+		w := newTestCluster(t)
+		w.apply(manyGroups(groups, 1))
+		w.advance(20 * secs)
+		clear(w.count)
+		w.advance(20 * secs)
+		return w.count["plans"]
+	}
+	if few, many := plans(1), plans(200); many > few+2 {
+		t.Errorf("the leader made %d plans for one group and %d for 200", few, many)
+	}
+}
+
+// TestConstraintsPreventBulkMoves checks that a start causes a plan if another group may be waiting for it.
+func TestConstraintsPreventBulkMoves(t *testing.T) {
+	for _, after := range [][]ids.Group{nil, {"g000"}} {
+		w, c := newTestCluster(t), manyGroups(2*fewGroups, 1)
+		c.Groups[1].After, w.operationTime = after, 10*secs
+		w.commit(state.ConfigSet{Config: c, Operator: "op"})
+		w.advance(5 * secs)
+		if got := w.cores["n1"].lead.needsNewPlan(Applied{Entry: state.Entry{Cmd: state.Started{}}}); got != (after != nil) {
+			t.Errorf("after: %v: needsNewPlan() = %t", after, got)
 		}
 	}
 }

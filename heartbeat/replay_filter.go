@@ -43,6 +43,8 @@ type peerRecord struct {
 	boots      []bootSeq // oldest boot first
 	candidates []candidate
 	outdated   outdatedProcess
+	// heard is the highest Word.Heard in an accepted heartbeat.
+	heard uint64
 	// echoChallenger alternates the echo between the current process and a candidate.
 	echoChallenger bool
 }
@@ -137,12 +139,12 @@ func (f *ReplayFilter) Check(now time.Duration, iface string, b Beat) (v Verdict
 	isCurrent := rec.current != nil && rec.current.isSenderOf(b)
 	switch {
 	case b.Seq <= rec.highestSeq(b.Boot) && (!isCurrent || rec.current.isFarAhead(b.Seq, f.window)):
-		if f.isRolledBack(now, b, rec.highestSeq(b.Boot)) {
+		if f.isRolledBack(now, b, rec) {
 			return RolledBack, rec.recordOutdatedProcess(now, b, f.replyInterval)
 		}
 		return Replayed, rec.recordOutdatedProcess(now, b, f.replyInterval)
 	case isCurrent && b.Echo == f.session:
-		return rec.current.acceptSeq(now, iface, b.Seq, rec), false
+		return rec.current.acceptSeq(now, iface, b, rec), false
 	case isCurrent:
 		return Unverified, false
 	case b.Echo != f.session:
@@ -151,15 +153,18 @@ func (f *ReplayFilter) Check(now time.Duration, iface string, b Beat) (v Verdict
 		return Replayed, false
 	}
 	rec.setCurrent(b)
-	return rec.current.acceptSeq(now, iface, b.Seq, rec), true
+	return rec.current.acceptSeq(now, iface, b, rec), true
 }
 
 // isRolledBack reports whether b comes from a machine whose clock has gone back, rather than being a replay.
 // Such a heartbeat acknowledges one that this process sent within the window, so it was built recently, and yet
 // it lags the newest one from its boot by more than twice the window.
-func (f *ReplayFilter) isRolledBack(now time.Duration, b Beat, newest uint64) bool {
-	return b.Echo == f.session && b.Heard != 0 && now-time.Duration(b.Heard) <= f.window &&
-		newest-b.Seq > uint64(2*f.window)
+//
+// It must also acknowledge more than any accepted heartbeat did. If this machine was paused together with its clock,
+// the heartbeats that were queued for it would otherwise seem recent.
+func (f *ReplayFilter) isRolledBack(now time.Duration, b Beat, rec *peerRecord) bool {
+	return b.Echo == f.session && b.Heard > rec.heard && now-time.Duration(b.Heard) <= f.window &&
+		rec.highestSeq(b.Boot)-b.Seq > uint64(2*f.window)
 }
 
 // NextEchoSession returns the session to echo in the next regular heartbeat to peer, or 0 if none is known.
@@ -223,9 +228,10 @@ func (p *peerProcess) isFarAhead(seq uint64, window time.Duration) bool {
 	return seq < p.highestSeq && p.highestSeq-seq > uint64(max(window, 0))
 }
 
-// acceptSeq checks that seq is higher than every earlier sequence number from the process on iface, and records
+// acceptSeq checks that b.Seq is higher than every earlier sequence number from the process on iface, and records
 // it if so.
-func (p *peerProcess) acceptSeq(now time.Duration, iface string, seq uint64, rec *peerRecord) Verdict {
+func (p *peerProcess) acceptSeq(now time.Duration, iface string, b Beat, rec *peerRecord) Verdict {
+	seq := b.Seq
 	i := slices.IndexFunc(p.links, func(m linkSeq) bool { return m.iface == iface })
 	switch {
 	case i < 0 && len(p.links) >= maxInterfaces:
@@ -239,6 +245,7 @@ func (p *peerProcess) acceptSeq(now time.Duration, iface string, seq uint64, rec
 	}
 	p.highestSeq = max(p.highestSeq, seq)
 	p.lastBeatAt = now
+	rec.heard = max(rec.heard, b.Heard)
 	rec.recordSeq(p.boot, p.highestSeq)
 	return Accepted
 }

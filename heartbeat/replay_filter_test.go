@@ -73,3 +73,19 @@ func TestRollbackIsDistinguishedFromReplay(t *testing.T) {
 	check("the machine as it was, which hears this node", 207*testInterval, 121*testInterval, 206*testInterval, RolledBack)
 	check("the one that lives", 207*testInterval, 207*testInterval, 206*testInterval, Accepted)
 }
+
+// TestPausedReceiverSeesNoRollback checks a virtual machine whose clock stood still while heartbeats were queued for it.
+// It reads one link's queue before the other's, so old heartbeats follow new ones and still seem to be recent.
+func TestPausedReceiverSeesNoRollback(t *testing.T) {
+	const pausedAt = 100 * testInterval
+	f := NewReplayFilter(1, testInterval, 5*testInterval)
+	f.SetPeers([]ids.Node{"b"})
+	for _, iface := range []string{"eth0", "eth1"} {
+		for sent := pausedAt; sent < 2*pausedAt; sent += testInterval {
+			b := Beat{From: "b", Boot: "x", Session: 7, Start: 1, Echo: 1, Seq: uint64(sent), Word: Word{Term: 1, Heard: uint64(pausedAt)}}
+			if v, _ := f.Check(pausedAt+testInterval, iface, b); v == RolledBack {
+				t.Fatalf("the heartbeat that was sent at %v on %s is taken for a rollback", sent, iface)
+			}
+		}
+	}
+}

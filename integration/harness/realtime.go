@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// daemonPIDs returns the pids of the lab's picket daemons, which are descendants of this process.
-func daemonPIDs() []int { return findDescendants("picket daemon") }
+// DaemonPIDs returns the pids of the lab's picket daemons, which are descendants of this process.
+func DaemonPIDs() []int { return findDescendants("picket daemon") }
 
 // findDescendants returns the sorted pids of the descendants of this process whose command line contains
 // cmdline.
@@ -55,6 +55,17 @@ func findDescendants(cmdline string) []int {
 // unlocked, because another process cannot lock it.
 func MakeDaemonsRealtime() error { return setRealtimePriority("picket daemon", 1) }
 
+// MakePeerRealtime gives another product's daemon the scheduling that picket's daemons have.
+// program is a part of its command line.
+func MakePeerRealtime(program string) error {
+	for _, pid := range findDescendants(program) {
+		if err := setThreadPriorities(threads(pid), 1); err != nil {
+			return fmt.Errorf("make %s realtime (needs root): %w", program, err)
+		}
+	}
+	return nil
+}
+
 // PrioritizeOverDaemons gives the processes whose command line contains program a higher real-time priority
 // than the daemons. It is meant for a client that would have its own machine in production, and that could
 // observe nothing here while the daemons use all CPUs.
@@ -63,12 +74,19 @@ func PrioritizeOverDaemons(program string) error { return setRealtimePriority(pr
 func setRealtimePriority(program string, priority uint32) error {
 	for range 3 { // repeat, in case a thread created another before its own policy was changed
 		for _, pid := range findDescendants(program) {
-			for _, tid := range goroutineThreads(pid) {
-				attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: priority}
-				if err := unix.SchedSetAttr(tid, &attr, 0); err != nil && err != unix.ESRCH {
-					return fmt.Errorf("make %s realtime (needs root): %w", program, err)
-				}
+			if err := setThreadPriorities(goroutineThreads(pid), priority); err != nil {
+				return fmt.Errorf("make %s realtime (needs root): %w", program, err)
 			}
+		}
+	}
+	return nil
+}
+
+func setThreadPriorities(tids []int, priority uint32) error {
+	for _, tid := range tids {
+		attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: priority}
+		if err := unix.SchedSetAttr(tid, &attr, 0); err != nil && err != unix.ESRCH {
+			return err
 		}
 	}
 	return nil
@@ -77,7 +95,7 @@ func setRealtimePriority(program string, priority uint32) error {
 // CountRealtimeThreads returns the number of the daemons' threads and how many of them have real-time
 // scheduling.
 func CountRealtimeThreads() (all, realtime int) {
-	for _, pid := range daemonPIDs() {
+	for _, pid := range DaemonPIDs() {
 		for _, tid := range goroutineThreads(pid) {
 			if a, err := unix.SchedGetAttr(tid, 0); err == nil {
 				all++
@@ -93,6 +111,15 @@ func CountRealtimeThreads() (all, realtime int) {
 // goroutineThreads returns the threads of a Go process that run goroutines. These are all except the second,
 // which is the runtime's monitor thread (sysmon).
 func goroutineThreads(pid int) []int {
+	all := threads(pid)
+	if len(all) < 2 {
+		return all
+	}
+	return slices.Delete(all, 1, 2)
+}
+
+// threads returns the threads of a process in the order of their creation.
+func threads(pid int) []int {
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {
 		return nil
@@ -100,8 +127,8 @@ func goroutineThreads(pid int) []int {
 	defer dir.Close()
 	list, _ := dir.Readdirnames(-1)
 	var out []int
-	for i, e := range list {
-		if tid, err := strconv.Atoi(e); err == nil && i != 1 {
+	for _, e := range list {
+		if tid, err := strconv.Atoi(e); err == nil {
 			out = append(out, tid)
 		}
 	}

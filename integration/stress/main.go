@@ -5,7 +5,8 @@
 //
 //	go run ./integration/stress -picket bin/picket -for 10m
 //
-// The exit code is 0 if neither run had a fence, and the realtime run had no election and no move.
+// The exit code is 0 if neither run had a fence or an address that stopped answering, and the realtime run had
+// no election and no move.
 package main
 
 import (

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,8 @@ import (
 func markdown(o options, began time.Time, runs []runResult) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s %d busy loops and %d writers that fsync after every MiB, all\n"+
-		"at nice 0 and on the same disk as the Raft logs; timing `%s`, three nodes, one virtual IP.\n\n",
+		"at nice 0 and on the same disk as the Raft logs; timing `%s`, three nodes, one fenced virtual IP, and one with\n"+
+		"`proof: expiry` on each node.\n\n",
 		harness.Provenance(replayCommand(o), began), o.burners, o.writers, o.timing)
 	var rows [][]string
 	row := func(name string, cell func(runResult) string) {
@@ -30,7 +32,14 @@ func markdown(o options, began time.Time, runs []runResult) string {
 	row("**elections**: term changes (target with realtime: 0)", count(func(r runResult) int { return r.Elections }))
 	row("group moves", count(func(r runResult) int { return r.Moves }))
 	row("links reported as failed", count(func(r runResult) int { return r.LinksDead }))
-	row("longest client outage, ms", func(r runResult) string { return fmt.Sprint(r.Outage.Milliseconds()) })
+	row("**unanswered requests** (target: 0)", func(r runResult) string {
+		return fmt.Sprintf("%d of %d", r.Echo.Unanswered, r.Echo.Unanswered+r.Echo.Answered)
+	})
+	row("longest silence of an address, ms", count(func(r runResult) int { return int(r.Echo.Silence.Milliseconds()) }))
+	row("longest pause of the client itself, ms", count(func(r runResult) int { return int(r.Echo.ClientPause.Milliseconds()) }))
+	row("**expiries** reported by the daemons (target: 0)", count(func(r runResult) int { return r.Expired }))
+	row("smallest margin to the address deadline on the leader, ms", func(r runResult) string { return formatMargin(r.LeaderMargins) })
+	row("smallest margin to the address deadline on a follower, ms", func(r runResult) string { return formatMargin(r.FollowerMargins) })
 	row(
 		"maximum simultaneous owners (observations)",
 		func(r runResult) string { return fmt.Sprintf("%d (%d)", r.MaxOwners, r.Observations) },
@@ -69,6 +78,13 @@ func markdown(o options, began time.Time, runs []runResult) string {
 		}
 	}
 	return b.String()
+}
+
+func formatMargin(margins []time.Duration) string {
+	if len(margins) == 0 {
+		return "NOT TESTED: no deadline was armed"
+	}
+	return fmt.Sprint(slices.Min(margins).Milliseconds())
 }
 
 func totalDelays(r runResult) int {

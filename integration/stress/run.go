@@ -2,9 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/netip"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/integration/check"
@@ -19,6 +22,9 @@ const (
 	modeOrdinary = "ordinary" // the daemons run at nice 0, without any special scheduling
 )
 
+// echoInterval is the time between two requests of the client to the same address.
+const echoInterval = 10 * time.Millisecond
+
 // A runResult holds the measurements of one run.
 type runResult struct {
 	Mode                     string
@@ -31,10 +37,14 @@ type runResult struct {
 	Delays                   map[string]int // the number of scheduling delays that the daemons reported, by bucket
 	MaxDelay                 time.Duration
 	LinksDead                int
-	Outage                   time.Duration        // the longest time for which the client got no response
-	Entries                  uint64               // the number of Raft log entries committed
-	Wake, Sync               harness.Distribution // scheduling delays and fsync durations, in ms
-	EventLog                 []string             // the unexpected events, for the report
+	Echo                     echoResult
+	Expired                  int // how often a daemon reported that its addresses had expired
+	// LeaderMargins and FollowerMargins hold the shortest time that was left until the deadline of each address, by the
+	// role that its owner had at the start.
+	LeaderMargins, FollowerMargins []time.Duration
+	Entries                        uint64               // the number of Raft log entries committed
+	Wake, Sync                     harness.Distribution // scheduling delays and fsync durations, in ms
+	EventLog                       []string             // the unexpected events, for the report
 }
 
 // failures describes each requirement that the run did not meet.
@@ -46,7 +56,13 @@ func (r runResult) failures() []string {
 	if r.MaxOwners > 1 || r.Violations > 0 {
 		out = append(out, fmt.Sprintf("the address had up to %d owners at one time, %d violations", r.MaxOwners, r.Violations))
 	}
-	if r.Observations == 0 {
+	if r.Echo.Unanswered > 0 {
+		out = append(out, fmt.Sprintf("an address was silent for up to %s: %d unanswered requests", r.Echo.Silence, r.Echo.Unanswered))
+	}
+	if r.Expired > 0 || slices.ContainsFunc(slices.Concat(r.LeaderMargins, r.FollowerMargins), func(d time.Duration) bool { return d <= 0 }) {
+		out = append(out, "an address expired on a healthy owner")
+	}
+	if r.Observations == 0 || r.Echo.Answered == 0 {
 		out = append(out, "nothing was observed")
 	}
 	if r.Mode == modeRealtime && (r.Elections > 0 || r.Moves > 0) {
@@ -82,10 +98,11 @@ func measureSchedulingMode(ctx context.Context, o options, mode string) (runResu
 	// The lab is created next to the results, because the temporary directory may not be on a disk.
 	dir := filepath.Join(o.out, "lab-"+mode)
 	nodes := []string{"node1", "node2", "node3"}
-	file := cluster.ConfigText(nodes, "", "")
+	file, vips := clusterConfig(nodes)
 	b, err := harness.FormCluster(ctx, dir, cluster.Options{
 		File: cluster.WithTiming(file, "default"),
-		Lab:  netlab.Options{Nodes: nodes, Picket: o.picket},
+		Lab:  netlab.Options{Nodes: nodes, Picket: o.picket, EchoEvery: echoInterval},
+		VIPs: vips,
 	})
 	if err != nil {
 		return r, err
@@ -102,7 +119,7 @@ func measureSchedulingMode(ctx context.Context, o options, mode string) (runResu
 	if err := harness.Sleep(ctx, 5*time.Second); err != nil {
 		return r, err
 	}
-	if err := r.measureUnderLoad(ctx, o, b); err != nil {
+	if err := r.measureUnderLoad(ctx, o, b, vips); err != nil {
 		return r, err
 	}
 	if f := r.failures(); len(f) > 0 {
@@ -115,7 +132,7 @@ func measureSchedulingMode(ctx context.Context, o options, mode string) (runResu
 }
 
 // measureUnderLoad records the state of the cluster, runs the load, and then fills in r.
-func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.Testbed) error {
+func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.Testbed, vips []netip.Addr) error {
 	before, err := moveGroupOffLeader(ctx, c.Cluster)
 	if err != nil {
 		return err
@@ -124,16 +141,12 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 	if err != nil {
 		return err
 	}
-	events, err := c.Events(ctx)
-	if err != nil {
-		return err
-	}
-	grants := len(cluster.Grants(events, cluster.WebGroup))
 	from, began := check.Now(), time.Now()
 	l, err := startLoad(o, c.Dir, o.duration)
 	if err != nil {
 		return err
 	}
+	watch := watchMargins()
 	for time.Since(began) < o.duration && err == nil {
 		err = harness.Sleep(ctx, min(20*time.Second, o.duration-time.Since(began)))
 		if err == nil {
@@ -141,18 +154,41 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 		}
 	}
 	to := check.Now()
+	margins, watchErr := watch.stop()
 	r.Threads, r.RealtimeThreads = harness.CountRealtimeThreads()
 	r.Wake, r.Sync = l.stop()
+	// The client reports once a second how many requests it has sent.
+	if err := errors.Join(err, watchErr, harness.Sleep(ctx, 2*time.Second)); err != nil {
+		return err
+	}
+	for addr, left := range margins {
+		if addr == expiringAddress(c.NodeIndex(before.Leader)) {
+			r.LeaderMargins = append(r.LeaderMargins, left)
+		} else {
+			r.FollowerMargins = append(r.FollowerMargins, left)
+		}
+	}
+	h, err := c.Lab.History(ctx)
 	if err != nil {
 		return err
 	}
-	return r.collectResults(ctx, c, before, len(fences), grants, from, to, began)
+	for _, vip := range vips {
+		r.Echo.add(h, vip, from, to)
+	}
+	return r.collectResults(ctx, c, before, len(fences), began)
 }
 
-// moveGroupOffLeader ensures that the leader owns no group. Otherwise the cluster would soon transfer the
-// leadership to a node without groups, which would count as an election.
+// moveGroupOffLeader waits until each node owns its group with "proof: expiry". It then ensures that a follower owns the
+// fenced group, because the leader fences only other nodes.
 func moveGroupOffLeader(ctx context.Context, c *cluster.Cluster) (cluster.Status, error) {
-	s, err := c.AwaitHealthy(ctx, 30*time.Second)
+	s, err := c.Await(ctx, 30*time.Second, func(s cluster.Status) string {
+		for _, n := range c.Nodes {
+			if s.Group("expiry-"+n).Owner != n {
+				return "a group with an expiring address on " + n
+			}
+		}
+		return c.HealthProblems(s)
+	})
 	if err != nil || s.Group(cluster.WebGroup).Owner != s.Leader {
 		return s, err
 	}
@@ -166,21 +202,14 @@ func moveGroupOffLeader(ctx context.Context, c *cluster.Cluster) (cluster.Status
 	}
 	return c.Await(ctx, 30*time.Second, func(s cluster.Status) string {
 		if s.Group(cluster.WebGroup).Owner == s.Leader {
-			return "a leader that owns nothing"
+			return "a follower that owns the fenced group"
 		}
 		return c.HealthProblems(s)
 	})
 }
 
 // collectResults fills in r by comparing the current state of the cluster with the state before the load.
-func (r *runResult) collectResults(
-	ctx context.Context,
-	c *harness.Testbed,
-	before cluster.Status,
-	fences, grants int,
-	from, to int64,
-	began time.Time,
-) error {
+func (r *runResult) collectResults(ctx context.Context, c *harness.Testbed, before cluster.Status, fences int, began time.Time) error {
 	after, err := c.Status(ctx)
 	if err != nil {
 		return err
@@ -195,15 +224,13 @@ func (r *runResult) collectResults(
 	if err != nil {
 		return err
 	}
-	if after.Group(cluster.WebGroup).Epoch != before.Group(cluster.WebGroup).Epoch {
-		r.Moves = max(1, len(cluster.Grants(events, cluster.WebGroup))-grants)
+	for _, g := range before.Groups {
+		if after.Group(g.Name).Epoch != g.Epoch {
+			since := slices.DeleteFunc(slices.Clone(events), func(e cluster.Event) bool { return e.Index <= before.Index })
+			r.Moves += max(1, len(cluster.Grants(since, g.Name)))
+		}
 	}
 	r.countEvents(events, began)
-	gap, err := c.LongestOutage(ctx, from, to)
-	if err != nil {
-		return err
-	}
-	r.Outage = gap.Length()
 	// The machine is overloaded on purpose, so an observer may well not be scheduled for a second.
 	rep, err := c.CheckHistory(ctx, check.Options{MaxGap: 10 * time.Second})
 	if err != nil {
@@ -233,6 +260,9 @@ func (r *runResult) countEvents(list []cluster.Event, began time.Time) {
 			}
 			r.Delays[delayBucketName(d)]++
 			r.MaxDelay = max(r.MaxDelay, d)
+		case e.Code == "ADDRESSES_EXPIRED":
+			r.Expired++
+			r.logEvent(e)
 		case e.Code == "LINK_DEAD":
 			r.LinksDead++
 			r.logEvent(e)

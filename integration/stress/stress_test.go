@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
@@ -45,13 +46,17 @@ func TestCountEvents(t *testing.T) {
 // TestFailures checks that a run fails on each forbidden event and on a lack of observations, and that
 // elections are tolerated without realtime scheduling.
 func TestFailures(t *testing.T) {
-	good := runResult{Mode: modeRealtime, Threads: 20, RealtimeThreads: 20, MaxOwners: 1, Observations: 1000}
+	good := runResult{Mode: modeRealtime, Threads: 20, RealtimeThreads: 20, MaxOwners: 1, Observations: 1000,
+		Echo: echoResult{Answered: 100, ClientPause: time.Minute}, LeaderMargins: []time.Duration{time.Millisecond}}
 	if f := good.failures(); len(f) != 0 {
 		t.Errorf("failures of a passing run = %q, want none", f)
 	}
 	for want, change := range map[string]func(*runResult){
 		"needless fences":         func(r *runResult) { r.Fences = 1 },
 		"elections":               func(r *runResult) { r.Elections = 1 },
+		"1 unanswered":            func(r *runResult) { r.Echo.Unanswered = 1 },
+		"an address expired":      func(r *runResult) { r.Expired = 1 },
+		"on a healthy owner":      func(r *runResult) { r.FollowerMargins = []time.Duration{time.Second, -1} },
 		"moves":                   func(r *runResult) { r.Moves = 1 },
 		"owners at one time":      func(r *runResult) { r.MaxOwners = 2 },
 		"nothing was observed":    func(r *runResult) { r.Observations = 0 },
@@ -66,6 +71,30 @@ func TestFailures(t *testing.T) {
 	good.Mode, good.Elections, good.RealtimeThreads = modeOrdinary, 3, 0
 	if f := good.failures(); len(f) != 0 {
 		t.Errorf("elections without realtime scheduling must not be a failure: %q", f)
+	}
+}
+
+// TestEchoResult checks that a silent address is distinguished from a client that was not scheduled.
+func TestEchoResult(t *testing.T) {
+	vip := expiringAddress(0)
+	reply := func(at int64, n uint64) check.Record {
+		return check.Record{Stream: check.StreamEcho, Kind: check.KindReply, VIP: vip.String(), T: at, N: n}
+	}
+	tally := reply(300, 30)
+	tally.Kind = check.KindTally
+	for name, c := range map[string]struct {
+		records []check.Record
+		want    echoResult
+	}{
+		"starved client":         {[]check.Record{reply(90, 9), reply(190, 10), reply(200, 11)}, echoResult{Answered: 2, ClientPause: 100}},
+		"silent address":         {[]check.Record{reply(90, 9), reply(190, 19), reply(200, 20)}, echoResult{2, 9, 100, 10}},
+		"silent until the end":   {[]check.Record{reply(90, 9), reply(100, 10), tally}, echoResult{1, 19, 200, 10}},
+		"silent outside the run": {[]check.Record{reply(10, 1), reply(90, 9), reply(200, 10), tally}, echoResult{Answered: 1, ClientPause: 110}},
+	} {
+		var got echoResult
+		if got.add(check.History{Records: c.records}, vip, 100, 200); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
 	}
 }
 

@@ -172,8 +172,19 @@ fuzz: go ## run each fuzz target for a fixed time (FUZZTIME=20s), or for 10^7 or
 
 .PHONY: bench
 bench: go namespaces ## measure the phases of a failover (results in out/bench), and run the Go benchmarks
-	$(WITH) test go test -tags integration,slow -run '^$$' -bench . -benchtime 1x -timeout 120m ./integration/bench
+	$(WITH) test go test -tags integration,slow -run '^$$' -bench . -skip BenchmarkCompare -benchtime 1x -timeout 120m ./integration/bench
 	$(WITH) test go test -tags integration,slow -run '^$$' -bench . -benchtime $${BENCHTIME:-1s} -p 1 -timeout 60m $$(go list -tags integration,slow ./... | grep -v /integration/bench)
+
+.PHONY: compare
+compare: go namespaces ## compare outages with keepalived and Pacemaker (RUNS=20, PARALLEL=5, CASES=REGEXP; results in out/bench; about 12 minutes)
+	$(WITH) all go test -tags integration,slow -run '^$$' -bench '^BenchmarkCompare$$' -benchtime 1x -timeout 0 ./integration/bench \
+		-args -runs $${RUNS:-20} -labs $${PARALLEL:-5} -cases "$${CASES:-}"
+
+.PHONY: compare-docs
+compare-docs: ## copy the tables and the chart of the last "make compare" into the manual
+	cp out/bench/failover-comparison.svg docs/images/
+	sed -i -e '/^<!-- begin results/,/^<!-- end results/{/^<!--/!d}' -e '/^<!-- begin results/r out/bench/failover-comparison.md' \
+		docs/evidence/failover-comparison.md
 
 .PHONY: golden
 golden: go ## regenerate the golden files and the generated reference pages, and list what changed

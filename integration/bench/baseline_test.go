@@ -14,7 +14,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -28,23 +27,6 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
-
-// keepalivedConf is a format string for a VRRP version 3 instance with an advertisement interval of 0.1 s.
-const keepalivedConf = `global_defs {
-  router_id %s
-  vrrp_version 3
-}
-vrrp_instance web {
-  state BACKUP
-  interface eth0
-  virtual_router_id 60
-  priority %d
-  advert_int 0.1
-  virtual_ipaddress {
-    %s/24 dev eth0
-  }
-}
-`
 
 // baselineLab is a two-node lab without picket. It provides the same network, client and echo prober for
 // measuring something else.
@@ -143,28 +125,7 @@ func newKeepalivedLab(b *testing.B) *baselineLab {
 	if _, err := exec.LookPath("keepalived"); err != nil {
 		b.Skip("needs keepalived (apt-get install keepalived): not installed")
 	}
-	o := newBaselineLab(
-		b,
-		[]string{
-			"keepalived",
-			"-n",
-			"-l",
-			"-G",
-			"-f",
-			"/etc/picket/keepalived.conf",
-			"-p",
-			"/run/ka.pid",
-			"-r",
-			"/run/ka-vrrp.pid",
-		},
-		func(dir, node string, i int) error {
-			return os.WriteFile(
-				filepath.Join(dir, "keepalived.conf"),
-				[]byte(fmt.Sprintf(keepalivedConf, node, 150-50*i, cluster.VIP)),
-				0o600,
-			)
-		},
-	)
+	o := newBaselineLab(b, keepalivedCommand, tunedKeepalived("0.1").writeConfig)
 	ctx := b.Context()
 	for _, n := range []string{"node1", "node2"} {
 		if err := o.lab.StartDaemon(ctx, n); err != nil {
@@ -172,63 +133,6 @@ func newKeepalivedLab(b *testing.B) *baselineLab {
 		}
 	}
 	return o
-}
-
-// BenchmarkKeepalived measures a switchover and a failover of the same virtual IP with keepalived.
-func BenchmarkKeepalived(b *testing.B) {
-	if !isFirstCall(b) {
-		return
-	}
-	o, ctx := newKeepalivedLab(b), b.Context()
-	out, _ := exec.Command("keepalived", "--version").CombinedOutput()
-	line, _, _ := bytesCut(out)
-	printLine(
-		"\npeer: %s, VRRP version 3, advert 0.1 s. It does not fence: with a killed or frozen daemon both nodes hold the address.",
-		line,
-	)
-	o.runOutageSeries(
-		b,
-		"keepalived-planned",
-		opt.peerRuns,
-		func() error { return o.lab.StopDaemon(ctx, "node1") },
-		func() error { return o.lab.StartDaemon(ctx, "node1") },
-	)
-	o.runOutageSeries(
-		b,
-		"keepalived-node-death",
-		opt.peerRuns,
-		func() error { return o.lab.SetPower(ctx, "node1", false) },
-		func() error { return o.lab.SetPower(ctx, "node1", true) },
-	)
-	if err := o.awaitSteady(ctx); err != nil {
-		b.Fatal(err)
-	}
-	// Kill both processes at once, as the OOM killer or a shared bug might. If the child outlives its parent,
-	// it cleans up.
-	if err := o.killKeepalived(ctx, "node1"); err != nil {
-		b.Fatal(err)
-	}
-	if err := harness.Sleep(ctx, 2*time.Second); err != nil {
-		b.Fatal(err)
-	}
-	printLine("  after kill -9 of all its processes on node1, 2 s later, the address is on: %v", o.vipHolders(ctx))
-	b.ReportMetric(0, "ns/op")
-}
-
-// killKeepalived sends SIGKILL to all keepalived processes on node, as simultaneously as possible.
-func (o *baselineLab) killKeepalived(ctx context.Context, node string) error {
-	list, err := o.lab.Processes(ctx, node)
-	if err != nil {
-		return err
-	}
-	argv := []string{"kill", "-9"}
-	for _, p := range list {
-		if strings.Contains(p.Command, "keepalived") {
-			argv = append(argv, fmt.Sprint(p.PID))
-		}
-	}
-	_, err = o.lab.Run(ctx, node, argv...)
-	return err
 }
 
 // runOutageSeries calls fault and repair n times and reports the outages as a series.
@@ -252,14 +156,6 @@ func (o *baselineLab) runOutageSeries(b *testing.B, name string, n int, fault, r
 	}
 	printLine("%s", s.report(b))
 	b.ReportMetric(median(s.values(partOutage, nil)), name+"-ms-p50")
-}
-
-func bytesCut(b []byte) (string, string, bool) {
-	i := slices.Index(b, '\n')
-	if i < 0 {
-		return string(b), "", false
-	}
-	return string(b[:i]), string(b[i+1:]), true
 }
 
 // handoverAddr is the address on the heartbeat network at which the receiving side of manualMoveMain listens.

@@ -94,9 +94,12 @@ func helperProgram() func([]string) error {
 // package searches for b.N.
 func isFirstCall(b *testing.B) bool { return b.N == 1 }
 
-// buildPicket builds picket as "make build" does and returns the binary's path.
+// buildPicket builds picket as "make build" does and returns the binary's path, unless PICKET_BINARY names one.
 func buildPicket(b *testing.B) string {
 	b.Helper()
+	if path := os.Getenv("PICKET_BINARY"); path != "" {
+		return path
+	}
 	path := filepath.Join(b.TempDir(), "picket")
 	c := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", path, "./cmd/picket")
 	c.Dir, c.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")

@@ -21,7 +21,7 @@ import (
 )
 
 // BenchmarkDevices measures the failover after the owner loses power, with each kind of fence device that the
-// lab supports and with address expiry.
+// lab supports.
 func BenchmarkDevices(b *testing.B) {
 	if !isFirstCall(b) {
 		return
@@ -38,7 +38,6 @@ func BenchmarkDevices(b *testing.B) {
 		{"redfish", func() (string, error) { return cluster.WithRedfish(plain), nil }},
 		{"libvirt", func() (string, error) { return cluster.WithLibvirt(plain, host), nil }},
 		{"agent", func() (string, error) { return bc.WithFenceAgent(plain) }},
-		{"expiry", func() (string, error) { return cluster.WithAddressExpiry(plain), nil }},
 	} {
 		b.Run(method.name, func(b *testing.B) {
 			if !isFirstCall(b) {
@@ -65,7 +64,7 @@ func BenchmarkDevices(b *testing.B) {
 		})
 	}
 	if ipmi := medians["ipmi"]; ipmi > 0 {
-		for _, name := range []string{"redfish", "libvirt", "agent", "expiry"} {
+		for _, name := range []string{"redfish", "libvirt", "agent"} {
 			printLine("takeover by %s: %.1f x the time by ipmi", name, medians[name]/ipmi)
 		}
 	}

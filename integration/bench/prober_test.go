@@ -100,13 +100,18 @@ func (p *echoReader) read() error {
 	})
 }
 
-// longestGap waits until the records extend to the harness time to, and returns the longest interval without a
-// reply in [from, to]. It then discards all records read so far.
+// longestGap gives the prober its scheduling priority and calls awaitGap.
 func (p *echoReader) longestGap(ctx context.Context, from, to int64) (check.Gap, error) {
-	g := check.Gap{Start: from, End: from}
 	if err := harness.PrioritizeOverDaemons("bench-echo"); err != nil {
-		return g, err
+		return check.Gap{}, err
 	}
+	return p.awaitGap(ctx, from, to)
+}
+
+// awaitGap waits until the records extend to the harness time to, and returns the longest interval without a
+// reply in [from, to]. It then discards all records read so far.
+func (p *echoReader) awaitGap(ctx context.Context, from, to int64) (check.Gap, error) {
+	g := check.Gap{Start: from, End: from}
 	err := pollUntil(ctx, 10*time.Second, func() (bool, error) {
 		if err := p.read(); err != nil {
 			return false, err

@@ -153,9 +153,6 @@ func (s *series) report(b *testing.B) string {
 // machine at about the same time.
 func printRatios() {
 	for _, r := range []struct{ name, of, to string }{
-		{"planned move, picket / keepalived 0.1 s", "move", "keepalived-planned"},
-		{"node death, picket (fenced) / keepalived 0.1 s (not fenced)", "crash", "keepalived-node-death"},
-		{"death of owner and leader, picket (fenced) / keepalived 0.1 s (not fenced)", "crash-of-the-leader", "keepalived-node-death"},
 		{"planned move, picket / by hand", "move", "floor-move-by-hand"},
 		{"planned move without the wait of the ARP probe, picket / by hand", "move-probe-wait-1ms", "floor-move-by-hand"},
 		{"planned move, with / without the wait of the ARP probe", "move", "move-probe-wait-1ms"},

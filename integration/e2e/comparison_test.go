@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/integration/internal/pacemaker"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 	"github.com/picket-ha/picket/integration/stall"
@@ -308,7 +309,7 @@ func (s *scenario) measurePacemaker() outageResults {
 	s.runOn("node1", "sh", "-ec", pafPrograms+pafPrimary)
 	s.runOn("node2", "sh", "-ec", pafPrograms+pafStandby)
 	s.runOn("node1", "sh", "-ec", "cd /etc/picket; bin/pg_ctl -D data stop")
-	s.must(startPacemakerCluster(s.ctx, s.Cluster, strings.Replace(corosyncFile, "\ttoken: 5000\n", "", 1), pafCIB,
+	s.must(pacemaker.Start(s.ctx, s.Cluster, pacemaker.DefaultTotem, pafCIB,
 		"crm_resource --locate --resource address | grep 'on: node'"))
 	return s.measureOutages(managedDatabase{
 		hosts: []string{cluster.VIP},
@@ -319,6 +320,6 @@ func (s *scenario) measurePacemaker() outageResults {
 		move: func(_, to string) {
 			s.runOn("node3", "sh", "-ec", "crm_resource --move --promoted -r db -N "+to+"; crm_resource --wait; crm_resource --clear -r db")
 		},
-		revive: func(n string) { s.retryShell(n, "set -e\n"+pafPrograms+pafStandby+"\n"+startPacemakerScript) },
+		revive: func(n string) { s.retryShell(n, "set -e\n"+pafPrograms+pafStandby+"\n"+pacemaker.StartScript) },
 	})
 }

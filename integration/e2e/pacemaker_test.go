@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,50 +12,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/picket-ha/picket/integration/internal/pacemaker"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
-
-// corosyncFile is a format string for a Corosync configuration with a token timeout that suits a busy machine.
-// In a user namespace, Corosync can neither raise its priority nor force the size of its socket buffers.
-const corosyncFile = `totem {
-	version: 2
-	cluster_name: demo
-	token: 5000
-	crypto_cipher: none
-	crypto_hash: none
-}
-system {
-	sched_rr: no
-	move_to_root_cgroup: no
-	allow_knet_handle_fallback: yes
-}
-logging {
-	to_syslog: no
-	to_logfile: yes
-	logfile: /etc/picket/corosync.log
-}
-quorum {
-	provider: corosync_votequorum
-}
-nodelist {
-%s}
-`
-
-// startPacemakerScript starts Corosync and Pacemaker on a node. Only uid 0 exists there, so it gives
-// Pacemaker's user and group that ID. The entries that it replaces in /etc and /var/lib are the node's own
-// links to the host's files.
-const startPacemakerScript = `set -e
-for f in passwd group; do
-	sed -E 's/^(hacluster:x):[0-9]+:[0-9]+/\1:0:0/; s/^(haclient:x):[0-9]+/\1:0/' /etc/$f >/tmp/$f
-	mv /tmp/$f /etc/$f
-done
-rm -f /var/lib/pacemaker /var/lib/corosync
-mkdir -p /var/lib/corosync /var/lib/pacemaker/cib /var/lib/pacemaker/pengine /var/lib/pacemaker/cores
-mount -t tmpfs -o size=512m tmpfs /dev/shm
-corosync -c /etc/picket/corosync.conf
-PCMK_logfile=/etc/picket/pacemaker.log PCMK_logfacility=none setsid pacemakerd >/dev/null 2>&1 &
-`
 
 // pacemakerCIB configures a virtual IP and a service that prefer node1 and do not fail back, and a BMC for each
 // node. Pacemaker's fencing only powers off, and its agent sends no command to a machine that is already off.
@@ -97,61 +56,10 @@ const pacemakerCIB = `<configuration>
   </op_defaults>
 </configuration>`
 
-const pacemakerBMC = `    <primitive id="bmc-%[1]s" class="stonith" type="fence_ipmilan">
-      <instance_attributes id="%[1]s-params">
-        <nvpair id="%[1]s-host" name="pcmk_host_list" value="%[1]s"/>
-        <nvpair id="%[1]s-ip" name="ip" value="%[2]s"/>
-        <nvpair id="%[1]s-user" name="username" value="` + netlab.BMCUser + `"/>
-        <nvpair id="%[1]s-password" name="password" value="` + netlab.BMCPassword + `"/>
-        <nvpair id="%[1]s-lanplus" name="lanplus" value="1"/>
-        <nvpair id="%[1]s-cipher" name="cipher" value="17"/>
-        <nvpair id="%[1]s-level" name="privlvl" value="operator"/>
-      </instance_attributes>
-    </primitive>
-`
-
 // startDefaultPacemaker starts a Pacemaker cluster with pacemakerCIB on all nodes, and waits until the service
 // runs on node1.
 func startDefaultPacemaker(ctx context.Context, c *cluster.Cluster) error {
-	return startPacemakerCluster(ctx, c, corosyncFile, pacemakerCIB, "crm_resource --wait && crm_resource --locate --resource shop | grep 'on: node1'")
-}
-
-// startPacemakerCluster starts a Pacemaker cluster from the format strings corosync and cib, and waits until
-// the shell command readyCheck succeeds on node1.
-func startPacemakerCluster(ctx context.Context, c *cluster.Cluster, corosync, cib, readyCheck string) error {
-	var nodes, bmcs string
-	for i, n := range c.Nodes {
-		nodes += fmt.Sprintf("\tnode {\n\t\tname: %s\n\t\tnodeid: %d\n\t\tring0_addr: %s\n\t}\n", n, i+1, netlab.Addr(i, netlab.LinkHeartbeat))
-		bmcs += fmt.Sprintf(pacemakerBMC, n, netlab.Addr(i, netlab.LinkBMC))
-	}
-	for _, n := range c.Nodes {
-		for name, text := range map[string]string{"corosync.conf": fmt.Sprintf(corosync, nodes), "cib.xml": fmt.Sprintf(cib, bmcs)} {
-			if err := os.WriteFile(filepath.Join(c.Lab.Dir(), "nodes", n, "etc", name), []byte(text), 0o600); err != nil {
-				return err
-			}
-		}
-		if out, err := c.Lab.Run(ctx, n, "sh", "-c", startPacemakerScript); err != nil || out.Code != 0 {
-			return fmt.Errorf("start Pacemaker on %s: %v: %s%s", n, err, out.Stdout, out.Stderr)
-		}
-	}
-	for _, step := range []string{
-		"crm_mon -1 | grep 'Online: . node1 node2 node3 '",
-		"cibadmin --modify --allow-create --scope configuration --xml-file /etc/picket/cib.xml",
-		readyCheck,
-	} {
-		err := cluster.PollUntil(ctx, settleTimeout, func() (string, error) {
-			out, err := c.Lab.Run(ctx, "node1", "sh", "-c", step)
-			if out.Code != 0 {
-				return step + ": " + out.Stdout + out.Stderr, err
-			}
-			return "", err
-		})
-		if err != nil {
-			log, _ := os.ReadFile(filepath.Join(c.Lab.Dir(), "nodes/node1/etc/pacemaker.log"))
-			return fmt.Errorf("%w\n%s", err, log[max(0, len(log)-4000):])
-		}
-	}
-	return nil
+	return pacemaker.Start(ctx, c, pacemaker.TolerantTotem, pacemakerCIB, "crm_resource --wait && crm_resource --locate --resource shop | grep 'on: node1'")
 }
 
 // groupFootprint returns a dump of the state that a cluster manager changes on node when it starts or stops the

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/picket-ha/picket/integration/internal/pacemaker"
 )
 
 // debianCIB configures an OCF agent to run Debian's PostgreSQL cluster on node1 and node2, as the manuals of
@@ -90,7 +92,7 @@ func (s *dbScenario) runUnderPacemaker(cib, prepare string) {
 		pg_conftool $V main set listen_addresses '*'; pg_conftool $V main set max_connections 120; pg_conftool $V main set wal_log_hints on
 		echo 'host shop shop 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/$V/main/pg_hba.conf; `+prepare)
 	s.runScript("node1", "pg_ctlcluster $V main stop; "+prepare)
-	s.must(startPacemakerCluster(s.ctx, s.Cluster, corosyncFile, cib, "crm_resource --locate --resource address | grep 'on: node1'"))
+	s.must(pacemaker.Start(s.ctx, s.Cluster, pacemaker.TolerantTotem, cib, "crm_resource --locate --resource address | grep 'on: node1'"))
 	s.retryShell("node3", "crm_attribute -q -G -N node2 -n master-db -l reboot | grep -x 100 || crm_attribute -q -G -N node2 -n master-db | grep -x 1000")
 	s.awaitWrites()
 }

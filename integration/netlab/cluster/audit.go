@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -25,6 +26,7 @@ var (
 	reGrant          = regexp.MustCompile(`^group (\S+) granted to (\S+) at epoch (\d+): `)
 	reRuns           = regexp.MustCompile(`^group (\S+) runs on (\S+)$`)
 	reRenewalStopped = regexp.MustCompile(`^group (\S+): its (?:addresses|leases) are (?:no longer renewed|extended no more): `)
+	reDeadline       = regexp.MustCompile(`^(\S+) (?:has armed an address deadline of (\S+)$|cannot arm an address deadline|has disarmed its address deadline)`)
 	reExpired        = regexp.MustCompile(`^the (?:addresses|leases) of group (\S+) have expired on (\S+): .* for (\S+), longer than (\S+) = `)
 	reRelease        = regexp.MustCompile(`^group (\S+) (?:released by|failed to start on) (\S+): `)
 )
@@ -86,6 +88,9 @@ type auditor struct {
 	granted        map[string]string // by group: the node that may report the group as running
 	intentCounts   map[string]int    // by node: the number of intents, each of which numbers its attempts from 1
 	renewalStopped map[string]bool   // groups whose addresses are no longer renewed
+
+	armed     map[string]time.Duration // by node: its address deadline, or 0
+	leastWait map[string]time.Duration // by group: the shortest wait that can prove the current expiry
 }
 
 func (a *auditor) addViolation(format string, args ...any) {
@@ -103,10 +108,11 @@ func (a *auditor) addViolation(format string, args ...any) {
 //   - A node is confirmed down only after an intent to fence it, unless the proof is that it rebooted.
 //   - A group is granted only after its previous owner has released it, has reported a failed start and stopped
 //     what it had started, or has been confirmed down, or after its addresses have gone unrenewed for their
-//     whole lifetime.
+//     whole lifetime, or for the address deadline that it had armed.
 //   - A group runs only on the node that it was granted to, and only after the grant.
 func AuditEvents(events []Event, powers []PowerCommand) []string {
 	a := &auditor{openIntents: map[string]bool{}, confirmedDown: map[string]bool{}, attempts: map[string]*fenceAttempt{}, owner: map[string]string{}, granted: map[string]string{}, intentCounts: map[string]int{}, renewalStopped: map[string]bool{}}
+	a.armed, a.leastWait = map[string]time.Duration{}, map[string]time.Duration{}
 	seen := map[string]bool{}
 	for _, e := range events {
 		key := fmt.Sprintf("%d %s %s %s %s", e.Index, e.Kind, e.Node, e.Group, eventType(e))
@@ -114,6 +120,9 @@ func AuditEvents(events []Event, powers []PowerCommand) []string {
 			continue
 		}
 		seen[key] = true
+		if m := reDeadline.FindStringSubmatch(e.Text); m != nil {
+			a.armed[m[1]], _ = time.ParseDuration(m[2]) // 0 if there is none
+		}
 		if e.Kind == "fence" {
 			a.checkFenceEvent(e)
 		}
@@ -130,7 +139,7 @@ func AuditEvents(events []Event, powers []PowerCommand) []string {
 // eventType identifies an event independently of its wording, so that an entry counts once even if nodes of
 // different versions have reported it.
 func eventType(e Event) string {
-	for _, re := range []*regexp.Regexp{reAttemptBegin, reAttemptEnd, reIntent, reGrant, reRuns, reRenewalStopped, reExpired, reRelease} {
+	for _, re := range []*regexp.Regexp{reAttemptBegin, reAttemptEnd, reIntent, reGrant, reRuns, reRenewalStopped, reDeadline, reExpired, reRelease} {
 		if re.MatchString(e.Text) {
 			return re.String()
 		}
@@ -185,11 +194,12 @@ func (a *auditor) checkGroupEvent(e Event) {
 	}
 	if m := reRenewalStopped.FindStringSubmatch(e.Text); m != nil {
 		a.renewalStopped[m[1]] = true
+		a.leastWait[m[1]] = cmp.Or(a.armed[a.owner[m[1]]], time.Second) // a lifetime is at least a second
 	}
 	if m := reExpired.FindStringSubmatch(e.Text); m != nil {
 		waited, err := time.ParseDuration(m[3])
 		bound, err2 := time.ParseDuration(m[4])
-		if !a.renewalStopped[m[1]] || a.owner[m[1]] != m[2] || err != nil || err2 != nil || waited < bound || bound < time.Second {
+		if !a.renewalStopped[m[1]] || a.owner[m[1]] != m[2] || err != nil || err2 != nil || waited < bound || bound < a.leastWait[m[1]] {
 			a.addViolation("entry %d: the wait for the addresses of group %s proves nothing: %s", e.Index, m[1], e.Text)
 		}
 		a.owner[m[1]], a.granted[m[1]] = "", ""

@@ -140,3 +140,23 @@ func TestAuditUnderstandsReleasedWording(t *testing.T) {
 		}
 	}
 }
+
+// TestAuditOfAddressDeadline checks that a wait of less than a second counts only if the owner had armed such a deadline.
+func TestAuditOfAddressDeadline(t *testing.T) {
+	for declaration, violations := range map[string]int{
+		"node2 has disarmed its address deadline":     0,
+		"node1 has disarmed its address deadline":     1,
+		"node1 has armed an address deadline of 2.4s": 1,
+	} {
+		got := AuditEvents(toEvents(
+			failoverLog()[0],
+			logEntry{1, "node", "node1", "", "node1 has armed an address deadline of 750ms"},
+			logEntry{2, "node", "", "", declaration},
+			logEntry{3, "group", "", "", "group web: its addresses are no longer renewed: node1 is silent"},
+			logEntry{4, "group", "", "", "the addresses of group web have expired on node1: they were not renewed for 860ms, longer than 850ms = 1.001 x (750ms / 0.9 + 10ms)"},
+		), nil)
+		if len(got) != violations {
+			t.Errorf("%s: %q", declaration, got)
+		}
+	}
+}

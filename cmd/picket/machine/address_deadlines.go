@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ const (
 	coverMaxAge = time.Second
 	// A failure to open the filter is usually permanent, so the delay between attempts doubles up to maxOpenDelay.
 	minOpenDelay, maxOpenDelay = 100 * time.Millisecond, 10 * time.Minute
+	// adoptionPatience is how long a start waits for further attempts.
+	adoptionPatience = time.Second
 )
 
 // AddressDeadlines operates the kernel's address filter for the core. It implements driver.AddressFilter.
@@ -37,6 +40,7 @@ type AddressDeadlines struct {
 
 	mu        sync.Mutex
 	inherited bool                // an earlier process has left a filter that this one has not opened yet
+	openErr   error               // why the latest attempt to open it failed
 	filter    *addrfilter.Filter  // nil unless it is open
 	guarded   map[netip.Addr]bool // the addresses to which this process has given a deadline
 	covered   map[int]bool        // the interfaces that were found to be covered since coveredAt
@@ -93,16 +97,16 @@ func (d *AddressDeadlines) serve(ctx context.Context, id uint64) {
 	if f == nil {
 		return
 	}
+	var unmarked error // Without the marker, the next process might never lift the blocks.
+	if !d.IsInherited() {
+		unmarked = os.WriteFile(d.marker, []byte(d.boot), 0o600)
+	}
 	d.mu.Lock()
-	inherited := d.inherited
 	d.filter, d.guarded, d.inherited = f, map[netip.Addr]bool{}, false
 	d.mu.Unlock()
-	if !inherited {
-		_ = os.WriteFile(d.marker, []byte(d.boot), 0o600) // Without it, the next process adopts the filter only when it needs one.
-	}
 	report := func(problem error) {
 		e := core.AddressFilterState{ID: id, Open: true}
-		if problem != nil {
+		if problem = cmp.Or(problem, unmarked); problem != nil {
 			e.Problem = problem.Error()
 		}
 		d.report(e)
@@ -122,7 +126,7 @@ func (d *AddressDeadlines) serve(ctx context.Context, id uint64) {
 		d.log.Warn("failed to remove the packet filter that enforces the address deadline", "code", reason.VIPUpdateFailed, "err", err)
 		return
 	}
-	_ = os.Remove(d.marker) // A stale marker only makes the next process remove the filter again.
+	_ = os.Remove(d.marker) // A stale marker makes the next process open and remove the filter again.
 }
 
 // open tries to open the filter for as long as the request stands, and returns nil if it does not succeed.
@@ -132,6 +136,9 @@ func (d *AddressDeadlines) open(ctx context.Context, id uint64) *addrfilter.Filt
 		if err == nil {
 			return f
 		}
+		d.mu.Lock()
+		d.openErr = err
+		d.mu.Unlock()
 		d.report(core.AddressFilterState{ID: id, Problem: err.Error()})
 		pause, cancel := context.WithTimeout(ctx, delay)
 		d.awaitOtherRequest(pause, id)
@@ -177,21 +184,37 @@ func (d *AddressDeadlines) Set(a core.SetAddressDeadlines) error {
 }
 
 // mayUseInterface reports whether the address's deadline, if it has one, applies on the given interface, which may be new.
-// A lasting failure makes the core disarm the deadline. No address may be used under an inherited filter that is not open yet,
-// because this process could not lift its block.
+// A lasting failure makes the core disarm the deadline.
 func (d *AddressDeadlines) mayUseInterface(addr netip.Addr, ifindex int) bool {
 	d.mu.Lock()
 	if time.Since(d.coveredAt) > coverMaxAge {
 		d.covered, d.coveredAt = map[int]bool{}, time.Now()
 	}
-	f, inherited, uncertain := d.filter, d.inherited, d.guarded[addr] && !d.covered[ifindex]
+	f, uncertain := d.filter, d.guarded[addr] && !d.covered[ifindex]
 	d.mu.Unlock()
 	if !uncertain {
-		return !inherited
+		return true
 	}
 	err := f.Cover(ifindex)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.covered[ifindex] = err == nil
 	return err == nil
+}
+
+// awaitAdoption waits until this process controls an inherited filter, which could otherwise block an address that it starts.
+func (d *AddressDeadlines) awaitAdoption(ctx context.Context) error {
+	for began := time.Now(); ; {
+		d.mu.Lock()
+		inherited, err := d.inherited, d.openErr
+		d.mu.Unlock()
+		if !inherited {
+			return nil
+		}
+		if err != nil && time.Since(began) > adoptionPatience || ctx.Err() != nil {
+			return fmt.Errorf("the packet filter of an earlier picket daemon may block this address until this node is rebooted, "+
+				"and cannot be opened: %w", cmp.Or(err, ctx.Err()))
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
 }

@@ -122,6 +122,11 @@ func (r *Resources) collectStartInfo(ctx context.Context, c state.ResourceConfig
 // start starts a resource. It first stops any duplicates that were started outside picket, and claims the
 // resource's disk.
 func (r *Resources) start(ctx context.Context, x *instance, req resources.Request, claim driver.Claim) error {
+	if d := r.opts.Deadlines; d != nil && x.config.IP != nil {
+		if err := d.awaitAdoption(ctx); err != nil {
+			return err
+		}
+	}
 	if err := r.stopDuplicates(ctx, req); err != nil {
 		return err
 	}

@@ -42,7 +42,10 @@ func (n *Node) campaign() {
 	deliver := func(request any) {
 		n.trans.deliverToRaft(raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
 	}
-	if n.raft.State() == raft.Candidate {
+	switch n.raft.State() {
+	case raft.Leader:
+		return // It has won since the decision, and TimeoutNow would depose it.
+	case raft.Candidate:
 		deliver(&raft.RequestVoteRequest{RPCHeader: n.trans.ownHeader(), Term: n.Term() + 1, LeadershipTransfer: true})
 	}
 	deliver(&raft.TimeoutNowRequest{RPCHeader: n.trans.ownHeader()})

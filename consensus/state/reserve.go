@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -82,7 +83,11 @@ func (s *State) configHasClaim(g ids.Group, c Claim) bool {
 func (r Reserved) ConflictReason(s *State, g ids.Group, res *ResourceConfig) reason.Reason {
 	var buf claimBuffer
 	for _, c := range s.effectiveClaims(res, buf[:]) {
-		for _, k := range r[c.What] {
+		holders := r[c.What]
+		if byGroup := func(a, b holder) int { return cmp.Compare(a.group, b.group) }; !slices.IsSortedFunc(holders, byGroup) {
+			holders = slices.SortedStableFunc(slices.Values(holders), byGroup) // The reason must not depend on the order of the grants.
+		}
+		for _, k := range holders {
 			switch {
 			case k.group == g || c.Shared && k.shared:
 			case c.What == string(res.ID):

@@ -60,7 +60,10 @@ func mayHavePoweredOff(s *state.State, fe *state.Fence, later ids.Incarnation) b
 // awaitsPowerOn reports whether a fence will power node n on, now or when its pending power-off has expired. The
 // machine is then not left off, even if a later fence found it already off.
 func awaitsPowerOn(s *state.State, n ids.Node) bool {
-	return s.FormatEnabled(9) && slices.ContainsFunc(s.Fences, func(fe state.Fence) bool {
+	if !s.FormatEnabled(9) || s.Node(n) == nil || isConfirmedDownByOperator(s, s.Node(n)) {
+		return false
+	}
+	return slices.ContainsFunc(s.Fences, func(fe state.Fence) bool {
 		if fe.Target.Node != n || fe.Target.Boot == s.Node(n).Up.Boot {
 			return false
 		}

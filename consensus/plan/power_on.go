@@ -80,7 +80,7 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 		return "", 0
 	}
 	if late := s.LatePowerOff(fe); late != nil {
-		if tries, on := powerOnAttempts(fe, late.Device, late.Struck); !on {
+		if tries, on := powerOnAttempts(fe, late.Device, late.Struck); !on && !isConfirmedDownByOperator(s, n) {
 			return late.Device, tries
 		}
 	}
@@ -92,6 +92,14 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 		}
 	}
 	return "", 0
+}
+
+// isConfirmedDownByOperator reports whether an operator has confirmed that the node's newest boot is down. Somebody may
+// then be working on the machine.
+func isConfirmedDownByOperator(s *state.State, n *state.Node) bool {
+	return slices.ContainsFunc(s.Fences, func(f state.Fence) bool {
+		return f.Target.SameBoot(n.Up) && f.Evidence != nil && f.Evidence.Kind == state.Human
+	})
 }
 
 // powerOnAttempts counts the power-on attempts with device dev that began after log index since, and reports
@@ -118,7 +126,7 @@ func powerOnFailure(s *state.State, fe *state.Fence) string {
 	return ""
 }
 
-// PowerToRestore returns node n's latest fence and the device through which that fence has powered n off, or
+// PowerToRestore returns a fence of node n and the device through which that fence has powered n off, or
 // may have done so with a delayed command. A node that is left alone without quorum uses it to power its peer
 // back on. The results are nil if there is no such device, if the machine is meant to stay off, or if it has
 // several power supplies, because switching one on could invalidate another node's proof.
@@ -128,17 +136,19 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 		if fe.Target.Node != n {
 			continue
 		}
-		if fe.Evidence != nil && fe.Evidence.Kind == state.Human || wasAlreadyOff(fe) {
+		if fe.Evidence != nil && fe.Evidence.Kind == state.Human {
 			return nil, nil
 		}
 		owed, _ := PendingPowerOn(s, fe)
 		for _, a := range slices.Backward(fe.Attempts) {
 			d := fe.DeviceOf(&a)
-			if d != nil && (a.Device == owed || a.MayStillPowerOff() || fe.IsOpen() && didPowerOff(a)) && !fe.HasOtherDevicesInLevel(a.Device) {
+			if d != nil && !wasAlreadyOff(fe) && (a.Device == owed || a.MayStillPowerOff() || fe.IsOpen() && didPowerOff(a)) && !fe.HasOtherDevicesInLevel(a.Device) {
 				return fe, d
 			}
 		}
-		return nil, nil
+		if !awaitsPowerOn(s, n) { // Otherwise the delayed command of an earlier fence may have caused this one.
+			break
+		}
 	}
 	return nil, nil
 }

@@ -16,12 +16,14 @@ const stepDownInterval = 5 * time.Second
 // termState is the part of the leader's state that is reset in every term.
 type termState struct {
 	// ready is true once this term's Barrier has completed.
-	ready     bool
-	readyAt   time.Duration // when the Barrier completed
-	settledAt time.Duration // readyAt, shifted by this process's delays since then
-	decidedAt time.Duration
-	replanAt  time.Duration // when to make a new plan even if nothing has happened
-	bulkMove  bool          // the result of isBulkMove for the newest plan
+	ready      bool
+	readyAt    time.Duration // when the Barrier completed
+	settledAt  time.Duration // readyAt, shifted by this process's delays since then
+	decidedAt  time.Duration
+	replanAt   time.Duration  // when to make a new plan even if nothing has happened
+	bulkMove   bool           // the result of isBulkMove for the newest plan
+	heldStarts []queuedReport // see holdStart
+	heldSince  time.Duration
 	// staleServers holds the nodes that were removed but still have a Raft server. A machine that has since
 	// joined under the same name has a different log.
 	staleServers     map[ids.Node]bool
@@ -148,6 +150,7 @@ func (d *leader) step() {
 		return
 	}
 	d.grantLeases()
+	d.releaseHeldStarts()
 	d.queue.flush()
 	if (d.needsReplan || d.reachedOrWakeAt(d.replanAt)) && d.elapsedOrWake(d.decidedAt, d.minDecisionGap()) {
 		d.clearReplanFlag()
@@ -294,6 +297,9 @@ func (d *leader) handleReport(from ids.Node, b []byte) {
 	_, started := e.Cmd.(state.Started)
 	notify := !started
 	key := "report/" + string(from) + "/" + reportKey(e.Cmd, b)
+	if started && d.holdStart(key, e.Cmd) {
+		return
+	}
 	if state.IsPerGroup(e.Cmd) {
 		d.measureStop(e.Cmd)
 		d.queue.enqueueReport(key, e.Cmd, notify)
@@ -355,11 +361,10 @@ func (d *leader) admitUnderRevokeBudget(cmd state.Command) bool {
 func (d *leader) measureStop(cmd state.Command) {
 	r, _ := cmd.(state.Released)
 	g := d.st.Group(r.Group)
-	if g == nil || g.Epoch != r.Epoch || g.Phase != state.PhaseRevoked || d.queue.hasReportedRelease(g) ||
-		d.now-d.times.revoke[g.Name] > d.timing.Renew/2 {
+	if g == nil || g.Epoch != r.Epoch || g.Phase != state.PhaseRevoked || d.queue.hasReportedRelease(g) {
 		return
 	}
 	t := d.stopped[g.Owner.Node]
-	t.add(d.now, d.timing.Renew, countPlainAddresses(g.Held))
+	t.add(d.times.revoke[g.Name], d.now, d.timing.Renew, countPlainAddresses(g.Held))
 	d.stopped[g.Owner.Node] = t
 }

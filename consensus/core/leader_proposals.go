@@ -181,8 +181,8 @@ func (q *proposalQueue) handleProposed(e Proposed) bool {
 	delete(q.inflight, p.key)
 	if p.perGroup {
 		q.groupEntries--
-		if span := q.timing.Renew; e.OK && q.now-p.at <= span/throughputGain {
-			q.committed.add(q.now, span, 1)
+		if e.OK {
+			q.committed.add(p.at, q.now, q.timing.Renew, 1)
 		}
 	}
 	q.notifyCommit(e.OK, p.notify)
@@ -199,6 +199,11 @@ func (q *proposalQueue) canPropose(cmd state.Command) bool {
 // have shown that it commits all of them within the time between two renewals.
 func (q *proposalQueue) hasRoomForGroupEntry() bool {
 	return q.groupEntries < maxInFlight || q.groupEntries < min(maxFastInFlight, q.committed.capacity(q.now, q.timing.Renew))
+}
+
+// isLogFast reports whether the log has recently shown that it can have the most entries in flight.
+func (q *proposalQueue) isLogFast() bool {
+	return q.committed.capacity(q.now, q.timing.Renew) >= maxFastInFlight
 }
 
 func (q *proposalQueue) isInFlight(key string) bool {

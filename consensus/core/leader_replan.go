@@ -40,47 +40,6 @@ func (d *leader) planLifetime() time.Duration {
 	return span
 }
 
-// isBulkMove reports whether the newest plan has many groups moving independently of each other, and no failure is
-// being detected or proven. Only the end of an ownership then allows a further operation.
-func (d *leader) isBulkMove() bool {
-	moving := len(d.plan.Ops)
-	for i := range d.st.Groups {
-		if p := d.st.Groups[i].Phase; p == state.PhaseGranted || p == state.PhaseRevoked {
-			moving++
-		}
-	}
-	if moving <= fewGroups || len(d.planFacts.Lapses) > 0 {
-		return false
-	}
-	for i := range d.st.Config.Groups {
-		if g := &d.st.Config.Groups[i]; len(g.With)+len(g.After)+len(g.Apart) > 0 || g.ReplicaOf != nil {
-			return false
-		}
-	}
-	for i := range d.st.Nodes {
-		if n := d.st.Nodes[i].Name; n != d.opt.Self && d.peers.view(n).Up == 0 && len(d.st.OwningBoots(n)) > 0 {
-			return false
-		}
-	}
-	return !slices.ContainsFunc(d.st.Fences, func(f state.Fence) bool { return f.IsOpen() })
-}
-
-// needsNewPlan reports whether an applied entry calls for a decision now.
-func (d *leader) needsNewPlan(e Applied) bool {
-	switch e.Entry.Cmd.(type) {
-	case state.Revoke, state.Grant, state.Started:
-		return !d.bulkMove || !e.Result.OK() || len(d.times.outage) == 0
-	}
-	return true
-}
-
-// handleProposed records the outcome of a proposal. A new plan retries the operation if it is still needed.
-func (d *leader) handleProposed(e Proposed) {
-	if d.queue.handleProposed(e) && !(d.bulkMove && e.OK) {
-		d.requestReplan()
-	}
-}
-
 // isClusterSteady reports whether every node is up and stores the log, every group is in its intended state,
 // and nothing is waiting for a change that would not trigger a new plan.
 func (d *leader) isClusterSteady() bool {

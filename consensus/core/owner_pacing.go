@@ -89,11 +89,10 @@ func (o *owner) startBudget() workBudget {
 	return free
 }
 
-// measureStart counts the start of an address toward the node's throughput. A start that took long does not count,
-// because results that have piled up say nothing about the rate.
+// measureStart counts the start of an address toward the node's throughput.
 func (o *owner) measureStart(l *localGroup, r resources.Result) {
-	if r.Op == resources.OpStart && r.Err == "" && o.now-l.startedAt <= o.timing.Renew/2 && countPlainAddresses(l.held) > 0 {
-		o.pacing.started.add(o.now, o.timing.Renew, 1)
+	if r.Op == resources.OpStart && r.Err == "" && countPlainAddresses(l.held) > 0 {
+		o.pacing.started.add(l.startedAt, o.now, o.timing.Renew, 1)
 	}
 }
 

@@ -188,3 +188,46 @@ func TestRevokesAreProposedLast(t *testing.T) {
 		t.Errorf("the remaining revoke was proposed before the next plan: %+v", sh.actions[maxInFlight:])
 	}
 }
+
+// TestThroughput checks the work that a node may have in progress after it has completed some.
+func TestThroughput(t *testing.T) {
+	const ms, renew = time.Millisecond, 800 * time.Millisecond
+	for name, c := range map[string]struct {
+		done []completedWork
+		now  time.Duration
+		want int
+	}{
+		"nothing":        {nil, 0, 0},
+		"one batch":      {[]completedWork{{0, 100 * ms, 128}}, 100 * ms, 1024},
+		"one at a time":  {[]completedWork{{0, 50 * ms, 1}, {0, 100 * ms, 1}, {100 * ms, 150 * ms, 1}}, 150 * ms, 16},
+		"a small sample": {[]completedWork{{0, ms, 2}}, ms, 2 * maxThroughputGain},
+		"too slow":       {[]completedWork{{0, 201 * ms, 128}}, 201 * ms, 0},
+		"too old":        {[]completedWork{{0, 100 * ms, 128}}, 501 * ms, 0},
+	} {
+		var x throughput
+		for _, w := range c.done {
+			x.add(w.began, w.ended, renew, w.amount)
+		}
+		if got := x.capacity(c.now, renew); got != c.want {
+			t.Errorf("%s: the capacity is %d, want %d", name, got, c.want)
+		}
+		if b := newWorkBudget(c.now, renew, renew/2, &x); b.addresses != 0 {
+			t.Errorf("%s: %d addresses are admitted although renewals are slow", name, b.addresses)
+		}
+	}
+}
+
+// TestHeldStartsAreReleased checks that a group that stays down does not keep the starts of others out of the log.
+func TestHeldStartsAreReleased(t *testing.T) {
+	w, c := newTestCluster(t), manyGroups(100, 1)
+	c.Groups[0].Nodes = []ids.Node{"n1"}
+	w.commit(state.NodeMode{Node: "n1", Standby: true, Operator: "op"}, state.ConfigSet{Config: c, Operator: "op"})
+	for i := 0; len(w.cores["n1"].lead.heldStarts) == 0; i++ {
+		if w.advance(20 * time.Millisecond); i == 500 {
+			t.Fatal("no start was held")
+		}
+	}
+	if w.advance(maxStartHold); w.countRunning() != 99 {
+		t.Errorf("%d groups are recorded as running, want 99", w.countRunning())
+	}
+}

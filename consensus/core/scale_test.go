@@ -344,12 +344,16 @@ func TestCostOfAnEvent(t *testing.T) {
 // number of groups must happen only a few times.
 func TestCostOfASwitchover(t *testing.T) {
 	w := newTestCluster(t)
-	w.apply(manyGroups(250, 4))
+	c := manyGroups(250, 4)
+	for i := range c.Groups {
+		c.Groups[i].Parallel = true
+	}
+	w.apply(c)
 	w.advance(2 * secs)
 	clear(w.count)
 	w.operationTime, w.commitTime = 40*time.Millisecond, 20*time.Millisecond
 	w.switchOver()
-	for what, most := range map[string]int{"entries": 4*250 + 1, "checks": 26, "plans": 19, "records": 12, "n1": 150, "n2": 130, "n3": 130} {
+	for what, most := range map[string]int{"entries": 4*250 + 1, "checks": 20, "plans": 12, "records": 10, "n1": 90, "n2": 60, "n3": 60} {
 		if w.count[what] > most {
 			t.Errorf("the count of %s is %d, want at most %d", what, w.count[what], most)
 		}

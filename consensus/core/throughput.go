@@ -16,36 +16,50 @@ const (
 	maxFastInFlight = 256
 )
 
-// throughputGain is the ratio of the time for which throughput.capacity predicts to the time that it looks back.
-const throughputGain = 4
+// maxThroughputGain limits how far throughput.capacity extrapolates from a small sample.
+const maxThroughputGain = 16
 
-// throughput records recently completed work.
+// maxRateSamples is the largest number of consecutive completions over which a rate is measured.
+const maxRateSamples = 8
+
+// throughput records the work that was completed in the last half of a renewal interval.
 type throughput struct{ recent []completedWork }
 
 type completedWork struct {
-	at     time.Duration
-	amount int
+	began, ended time.Duration
+	amount       int
 }
 
-// add records completed work, and forgets what capacity no longer needs for the given span.
-func (t *throughput) add(now, span time.Duration, amount int) {
-	if n := len(t.recent); n > 0 && t.recent[n-1].at == now {
-		t.recent[n-1].amount += amount
+// add records completed work. It ignores work that took more than a quarter of the renewal interval, because a node
+// that is so slow has no capacity to spare.
+func (t *throughput) add(began, now, renew time.Duration, amount int) {
+	if now-began > renew/4 || amount == 0 {
 		return
 	}
-	t.recent = slices.DeleteFunc(t.recent, func(w completedWork) bool { return now-w.at > span/throughputGain })
-	t.recent = append(t.recent, completedWork{now, amount})
+	if n := len(t.recent); n > 0 && t.recent[n-1].ended == now {
+		last := &t.recent[n-1]
+		last.began, last.amount = min(last.began, began), last.amount+amount
+		return
+	}
+	t.recent = slices.DeleteFunc(t.recent, func(w completedWork) bool { return now-w.ended > renew/2 })
+	t.recent = append(t.recent, completedWork{began, now, amount})
 }
 
-// capacity returns how much work would be completed within span at the recent rate. The result only falls as time
-// passes, so it needs no wake time.
-func (t *throughput) capacity(now, span time.Duration) (amount int) {
-	for _, w := range t.recent {
-		if now-w.at <= span/throughputGain {
-			amount += throughputGain * w.amount
+// capacity returns how much work would be completed within one renewal interval at the best rate that has been
+// sustained from the beginning of some recent work until the end of some other. The result only falls as time passes,
+// so it needs no wake time.
+func (t *throughput) capacity(now, renew time.Duration) (best int) {
+	for i, first := range t.recent {
+		if now-first.ended > renew/2 {
+			continue
+		}
+		began, amount := first.began, 0
+		for _, w := range t.recent[i:min(len(t.recent), i+maxRateSamples)] {
+			began, amount = min(began, w.began), amount+w.amount
+			best = max(best, int(time.Duration(amount)*renew/max(w.ended-began, renew/maxThroughputGain, 1)))
 		}
 	}
-	return amount
+	return best
 }
 
 // countPlainAddresses returns the number of resources if all of them are virtual IPs that need only the kernel, and
@@ -67,7 +81,7 @@ type workBudget struct{ groups, addresses int }
 // node has shown that it can handle between two renewals, unless the renewals are slow.
 func newWorkBudget(now, renew, latency time.Duration, done *throughput) workBudget {
 	b := workBudget{groups: concurrencyLimit(renew, latency)}
-	if latency <= renew/throughputGain {
+	if latency <= renew/4 {
 		b.addresses = min(maxAddressesInProgress, done.capacity(now, renew))
 	}
 	return b

@@ -94,10 +94,15 @@ func overwritePadded(path string, content []byte) (err error) {
 		return err
 	}
 	required := max(len(content), int(info.Size()))
-	padded := bytes.Repeat([]byte{' '}, max(required, 2*len(content), minRunRecordSize))
-	copy(padded, content)
-	if n, err := f.Write(padded); n < required {
-		return err
+	written, writeErr := f.Write(content)
+	padding := bytes.Repeat([]byte{' '}, minRunRecordSize)
+	for size := max(required, 2*len(content), minRunRecordSize); writeErr == nil && written < size; {
+		var n int
+		n, writeErr = f.Write(padding[:min(len(padding), size-written)])
+		written += n
+	}
+	if written < required {
+		return writeErr
 	}
 	return f.Sync()
 }

@@ -236,7 +236,6 @@ func (d *addressDeadline) recordDeadline(l *localGroup) {
 	at := d.currentDeadline()
 	if l.deadline != 0 && l.deadline < d.now && (at == 0 || at > d.now) && l.runner.Phase() == resources.PhaseRunning {
 		d.owner.journalExpiredAddresses(l, d.now-l.deadline)
-		l.extendedAt = 0 // The end of the lifetime is part of the same interruption.
 	}
 	if at == 0 || at > d.now || l.deadline == 0 || at < l.deadline {
 		l.deadline = at

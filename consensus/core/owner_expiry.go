@@ -11,6 +11,10 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
+// extensionMargin is the final part of an extension window, in which a resource no longer attempts the extension. It equals
+// deadline.Margin.
+const extensionMargin = 50 * time.Millisecond
+
 // extendExpiringResources passes a new lease grant on to the groups that need one to extend their addresses or to
 // register with their disks. It does so only after this node has applied every entry that was committed when
 // the lease was granted, and it skips a group whose Lapse is among those entries. See "Address expiry" in
@@ -33,7 +37,7 @@ func (o *owner) extendExpiringResources() {
 		if !l.state.holdsGrant() || g == nil || g.LapseAt != 0 || g.Owner != o.inc || g.Epoch != l.epoch {
 			continue
 		}
-		if l.extendedRenewal = at; o.now <= at+extensionWindow(l.held) {
+		if l.extendedRenewal = at; o.now+extensionMargin < at+extensionWindow(l.held) {
 			o.recordExtension(l)
 		}
 		list, window = append(list, l.name), min(window, extensionWindow(l.held), extensionWindow(l.dropped))
@@ -52,7 +56,13 @@ func (o *owner) recordExtension(l *localGroup) {
 	l.extendedAt = o.now
 }
 
+// journalExpiredAddresses logs an interruption that ends now. The deadline and the lifetime can both have caused it, so the
+// part that has been logged already is left out.
 func (o *owner) journalExpiredAddresses(l *localGroup, span time.Duration) {
+	if span = min(span, o.now-l.silenceLoggedAt); span == 0 {
+		return
+	}
+	l.silenceLoggedAt = o.now
 	o.journal("group", 0, o.selfReason(reason.AddressesExpired, "group", string(l.name), "for", formatMillis(span)), string(l.name), "")
 }
 

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // TestStartOfAddressExpiryWait checks that the wait for a lost owner's addresses counts from its newest renewal
@@ -92,5 +94,24 @@ func TestNoExtensionAfterLapse(t *testing.T) {
 	b.commit("lapse web why=LOST_SILENT")
 	if extendsAfterRenewal() {
 		t.Error("a lease grant extended the address after the Lapse entry")
+	}
+}
+
+// TestLateGrantIsNoExtension checks that a grant that arrives too late for the resource to use does not hide the expiry.
+func TestLateGrantIsNoExtension(t *testing.T) {
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	conf.Timing.Lease = 30 * secs
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf})
+	b.becomeOwner()
+	b.advance(4*secs, "n3")
+	renewal := b.c.owner.lease.BeginRenewal(b.now)
+	b.now += lease.ExtensionWindow(3*secs) - deadline.Margin
+	b.step(Received{From: "n3", Msg: Message{Renewed: &Renewed{Inc: b.c.inc, K: renewal.K, Index: b.s.Index}}})
+	if v := b.c.View(); !v.Local[0].Expired || v.Lease.Age > secs {
+		t.Errorf("got expired = %t with a lease of age %v, want an expired address under the new lease", v.Local[0].Expired, v.Lease.Age)
 	}
 }

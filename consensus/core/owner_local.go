@@ -71,6 +71,8 @@ type localGroup struct {
 	extendedAt time.Duration
 	// deadline is when the kernel stops, or has stopped, answering for the addresses. It is 0 if they have no deadline.
 	deadline time.Duration
+	// silenceLoggedAt is the time up to which interruptions of the addresses have been logged.
+	silenceLoggedAt time.Duration
 	// monitoredAt is when health checks of the group were last begun, or 0 if none have been.
 	monitoredAt time.Duration
 }

@@ -46,8 +46,8 @@ func TestEveryScheduleOfDeadline(t *testing.T) {
 	}))
 }
 
-// TestEveryScheduleOfEarlierRounds checks that a new leader's wait never begins before the last round, unless a rule is removed.
-func TestEveryScheduleOfEarlierRounds(t *testing.T) {
+// TestEveryScheduleOfDeadlineStart checks that a new leader's wait never begins before the last round, unless a rule is removed.
+func TestEveryScheduleOfDeadlineStart(t *testing.T) {
 	for _, r := range []deadline.Rule{"", deadline.AskAQuorum, deadline.CountConfigurations, deadline.CountRestarts} {
 		t.Run(cmp.Or(string(r), "all rules"), func(t *testing.T) {
 			stats, schedule := deadline.CheckRounds(r)

@@ -150,7 +150,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 	{MonitorFailed, Warning, "resource {resource} failed on {node}: {why}", ""},
 	{LeaseLost, Warning, "{node} stopped the group because it had no valid lease", ""},
 	{AddressesExpired, Warning,
-		"the virtual IPs of group {group} had expired on {node} for up to {for}: they could not be renewed without quorum",
+		"the virtual IPs of group {group} had expired on {node} for up to {for}: the lease was not renewed in time, because of a loss of quorum or a slow network",
 		""},
 	{StopTooLong, Critical,
 		"group {group} was still running on {node} when its lease expired, {budget} after its stop was due to begin",

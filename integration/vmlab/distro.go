@@ -35,6 +35,7 @@ var (
 		"bash", "coreutils", "debianutils", "findutils", "grep", "hostname", "sed", "util-linux"}
 	iscsiPackages      = []string{"open-iscsi"} // the iSCSI initiator
 	drbdPackages       = []string{"drbd-utils", "e2fsprogs"}
+	networkPackages    = []string{"network-manager", "nftables", "iproute2", "util-linux"}
 	fileServerPackages = []string{"nfs-kernel-server", "samba", "dmsetup", "e2fsprogs", "coreutils"}
 )
 
@@ -121,6 +122,33 @@ func fetchDistro(ctx context.Context, cache, archive, suite string, extraPackage
 		return err
 	}
 	defer os.RemoveAll(dir)
+	apt := privateApt{dir, suite}
+	if err := apt.prepare(ctx, archive); err != nil {
+		return err
+	}
+	if _, err := apt.run(ctx, "apt-get", slices.Concat([]string{"install", "-qy", "--download-only"}, basePackages, extraPackages)...); err != nil {
+		return err
+	}
+	tree := filepath.Join(dir, "tree")
+	version, err := unpackDebs(ctx, filepath.Join(dir, "cache", "archives"), tree)
+	if err != nil {
+		return fmt.Errorf("unpack Debian %s: %w", suite, err)
+	}
+	if err := os.WriteFile(filepath.Join(tree, "systemd-version"), []byte(version+"\n"), 0o644); err != nil {
+		return err
+	}
+	if err := os.Rename(tree, distroTreePath(cache, suite, extraPackages)); err != nil && !errors.Is(err, os.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// privateApt runs apt for one suite, with all of its state in dir.
+type privateApt struct{ dir, suite string }
+
+// prepare writes the configuration and downloads the package lists.
+func (a privateApt) prepare(ctx context.Context, archive string) error {
+	dir, suite := a.dir, a.suite
 	if err := os.Chmod(dir, 0o755); err != nil { // apt downloads as an unprivileged user.
 		return err
 	}
@@ -139,25 +167,18 @@ Debug::NoLocking "true"; Acquire::IndexTargets::deb::DEP-11::DefaultEnabled "fal
 			return err
 		}
 	}
-	for _, args := range [][]string{{"update", "-q"}, slices.Concat([]string{"install", "-qy", "--download-only"}, basePackages, extraPackages)} {
-		cmd := exec.CommandContext(ctx, "apt-get", args...)
-		cmd.Env = append(os.Environ(), "APT_CONFIG="+filepath.Join(dir, "apt.conf"), "LC_ALL=C")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: Debian %s: apt-get %s: %w: %s", ErrUnavailable, suite, args[0], err, lastLine(out))
-		}
-	}
-	tree := filepath.Join(dir, "tree")
-	version, err := unpackDebs(ctx, filepath.Join(dir, "cache", "archives"), tree)
+	_, err := a.run(ctx, "apt-get", "update", "-q")
+	return err
+}
+
+func (a privateApt) run(ctx context.Context, program string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir, cmd.Env = a.dir, append(os.Environ(), "APT_CONFIG="+filepath.Join(a.dir, "apt.conf"), "LC_ALL=C")
+	out, err := cmd.CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("unpack Debian %s: %w", suite, err)
+		return "", fmt.Errorf("%w: Debian %s: %s %s: %w: %s", ErrUnavailable, a.suite, program, args[0], err, lastLine(out))
 	}
-	if err := os.WriteFile(filepath.Join(tree, "systemd-version"), []byte(version+"\n"), 0o644); err != nil {
-		return err
-	}
-	if err := os.Rename(tree, distroTreePath(cache, suite, extraPackages)); err != nil && !errors.Is(err, os.ErrExist) {
-		return err
-	}
-	return nil
+	return string(out), nil
 }
 
 // excludedPaths are not unpacked, because an unattended machine never reads them.

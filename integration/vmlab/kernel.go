@@ -22,7 +22,7 @@ var ErrUnavailable = errors.New("virtual machines are not available here")
 // A Kernel is an unpacked Debian kernel package. It is not installed on the host.
 type Kernel struct {
 	Version string // such as 6.1.0-56-amd64
-	// Image is the path of vmlinux, which QEMU boots directly through PVH. A bzImage would take seconds to
+	// Image is normally the path of vmlinux, which QEMU boots directly through PVH. A bzImage would take seconds to
 	// decompress under TCG.
 	Image   string
 	Modules string // the "kernel" directory of the module tree
@@ -83,13 +83,15 @@ func FindOrFetchKernel(ctx context.Context, cache string) (Kernel, error) {
 	return cachedKernel(cache)
 }
 
+var kernelPackagePattern = regexp.MustCompile(`linux-image-[0-9][^\s]*-amd64`)
+
 // newestKernelPackage returns the name of the kernel package that linux-image-amd64 depends on.
 func newestKernelPackage(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "apt-cache", "depends", "linux-image-amd64").Output()
 	if err != nil {
 		return "", fmt.Errorf("%w: apt-cache depends linux-image-amd64: %w", ErrUnavailable, err)
 	}
-	name := regexp.MustCompile(`linux-image-[0-9][^\s]*-amd64`).FindString(string(out))
+	name := kernelPackagePattern.FindString(string(out))
 	if name == "" {
 		return "", fmt.Errorf("%w: apt cannot find linux-image-amd64: run apt-get update", ErrUnavailable)
 	}
@@ -163,7 +165,7 @@ func bzImagePayload(b []byte) ([]byte, error) {
 func (k Kernel) resolveModules(names []string) ([]string, error) {
 	paths := map[string]string{}
 	err := filepath.WalkDir(k.Modules, func(path string, d os.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(path, ".ko") {
+		if path = strings.TrimSuffix(path, ".xz"); err == nil && strings.HasSuffix(path, ".ko") {
 			paths[strings.ReplaceAll(strings.TrimSuffix(filepath.Base(path), ".ko"), "-", "_")] = path
 		}
 		return err
@@ -175,13 +177,16 @@ func (k Kernel) resolveModules(names []string) ([]string, error) {
 	var visit func(name string, depth int) error
 	visit = func(name string, depth int) error {
 		path := paths[strings.ReplaceAll(name, "-", "_")]
+		if path == "" && k.isBuiltIn(name) {
+			return nil
+		}
 		if path == "" || depth > 16 {
 			return fmt.Errorf("kernel %s has no module %s", k.Version, name)
 		}
 		if slices.Contains(order, path) {
 			return nil
 		}
-		b, err := os.ReadFile(path)
+		b, err := readModule(path)
 		if err != nil {
 			return err
 		}

@@ -86,6 +86,8 @@ type Options struct {
 	InBand  bool              // connects each machine to its BMC through /dev/ipmi0
 	VIP     netip.Addr        // the virtual IP that the observers watch, if any
 	Logger  *slog.Logger
+	// ProbePorts enables Machine.Answers. The observers then disregard a listed VIP while it is shown to be silent.
+	ProbePorts bool
 }
 
 // A Lab is a running set of machines with their networks, BMCs and observers.
@@ -166,6 +168,11 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 			return nil, fmt.Errorf("make %s: %w", n, err)
 		}
 		l.Machines = append(l.Machines, m)
+		if o.ProbePorts {
+			if err := m.openPortProber(); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if err := l.startObservers(o.VIP); err != nil {
 		return nil, err
@@ -406,6 +413,11 @@ func (l *Lab) Close() error {
 		l.stop()
 	}
 	l.wg.Wait()
+	for _, m := range l.Machines {
+		if m.prober != nil {
+			errs = append(errs, m.prober.Socket.Close())
+		}
+	}
 	if l.rec != nil {
 		errs = append(errs, l.rec.Close())
 	}

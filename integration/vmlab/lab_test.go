@@ -21,6 +21,7 @@ const vip = "192.168.60.200"
 
 // fixtures holds the kernel, binaries and distributions that all tests share. TestMain sets it once.
 var fixtures struct {
+	cache         string
 	kernel        Kernel
 	guest, picket string
 	distro        Distro
@@ -48,11 +49,15 @@ func runTests(m *testing.M) int {
 		cache = os.TempDir()
 	}
 	cache = filepath.Join(cache, "picket-vmlab")
+	fixtures.cache = cache
 	if os.Getenv(insideEnv) == "" {
 		// Fill the cache now, because the host's network is unreachable from the lab's namespaces.
 		_, _ = FindOrFetchKernel(context.Background(), cache)
+		for _, suite := range []string{suiteWithTCX, suiteWithoutTCX} {
+			_, _ = FindOrFetchSuiteKernel(context.Background(), cache, suite)
+		}
 		_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv))
-		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages} {
+		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages, networkPackages} {
 			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
 		}
 	}

@@ -37,6 +37,8 @@ type Machine struct {
 	eventsMu sync.Mutex
 	events   []Event
 	clocks   []clockOffset
+
+	prober *portProber // nil without Options.ProbePorts
 }
 
 // An Event is something that happened to a machine's hardware. Name is EventOff or a QEMU event, such as RESET,

@@ -49,6 +49,10 @@ func (l *Lab) pollMachineOwnership(ctx context.Context, m *Machine, vip string) 
 		}
 		m.recordClockOffset(from, to, a.Sight.Now)
 		present := map[string]bool{vip: slices.Contains(a.Sight.Addrs, vip), DiskResource: len(a.Sight.Mounts) > 0}
+		if present[vip] && m.prober != nil {
+			answers, err := m.Answers(vip)
+			present[vip], to = answers || err != nil, check.Now()
+		}
 		for resource, isPresent := range present {
 			h, kind := holds[resource], check.KindWrite
 			switch {

@@ -258,7 +258,7 @@ func TestNoGap(t *testing.T) {
 	defer cancel()
 	wg.Go(func() {
 		for ctx.Err() == nil {
-			if a, _ := n.eth0.Probe(vips...); a[vip4].Any() || a[vip6].Any() {
+			if a, _ := n.eth0.Probe(); a[vip4].Any() || a[vip6].Any() {
 				t.Errorf("a blocked address answers: %+v", a)
 				return
 			}

@@ -4,16 +4,18 @@ package addrfilter
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"os/exec"
 	"runtime"
 	"testing"
 	"time"
 
+	"github.com/mdlayher/packet"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
 )
@@ -29,7 +31,7 @@ var (
 type network struct {
 	t            testing.TB
 	node, client *testns.NS
-	eth0         *check.DirectProber
+	eth0         *prober
 }
 
 // enterNamespace moves the calling goroutine into a new network namespace for the rest of the test.
@@ -58,21 +60,24 @@ func newNetwork(t testing.TB) *network {
 }
 
 // connect adds a link between the node and the client, and returns a prober for the node's end.
-func (n *network) connect(name, subnet string) *check.DirectProber {
+func (n *network) connect(name, subnet string) *prober {
 	v4, v6 := "10.0."+subnet+".", "fd00:"+subnet+"::"
 	testns.Veth(n.t, n.node, name, v4+"1/24", n.client, name, v4+"2/24")
 	run(n.t, "ip", "addr", "add", v6+"1/64", "dev", name, "nodad")
-	p := &check.DirectProber{
-		From:    check.Host{IPv4: netip.MustParseAddr(v4 + "2"), IPv6: netip.MustParseAddr(v6 + "2")},
-		To:      check.Host{IPv4: netip.MustParseAddr(v4 + "1"), IPv6: netip.MustParseAddr(v6 + "1"), MAC: n.link(name).HardwareAddr},
-		Timeout: time.Second,
+	p := &prober{
+		From: host{IPv4: netip.MustParseAddr(v4 + "2"), IPv6: netip.MustParseAddr(v6 + "2")},
+		To:   host{IPv4: netip.MustParseAddr(v4 + "1"), IPv6: netip.MustParseAddr(v6 + "1"), MAC: n.link(name).HardwareAddr},
 	}
-	must(n.t, n.client.Do(func() (err error) {
+	must(n.t, n.client.Do(func() error {
 		run(n.t, "ip", "addr", "add", v6+"2/64", "dev", name, "nodad")
-		p.Socket, p.From.MAC, err = check.OpenProbeSocket(name)
+		nic, err := net.InterfaceByName(name)
+		if err == nil {
+			p.From.MAC = nic.HardwareAddr
+			p.conn, err = packet.Listen(nic, packet.Raw, unix.ETH_P_ALL, nil)
+		}
 		return err
 	}))
-	n.t.Cleanup(func() { p.Socket.Close() })
+	n.t.Cleanup(func() { p.conn.Close() })
 	return p
 }
 
@@ -88,11 +93,11 @@ func (n *network) link(name string) *netlink.LinkAttrs {
 }
 
 // probe returns the answers for the virtual IPs, as soon as the link works.
-func (n *network) probe(p *check.DirectProber) (answers map[netip.Addr]check.Answer) {
+func (n *network) probe(p *prober) (answers map[netip.Addr]answer) {
 	n.t.Helper()
 	wait.Until(n.t, patience, "the node answers for its own address", func() bool {
 		var err error
-		answers, err = p.Probe(vips...)
+		answers, err = p.Probe()
 		return err == nil
 	})
 	return answers
@@ -101,12 +106,12 @@ func (n *network) probe(p *check.DirectProber) (answers map[netip.Addr]check.Ans
 func (n *network) awaitAnswers() {
 	n.t.Helper()
 	wait.Until(n.t, patience, "the virtual IPs answer", func() bool {
-		a, all := n.probe(n.eth0), check.Answer{Neighbour: true, Echo: true}
+		a, all := n.probe(n.eth0), answer{Neighbour: true, Echo: true}
 		return a[vip4] == all && a[vip6] == all
 	})
 }
 
-func (n *network) isSilent(p *check.DirectProber) bool {
+func (n *network) isSilent(p *prober) bool {
 	a := n.probe(p)
 	return !a[vip4].Any() && !a[vip6].Any()
 }

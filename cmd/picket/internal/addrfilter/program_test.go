@@ -4,6 +4,7 @@ package addrfilter
 
 import (
 	"encoding/binary"
+	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -20,14 +21,18 @@ var other4, other6 = netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("fd00:
 // The following functions return the part of a frame that begins with the EtherType.
 
 func ipv4(from, to netip.Addr, udp ...byte) []byte {
-	b := slices.Concat([]byte{8, 0, 0x45, 0, 0, 0, 0, 0, 0, 0, 64, unix.IPPROTO_UDP, 0, 0}, from.AsSlice(), to.AsSlice())
-	binary.BigEndian.PutUint16(b[4:], uint16(20+len(udp)))
+	return ipv4WithProtocol(from, to, unix.IPPROTO_UDP, udp...)
+}
+
+func ipv4WithProtocol(from, to netip.Addr, protocol byte, payload ...byte) []byte {
+	b := slices.Concat([]byte{8, 0, 0x45, 0, 0, 0, 0, 0, 0, 0, 64, protocol, 0, 0}, from.AsSlice(), to.AsSlice())
+	binary.BigEndian.PutUint16(b[4:], uint16(20+len(payload)))
 	sum := 0
 	for word := range slices.Chunk(b[2:], 2) {
 		sum += int(binary.BigEndian.Uint16(word))
 	}
 	binary.BigEndian.PutUint16(b[12:], ^uint16(sum%0xffff))
-	return append(b, udp...)
+	return append(b, payload...)
 }
 
 func ipv6(from, to netip.Addr, next byte, payload ...byte) []byte {
@@ -123,13 +128,13 @@ func TestFraming(t *testing.T) {
 	ethernet := func(name string) []byte { return slices.Concat(n.link(name).HardwareAddr, n.eth0.From.MAC) }
 	for _, c := range []struct {
 		name, from string
-		device     *os.File
+		device     io.Writer
 		size       uint16
 		frame      func([]byte) []byte
 	}{
 		{"no link-layer header", "10.0.1.2", tun, 16, func(p []byte) []byte { return p[2:] }},
-		{"one priority tag", "10.0.0.2", n.eth0.Socket, 16, func(p []byte) []byte { return append(ethernet("eth0"), priorityTags(1, p)...) }},
-		{"three priority tags", "10.0.0.2", n.eth0.Socket, 16, func(p []byte) []byte { return append(ethernet("eth0"), priorityTags(3, p)...) }},
+		{"one priority tag", "10.0.0.2", n.eth0, 16, func(p []byte) []byte { return append(ethernet("eth0"), priorityTags(1, p)...) }},
+		{"three priority tags", "10.0.0.2", n.eth0, 16, func(p []byte) []byte { return append(ethernet("eth0"), priorityTags(3, p)...) }},
 		// Of a frame that is larger than a page, only virtio_net_hdr.hdr_len bytes are linear.
 		{"IP header in a fragment", "10.0.2.2", tap, 8000, func(p []byte) []byte { return slices.Concat([]byte{2: 14, 9: 0}, ethernet("tap0"), p) }},
 	} {

@@ -213,7 +213,10 @@ func (m pacemakerManager) start(ctx context.Context, o netlab.Options) (*cluster
 }
 
 // idleControllerScript prints the designated controller, and fails unless it is idle and all nodes have joined it.
-const idleControllerScript = `[ "$(cibadmin -Q -o status | grep -c 'join="member"')" = 3 ]
+// It asks each controller, because the CIB can go on listing a failed node as joined if that node was not fenced.
+const idleControllerScript = `for node in node1 node2 node3; do
+	crmadmin -S $node -t 1s | grep -qE 'S_IDLE|S_NOT_DC'
+done
 dc=$(crmadmin -D -t 2s | grep -o 'node[0-9]')
 crmadmin -S $dc -t 2s | grep -q S_IDLE
 echo $dc`

@@ -70,11 +70,18 @@ func (o *owner) journalExpiredAddresses(l *localGroup, span time.Duration) {
 // the given time anyway. A deadline makes renewals more frequent, and each extension costs a system call for each address.
 func (o *owner) maySkipExtension(l *localGroup, at time.Duration) bool {
 	since := at - l.extendedRenewal
-	return o.deadline.inEffect() > 0 && l.steady && l.extendedAt >= l.extendedRenewal &&
+	return o.deadline.inEffect() > 0 && (l.steady || o.awaitsOnlyStartedEntry(l)) && l.extendedAt >= l.extendedRenewal &&
 		since < o.timing.Renew-o.timing.DeadlineRenewInterval()/2 && since+o.deadline.inEffect() <= l.serving.lifetime
 }
 
 func (o *owner) enforcedDeadline() time.Duration { return o.deadline.inEffect() }
+
+// awaitsOnlyStartedEntry reports whether the group runs, but the log does not show that yet. While many groups start, each batch
+// of grants causes a renewal, which would otherwise extend the addresses of all earlier batches again.
+func (o *owner) awaitsOnlyStartedEntry(l *localGroup) bool {
+	g := o.st.Group(l.name)
+	return l.runner.Phase() == resources.PhaseRunning && g != nil && g.Phase == state.PhaseGranted && len(g.Added) == 0
+}
 
 // areAddressesSilent reports whether the addresses of a running group are past their lifetime or their deadline.
 func (o *owner) areAddressesSilent(l *localGroup) bool {

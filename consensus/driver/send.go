@@ -22,6 +22,15 @@ type sendQueueKey struct {
 	urgent bool
 }
 
+// senders returns how many messages of the queue may be in flight at once. Urgent messages carry sequence numbers and can
+// overtake each other. If each waited for its predecessor, one lost packet would delay all later renewals of the lease.
+func (k sendQueueKey) senders() int {
+	if k.urgent {
+		return 8
+	}
+	return 1
+}
+
 // maxBundle is the largest number of messages that are sent as one.
 const maxBundle = 128
 
@@ -80,7 +89,7 @@ func receivedFrom(from ids.Node, list []core.Message) core.Event {
 	return core.BatchOf(events)
 }
 
-// enqueueBundle queues messages as one. Each send queue is bounded and has its own goroutine, so that a dead peer does not
+// enqueueBundle queues messages as one. Each send queue is bounded and has its own goroutines, so that a dead peer does not
 // delay messages to other peers. If the queue is full, the message is dropped, just as the network might drop
 // it.
 func (d *Driver) enqueueBundle(to ids.Node, list []core.Message) {
@@ -104,7 +113,9 @@ func (d *Driver) enqueueBundle(to ids.Node, list []core.Message) {
 	if q == nil {
 		q = make(chan []byte, sendQueueLen)
 		d.sendQueues[w] = q
-		d.spawn(func() { d.sendLoop(to, q) })
+		for range w.senders() {
+			d.spawn(func() { d.sendLoop(to, q) })
+		}
 	}
 	d.mu.Unlock()
 	select {

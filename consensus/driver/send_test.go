@@ -64,3 +64,24 @@ func TestRenewalsBypassQueues(t *testing.T) {
 		next("the other report")
 	})
 }
+
+// TestRenewalsOvertakeEachOther checks that a renewal whose packet is being retransmitted does not hold up the next one.
+func TestRenewalsOvertakeEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeEnv(t)
+		inFlight := make(chan struct{}, 16)
+		w.send = func(ctx context.Context, _ ids.Node) error {
+			inFlight <- struct{}{}
+			<-ctx.Done()
+			return nil
+		}
+		w.d.Start(w, w, w)
+		synctest.Wait()
+		for range 3 {
+			w.d.enqueueMessage(core.Send{To: "b", Msg: core.Message{Renew: &core.Renew{}}})
+		}
+		if synctest.Wait(); len(inFlight) != 3 {
+			t.Errorf("%d renewals are in flight, want 3", len(inFlight))
+		}
+	})
+}

@@ -200,7 +200,7 @@ func (bc *benchCluster) measureSweep(b *testing.B, s *series, sweep *sweepReader
 // or failover.
 const addressProfileDuration = 5 * time.Second
 
-// saveProfiles copies the CPU profiles of one switchover or failover to the output directory.
+// saveProfiles copies the CPU and allocation profiles of one switchover or failover to the output directory.
 func (bc *benchCluster) saveProfiles(b *testing.B, name string) {
 	for _, n := range bc.Nodes {
 		etc := filepath.Join(bc.Lab.Dir(), "nodes", n, "etc")
@@ -208,13 +208,14 @@ func (bc *benchCluster) saveProfiles(b *testing.B, name string) {
 			_, err := os.Stat(filepath.Join(etc, "profile.done"))
 			return err == nil, nil
 		}) // A node that lost power has no profile.
-		raw, err := os.ReadFile(filepath.Join(etc, "cpu.pprof"))
-		if err != nil || len(raw) == 0 {
-			continue
-		}
-		to := filepath.Join(opt.out, fmt.Sprintf("%s-%s.pprof", name, n))
-		if err := os.WriteFile(to, raw, 0o644); err != nil {
-			b.Error(err)
+		for _, file := range []string{"cpu.pprof", "allocs0.pprof", "allocs.pprof"} {
+			raw, err := os.ReadFile(filepath.Join(etc, file))
+			if err != nil || len(raw) == 0 {
+				continue
+			}
+			if err := os.WriteFile(filepath.Join(opt.out, name+"-"+n+"-"+file), raw, 0o644); err != nil {
+				b.Error(err)
+			}
 		}
 	}
 }

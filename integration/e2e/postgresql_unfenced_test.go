@@ -45,9 +45,10 @@ func (db *dbCluster) unfencedConfigFile() string {
 	return expiryClusterFile(ipResource(cluster.VIP+"/24")) + "  db:\n    proof: replication\n" + group
 }
 
-// newUnfencedDBCluster is like newDBCluster, but also applies unfencedConfigFile and starts the direct writers.
+// newUnfencedDBCluster is like newDBCluster, but also applies unfencedConfigFile and starts the direct writers. Where
+// the kernel supports it, the nodes arm an address deadline.
 func newUnfencedDBCluster(t *testing.T, nodes ...string) *dbCluster {
-	db := newDBCluster(t, nodes...)
+	db := newDBClusterWith(t, func(o *cluster.Options) { o.Lab.Privileged = true }, nodes...)
 	argv := []string{"/proc/1/exe", argDirectWriters}
 	for _, n := range nodes {
 		argv = append(argv, netlab.Addr(db.NodeIndex(n), netlab.LinkPublic).String())

@@ -33,6 +33,10 @@ const (
 	// time away from managing them.
 	minWritePause    = 50 * time.Millisecond
 	writePauseFactor = 50
+	// A decision about more than manyGroups groups is written only after largeDecisionDelay, when the move that it
+	// began no longer needs the processor.
+	manyGroups         = 32
+	largeDecisionDelay = time.Second
 )
 
 // queuedDecision is a decision that is waiting to be written, with the time at which it was queued.
@@ -80,6 +84,12 @@ func (dl *decisionLog) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case d = <-dl.queue:
+		}
+		if len(d.State.Groups) > manyGroups {
+			select {
+			case <-ctx.Done():
+			case <-time.After(largeDecisionDelay):
+			}
 		}
 		missed, began := int(dl.missed.Swap(0)), time.Now()
 		if err := dl.write(d, missed); err != nil {

@@ -150,7 +150,7 @@ func (c *EventsFile) write(list []control.Event) error {
 			continue
 		}
 		if len(lines)+len(line) >= maxEventLineSize {
-			errs, lines = append(errs, c.appendLines(lines)), nil
+			errs, lines = append(errs, c.appendLines(lines)), lines[:0]
 		}
 		lines = append(append(lines, line...), '\n')
 	}

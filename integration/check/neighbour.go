@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
+	"golang.org/x/sys/unix"
 )
 
 // DefaultARPInterval is the default time between two neighbour probes for one VIP. It is also the length of the
@@ -92,6 +93,9 @@ func (p *NeighbourProber) collectReplies(deadline time.Time) ([]string, error) {
 	for {
 		n, _, err := p.conn.ReadFrom(buf)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
+			n, err = p.readQueued(buf)
+		}
+		if errors.Is(err, unix.EAGAIN) {
 			return macs, nil
 		}
 		if err != nil {
@@ -101,6 +105,17 @@ func (p *NeighbourProber) collectReplies(deadline time.Time) ([]string, error) {
 			macs = append(macs, mac)
 		}
 	}
+}
+
+// readQueued reads a frame without waiting. A read with an expired deadline ignores the queue, so after a delay of this
+// process the replies would be attributed to the next probe.
+func (p *NeighbourProber) readQueued(buf []byte) (n int, err error) {
+	raw, err := p.conn.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	controlErr := raw.Control(func(fd uintptr) { n, _, err = unix.Recvfrom(int(fd), buf, unix.MSG_DONTWAIT) })
+	return n, errors.Join(controlErr, err)
 }
 
 func contains(list []string, s string) bool {

@@ -52,8 +52,8 @@ func checkAddressDeadline(t Timing) error {
 // IsExpiringAddress reports whether the resource is a virtual IP that only lease grants keep alive.
 func (r ResourceConfig) IsExpiringAddress() bool { return r.IP != nil && r.IP.Lifetime > 0 }
 
-// canUseDeadline reports whether an address deadline shortens the failover of the given expiring resources. It says nothing
-// about a registration with a disk.
+// canUseDeadline reports whether an address deadline shortens the failover of the given expiring resources. A file
+// system rules that out, because the deadline does not prevent a late registration with its disk.
 func canUseDeadline(list []ResourceConfig) bool {
 	return slices.ContainsFunc(list, ResourceConfig.IsExpiringAddress) &&
 		!slices.ContainsFunc(list, func(r ResourceConfig) bool { return r.Filesystem != nil })

@@ -36,7 +36,7 @@ func (r Reserved) add(s *State, g *Group) {
 		return
 	}
 	var buf claimBuffer
-	sole := []holder{{g.Name, g.Owner.Node, false}} // Shared by all objects that only this group uses. It has no room to append.
+	sole := []holder{{g.Name, g.Owner.Node, false}} // Shared by all objects that only this group uses. Its capacity is 1, so append copies it.
 	for _, list := range [][]ResourceConfig{g.Held, g.Dropped} {
 		for i := range list {
 			for _, c := range s.effectiveClaims(&list[i], buf[:]) {

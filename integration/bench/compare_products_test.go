@@ -47,7 +47,7 @@ func (m picketManager) start(ctx context.Context, o netlab.Options) (*cluster.Cl
 	return c, nil
 }
 
-// describeUnarmedNode says why a node has no address deadline. It returns "" if every node has one.
+// describeUnarmedNode returns the reason why a node has no address deadline. It returns "" if every node has one.
 func describeUnarmedNode(ctx context.Context, c *cluster.Cluster) (string, error) {
 	var status struct {
 		Nodes []struct {

@@ -52,7 +52,7 @@ const (
 	KindAcquire = "acquire"
 	// KindWrite in StreamWriter means that the VIP is still on the node. Seq increases by one each time.
 	KindWrite = "write"
-	// KindRelease in StreamWriter means that the VIP has been removed or has fallen silent. From is the time of the
+	// KindRelease in StreamWriter means that the VIP has been removed or has stopped responding. From is the time of the
 	// last sighting.
 	KindRelease = "release"
 	// KindBusy in StreamLock means that another node held the lock when the VIP appeared.

@@ -71,7 +71,7 @@ func (s *silenceTest) isUnplugged() bool {
 }
 
 // watchLocks signals on opened whenever an agent opens a lock file, until the returned file is closed. The kernel sends
-// no event when an address falls silent, so this is what makes the previous owner's agent look within the grace period.
+// no event when an address stops responding, so this is what makes the previous owner's agent look within the grace period.
 func watchLocks(dir string, opened chan<- struct{}) (*os.File, error) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {

@@ -169,7 +169,7 @@ func TestAddressDeadline(t *testing.T) {
 	s.assertBlocked(old, "after the pause")
 }
 
-// TestAddressDeadlineFallback checks that a kernel without tcx fails over by the lifetime, and that doctor says why.
+// TestAddressDeadlineFallback checks that a kernel without tcx fails over by the lifetime, and that doctor reports the reason.
 func TestAddressDeadlineFallback(t *testing.T) {
 	s := startDeadlineLab(t, suiteWithoutTCX, func(*Options, Distro) {})
 	defer s.logOnFailure()

@@ -20,7 +20,7 @@ func (v *announcer) isAbsent() bool { return v.removed || v.isAddressExpired() }
 // notePresence records whether another program has removed the address, given its occurrences on this node.
 func (v *announcer) notePresence(found []ifAddr) {
 	a := v.addr
-	// An expiring address that has stayed on a renamed interface moves back by itself.
+	// An expiring address that has stayed on a renamed interface is moved back automatically.
 	present := func(f ifAddr) bool { return f.index == v.link.index || a.opt.Lifetime > 0 && a.isOurs(f) }
 	switch {
 	case slices.ContainsFunc(found, present):

@@ -100,7 +100,7 @@ func (r *clusterReader) warnIfLeaseOutlastsVIPs(g ids.Group) {
 	t := r.cfg.Timing
 	if at := r.timingASTNodes["lease"]; at != nil && t.Lease > 2*t.AddressLifetime() {
 		r.warn(at, "to keep them longer, increase 'grant_latency' under 'timing', which delays failover by the same amount",
-			"the lease is %s, but without quorum the virtual IPs of group %s expire after %s", t.Lease, g, t.AddressLifetime())
+			"the lease is %s, but without quorum the virtual IPs of group %s expire within %s", t.Lease, g, t.AddressLifetime())
 	}
 }
 

@@ -70,9 +70,9 @@ type machineParts struct {
 	kernelProber  *cluster.KernelProber
 }
 
-// createMachineComponents creates the components that act on this machine. It is the only place that chooses between them
-// and their shadow mode replacements, so a node of a shadow cluster never has a component that could modify the
-// machine.
+// createMachineComponents creates the components that act on this machine. It chooses between them and their shadow
+// mode replacements, as openCore does for the address filter, so a node of a shadow cluster never has a component that could
+// modify the machine.
 func (n *Node) createMachineComponents() {
 	o := machine.ResourceOptions{
 		Self:    n.self,

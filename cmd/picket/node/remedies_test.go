@@ -145,7 +145,7 @@ var warningsWithoutRemedy = map[reason.Code]string{
 	reason.CopyAnew:          "it announces what is under way",
 	reason.LossAccepted:      "an operator has decided it",
 	reason.PowerGivenBack:    "it is done with that",
-	reason.PowerOffRisked:    "it ends by itself when the command expires",
+	reason.PowerOffRisked:    "it ends automatically when the command expires",
 	reason.LateAttempt:       "a part of another reason, which goes on by itself",
 	reason.NoCandidate:       "the reasons of the nodes have the advice",
 	reason.MonitorFailed:     "the reason of a restart or a move, which follow",

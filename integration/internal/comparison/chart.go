@@ -20,7 +20,7 @@ const (
 	barHeight  = 14
 )
 
-// barColors can be told apart with the common kinds of color blindness.
+// barColors remain distinguishable with the common kinds of color blindness.
 var barColors = map[string]string{Picket: "#0072b2", Keepalived: "#e69f00", Pacemaker: "#999999"}
 
 const leaderColor = "#56b4e9"

@@ -126,7 +126,7 @@ func (s Source) findScript(p string) ([]byte, bool) {
 
 var includeDirective = regexp.MustCompile(`(?m)^[ \t]*include[rmwba]?[ \t]+"?([^\s"#!]+)`)
 
-// absolutePaths returns the distinct absolute paths that begin a word of a configuration or a script.
+// absolutePaths returns the distinct absolute paths in a configuration or a script. A path must begin a token.
 func absolutePaths(text string) iter.Seq[string] {
 	const pathBytes = "./-_0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	found := map[string]bool{}

@@ -7,8 +7,6 @@ import (
 	"os"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // clock converts this process's CLOCK_BOOTTIME to that of bpf_ktime_get_boot_ns, which ignores time namespaces.
@@ -42,10 +40,4 @@ func (c clock) toKernel(t time.Duration) time.Duration {
 		return math.MaxInt64
 	}
 	return t - c.offset
-}
-
-func bootTime() time.Duration {
-	var ts unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) // cannot fail for this clock
-	return time.Duration(ts.Nano())
 }

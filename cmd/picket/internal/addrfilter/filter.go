@@ -32,7 +32,7 @@ type Filter struct {
 }
 
 // Open loads and tests the programs, and attaches them to every interface. The blocks of an earlier process in this
-// network namespace stay in force throughout, even if Open fails, unless the machine no longer has their addresses. The
+// network namespace remain in effect, even if Open fails, unless the machine no longer has their addresses. The
 // error explains to an administrator why the filter is unavailable.
 //
 // Open waits for the network configuration lock, and for two RCU grace periods per interface that has no program yet.

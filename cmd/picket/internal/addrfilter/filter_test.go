@@ -24,6 +24,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // argBlockAndDie makes the test binary block the virtual IPs for an hour and kill itself.
@@ -50,8 +51,8 @@ func TestDeadline(t *testing.T) {
 	must(t, f.Set(b))
 	from, until := b[0].From, b[0].Until
 	var lastAnswer, firstSilence time.Duration
-	for sent := bootTime(); sent < until; sent = bootTime() {
-		silent, done := n.isSilent(n.eth0), bootTime()
+	for sent := deadline.Now(); sent < until; sent = deadline.Now() {
+		silent, done := n.isSilent(n.eth0), deadline.Now()
 		switch {
 		case silent && done < from:
 			t.Fatalf("silent %v before the deadline", from-done)
@@ -120,7 +121,7 @@ func assertUntilKept(t *testing.T, f *Filter) {
 func manyBlocks(n int) []Block {
 	list := make([]Block, n)
 	for i := range list {
-		list[i] = Block{netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), bootTime() + time.Hour, math.MaxInt64}
+		list[i] = Block{netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), deadline.Now() + time.Hour, math.MaxInt64}
 	}
 	return list
 }
@@ -226,11 +227,11 @@ func TestTimeNamespace(t *testing.T) {
 	n := newNetwork(t)
 	f := open(t)
 	for _, offset := range []string{"-1", "864000"} {
-		before := bootTime()
+		before := deadline.Now()
 		n.assertSilent("result " + blockAndDie(t, "unshare", "--time", "--fork", "--boottime="+offset))
 		var w window
 		must(t, f.table.kernel.Lookup(vip4.As16(), &w))
-		if from, after := w.From+f.table.clock.offset, bootTime(); from < before || from > after {
+		if from, after := w.From+f.table.clock.offset, deadline.Now(); from < before || from > after {
 			t.Errorf("offset %s: the block begins at %v, which is not between %v and %v", offset, from, before, after)
 		}
 	}

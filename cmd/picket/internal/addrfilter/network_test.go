@@ -18,6 +18,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 const patience = 20 * time.Second
@@ -133,7 +134,7 @@ func open(t testing.TB) *Filter {
 
 // blocks returns blocks of both virtual IPs, with times relative to now.
 func blocks(from, until time.Duration) []Block {
-	now := bootTime()
+	now := deadline.Now()
 	return []Block{{vip4, now + from, now + until}, {vip6, now + from, now + until}}
 }
 

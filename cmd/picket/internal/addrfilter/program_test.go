@@ -56,7 +56,7 @@ func priorityTags(n int, packet []byte) []byte {
 	return append(slices.Repeat([]byte{0x81, 0, 0x20, 0}, n), packet...)
 }
 
-// TestVerdicts runs each program by itself, because with real traffic one would hide the faults of the other.
+// TestVerdicts runs the programs separately, because with real traffic one would hide the faults of the other.
 func TestVerdicts(t *testing.T) {
 	enterNamespace(t)
 	f := open(t)

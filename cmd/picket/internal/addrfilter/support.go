@@ -11,6 +11,8 @@ import (
 
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 const loopbackIndex = 1
@@ -96,7 +98,7 @@ func (f *Filter) selfTest() error {
 		from, until time.Duration
 		want        int32
 	}{{time.Hour, 2 * time.Hour, verdictNext}, {0, time.Hour, verdictDrop}} {
-		now := bootTime()
+		now := deadline.Now()
 		if err := errors.Join(f.Clear([]netip.Addr{addr}), f.Set([]Block{{addr, now + c.from, now + c.until}})); err != nil {
 			return err
 		}

@@ -36,8 +36,8 @@ func applyEntry(s State, index uint64, e Entry, d *Draft) (State, Result) {
 	if r := s.checkCommandFormat(e.Cmd); !r.OK() {
 		return s, r
 	}
-	next := s
-	c := applyContext{s: &next, index: index, at: e.At, draft: d}
+	next := d.workingCopy(s)
+	c := applyContext{s: next, index: index, at: e.At, draft: d}
 	if r := c.refuseDuplicateOrRecordID(e); !r.OK() {
 		return s, r
 	}
@@ -50,7 +50,7 @@ func applyEntry(s State, index uint64, e Entry, d *Draft) (State, Result) {
 		c.reconcileReplicas()
 		c.dropVoidReadReports()
 	}
-	return next, r
+	return *next, r
 }
 
 // applyContext holds the state that Apply is building, and the log index and wall-clock time of the entry being

@@ -13,6 +13,32 @@ type Draft struct {
 	groups   []Group   // the copy
 	group    ids.Group // the group of the current entry
 	reserved Reserved  // the result of State.Reserved while only grants have followed it, or nil
+	next     *State    // the memory in which each entry is applied
+	// settled is true if no group has a failure record or waits for a resource or disk. A move causes neither, so its
+	// entries need not look at the other groups.
+	settled bool
+}
+
+// workingCopy returns a copy of s that is valid until the next call. d may be nil.
+func (d *Draft) workingCopy(s State) *State {
+	if d == nil {
+		return new(s)
+	}
+	*d.next = s
+	return d.next
+}
+
+func (d *Draft) isSettled() bool { return d != nil && d.settled }
+
+func areGroupsSettled(s *State) bool {
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		if len(g.Failures) > 0 || g.differsFromConfig(s.Config.groupAt(i, g.Name)) ||
+			slices.ContainsFunc(g.Disks, func(d Disk) bool { return d.Waits != "" }) {
+			return false
+		}
+	}
+	return true
 }
 
 // Apply is like the function Apply, but may modify the groups of a state that an earlier call has returned.
@@ -41,7 +67,7 @@ func (d *Draft) Apply(s State, index uint64, e Entry) (State, Result) {
 func (d *Draft) adopt(s *State) {
 	if !Untouched(s.Groups, d.groups) {
 		s.Groups = slices.Clone(s.Groups)
-		*d = Draft{groups: s.Groups}
+		*d = Draft{groups: s.Groups, next: new(State), settled: areGroupsSettled(s)}
 	}
 }
 
@@ -68,6 +94,7 @@ func ApplyBatch(s State, index uint64, entries []Entry) (State, []Result) {
 func applyInPlace(s State, index uint64, entries []Entry) (_ State, results []Result) {
 	var d Draft
 	d.adopt(&s)
+	results = make([]Result, 0, len(entries))
 	for i, e := range entries {
 		g := s.Group(batchableGroup(e))
 		before := *g

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"io"
 	"reflect"
 )
 
@@ -46,7 +45,16 @@ func Encode(e Entry) ([]byte, error) {
 
 // Decode decodes an entry strictly: unknown fields, kinds or versions and trailing bytes are errors. The caller
 // must stop the process if a committed entry cannot be decoded (rule 17).
-func Decode(b []byte) (Entry, error) {
+func Decode(b []byte) (Entry, error) { return new(Decoder).Decode(b) }
+
+// Decoder decodes many entries with one buffer. The zero value is ready to use, and must not be copied afterward.
+type Decoder struct {
+	input bytes.Reader
+	json  *json.Decoder // reads from input and has nothing buffered; may be nil
+}
+
+// Decode is like the function Decode. The result does not depend on earlier calls.
+func (d *Decoder) Decode(b []byte) (Entry, error) {
 	switch {
 	case len(b) < 3 || b[0] != entryMagic:
 		return Entry{}, fmt.Errorf("decode entry: not a picket entry")
@@ -58,7 +66,7 @@ func Decode(b []byte) (Entry, error) {
 	if b[2] == 0 || int(b[2]) > NewestKind {
 		return Entry{}, fmt.Errorf("decode entry: kind %d is not supported by this version: upgrade picket on this node", b[2])
 	}
-	e, err := commands[b[2]].decode(b[3:])
+	e, err := commands[b[2]].decode(d, b[3:])
 	if err != nil {
 		return Entry{}, fmt.Errorf("decode entry of kind %d: %w", b[2], err)
 	}
@@ -67,17 +75,28 @@ func Decode(b []byte) (Entry, error) {
 
 // unmarshalStrict decodes exactly one JSON object into v and rejects unknown fields. It also rejects null and
 // empty input, which would leave v unchanged and so yield a zero command that was never committed.
-func unmarshalStrict(b []byte, v any) error {
+func unmarshalStrict(b []byte, v any) error { return new(Decoder).unmarshal(b, v) }
+
+func (d *Decoder) unmarshal(b []byte, v any) error {
 	if len(b) == 0 || b[0] != '{' {
 		return fmt.Errorf("not a JSON object")
 	}
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields()
-	if err := d.Decode(v); err != nil {
+	d.input.Reset(b)
+	stream := d.json
+	if d.json = nil; stream == nil {
+		stream = json.NewDecoder(&d.input)
+		stream.DisallowUnknownFields()
+	}
+	begin := stream.InputOffset()
+	if err := stream.Decode(v); err != nil {
 		return err
 	}
-	if _, err := d.Token(); err != io.EOF {
+	rest := b[stream.InputOffset()-begin:]
+	if len(bytes.TrimLeft(rest, " \t\r\n")) > 0 {
 		return fmt.Errorf("trailing bytes")
+	}
+	if len(rest) == 0 {
+		d.json = stream
 	}
 	return nil
 }

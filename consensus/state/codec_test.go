@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -330,11 +331,19 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(b)
+		for _, variant := range []string{string(b), string(b) + " \n", string(b) + "{}", string(b[:len(b)-1])} {
+			f.Add([]byte(variant))
+		}
 	}
 	s := sampleState(f)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := state.Decode(b)
+		var reused state.Decoder
+		for range 3 {
+			if got, gotErr := reused.Decode(b); !reflect.DeepEqual(got, e) || (gotErr == nil) != (err == nil) {
+				t.Fatalf("a reused decoder returned %v, %v, and a new one %v, %v", got, gotErr, e, err)
+			}
+		}
 		if err != nil {
 			return
 		}

@@ -109,7 +109,7 @@ func RequiredLogKinds(format int) int {
 type commandKind struct {
 	typ    reflect.Type
 	format int // the format that must be enabled before the command is used
-	decode func([]byte) (Entry, error)
+	decode func(*Decoder, []byte) (Entry, error)
 }
 
 // kindOf returns the table element for command type T, which the given format introduced.
@@ -128,13 +128,13 @@ var kindByType = func() map[reflect.Type]byte {
 
 // decodeEntry decodes the body of an entry with a command of type T, and validates the command if T has a
 // checkSupported method.
-func decodeEntry[T Command](b []byte) (Entry, error) {
+func decodeEntry[T Command](d *Decoder, b []byte) (Entry, error) {
 	var body struct {
 		At  int64  `json:"at"`
 		Cmd *T     `json:"cmd"`
 		ID  string `json:"id"`
 	}
-	if err := unmarshalStrict(b, &body); err != nil {
+	if err := d.unmarshal(b, &body); err != nil {
 		return Entry{}, err
 	}
 	if body.Cmd == nil {

@@ -73,6 +73,9 @@ func (c applyContext) clearExclusion(g *Group) {
 // would be stopped in order to try. Such a record is removed only once the group is running and has no
 // failback.
 func (c applyContext) pruneFailures() {
+	if c.draft.isSettled() {
+		return
+	}
 	for i := range c.s.Groups {
 		if len(c.s.Groups[i].Failures) == 0 {
 			continue

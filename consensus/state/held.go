@@ -17,12 +17,14 @@ const maxDropped = 256
 // stopped. A resource that another owner still holds is added later, so reconcileHeldResources must be called whenever a
 // reservation ends.
 func (c applyContext) reconcileHeldResources() {
+	if c.draft.isSettled() {
+		return
+	}
 	var reserved Reserved
 	for i := range c.s.Groups {
 		g := &c.s.Groups[i]
 		gc := c.s.Config.groupAt(i, g.Name)
-		if gc == nil || (g.Phase != PhaseGranted && g.Phase != PhaseStarted) ||
-			(SameResources(g.Held, gc.Resources) && g.HeldParallel == gc.Parallel) {
+		if !g.differsFromConfig(gc) {
 			continue
 		}
 		if reserved == nil {
@@ -48,6 +50,12 @@ func (c applyContext) reconcileHeldResources() {
 		reserved.add(c.s, g)
 	}
 	c.grantWaitingDisks()
+}
+
+// differsFromConfig reports whether g is starting or running with other resources than those of gc, which may be nil.
+func (g *Group) differsFromConfig(gc *GroupConfig) bool {
+	return gc != nil && (g.Phase == PhaseGranted || g.Phase == PhaseStarted) &&
+		!(SameResources(g.Held, gc.Resources) && g.HeldParallel == gc.Parallel)
 }
 
 // AwaitsResourceRelease reports whether the owned group g lacks a configured resource because another owner has not

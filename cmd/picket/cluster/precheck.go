@@ -60,10 +60,11 @@ func (x *pendingState) finishEntry() {
 // precheckAll is like Precheck for several entries, which it tests in batches. It reports whether all of them may be
 // written, in which case the caller must call pendingState.finishEntry for each. Otherwise it has no effect.
 func (r *StateMachine) precheckAll(data [][]byte) bool {
+	var decoder state.Decoder
 	entries := make([]state.Entry, len(data))
 	for i := range data {
 		var err error
-		if entries[i], err = state.Decode(data[i]); err != nil {
+		if entries[i], err = decoder.Decode(data[i]); err != nil {
 			return false
 		}
 	}

@@ -47,10 +47,11 @@ func (r *StateMachine) Apply(index, term uint64, data []byte) any {
 
 // ApplyAll is like Apply for consecutive entries. It implements raftnode.BatchFSM.
 func (r *StateMachine) ApplyAll(index, term uint64, data [][]byte) []any {
+	var decoder state.Decoder
 	entries := make([]state.Entry, len(data))
 	for i := range data {
 		var err error
-		if entries[i], err = state.Decode(data[i]); err != nil {
+		if entries[i], err = decoder.Decode(data[i]); err != nil {
 			panic(fmt.Sprintf("committed entry %d: %v", index+uint64(i), err))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// constraints is the graph of constraints between groups, which are identified by their index in State.Groups.
+// constraints is the graph of constraints between groups, which are identified by their index among the placements.
 // If the cluster has no constraints, only order and nics are set. Each group is placed once, at a cost
 // proportional to the number of constraints that involve it.
 type constraints struct {

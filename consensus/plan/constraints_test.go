@@ -53,7 +53,9 @@ func runUntilStable(t *testing.T, s *state.State) map[ids.Group]int {
 			t.Fatal(err)
 		}
 		progressed := false
-		for _, op := range plan.Decide(*s, f).Ops {
+		p := plan.Decide(*s, f)
+		checkPartialPlans(t, *s, f, p)
+		for _, op := range p.Ops {
 			if !tryApply(op.Cmd) {
 				continue
 			}

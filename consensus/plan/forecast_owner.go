@@ -73,6 +73,9 @@ func (w *world) isOwnerLatestUnfencedBoot(g *state.Group) bool {
 // updateInPlace has the owner of a running group stop and start the resources that a new configuration has
 // changed (see state.Group.HeldAt). It reports whether anything happened.
 func (w *world) updateInPlace(g state.Group) bool {
+	if len(g.Dropped) == 0 && state.Untouched(w.running[g.Name], g.Held) {
+		return false
+	}
 	changes, added := describeResourceChanges(w.running[g.Name], g), state.ResourcesToStop(g.Held, w.running[g.Name])
 	w.running[g.Name] = g.Held
 	if changes != "" {

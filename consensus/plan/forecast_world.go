@@ -149,7 +149,8 @@ func (w *world) isHeard(n ids.Node) bool {
 // stepPlanner runs the planner and applies its operations. It reports whether any of them was applied.
 func (w *world) stepPlanner() bool {
 	progressed := false
-	p, _, _ := decideOps(w.s, sortedFacts(w.f))
+	// Until it is released, a group that is stopping can cause only the expiry of its client check failures.
+	p := DecideFor(w.s, w.f, func(g *state.Group) bool { return g.Phase != state.PhaseRevoked || g.ClientFailures.Entry != 0 })
 	for _, op := range p.Ops {
 		if b, ok := op.Cmd.(state.FenceBegin); ok && b.Op == fencing.OpOff && w.attemptsExhausted(b.Fence) {
 			continue
@@ -265,7 +266,7 @@ func (w *world) stepEnvironment() bool {
 	}
 	progressed = progressed || w.finishLapseWaits()
 	progressed = w.reportReplicas() || progressed
-	groups := slices.Clone(w.s.Groups)
+	groups := allGroups(&w.s)
 	if w.order == lastGroupFirst {
 		slices.Reverse(groups)
 	}

@@ -47,15 +47,18 @@ type placement struct {
 	idle               bool
 }
 
-// computePlacements returns a placement for every group, owned or not, in the order of s.Groups.
-func computePlacements(s state.State, f Facts, v nodeViews) []placement {
+// computePlacements returns a placement for each of the groups, owned or not, in the same order.
+func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Group) []placement {
 	v.computeExclusions(s, f)
 	v.fillGroupCounts(s)
-	out := make([]placement, len(s.Groups))
+	out := make([]placement, len(groups))
 	cache := new(connectivityCache)
+	if len(groups) == 0 {
+		return nil
+	}
 	reserved, quorumShutdown := s.Reserved(), quorumShutdownReason(s, f)
-	for i := range s.Groups {
-		out[i] = placement{group: &s.Groups[i], conf: s.Config.Group(s.Groups[i].Name), quorumShutdown: quorumShutdown, connectivityCache: cache}
+	for i, g := range groups {
+		out[i] = placement{group: g, conf: s.Config.Group(g.Name), quorumShutdown: quorumShutdown, connectivityCache: cache}
 	}
 	r := buildConstraints(out)
 	for _, i := range r.order {

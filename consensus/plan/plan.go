@@ -115,6 +115,11 @@ func Decide(s state.State, f Facts) Plan {
 // decideOps runs the stages of Decide that produce operations, and also returns their intermediate results. A
 // forecast calls it directly, because it needs the status only at the end. The facts must be sorted.
 func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
+	return decideOpsFor(s, f, allGroups(&s))
+}
+
+// decideOpsFor is like decideOps, but places only the given groups.
+func decideOpsFor(s state.State, f Facts, groups []*state.Group) (Plan, nodeViews, []placement) {
 	v := assessNodes(s, f)
 	p := Plan{Ops: slices.Concat(dueExpiryOps(s, f), quarantineOps(s))}
 	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, fenceOps(s, f, v))...)
@@ -123,7 +128,7 @@ func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
 		p.Yield = len(fenceIntentOps(s, f, v, *x)) > 0 || mustYieldLeadershipForPowerOff(s, v, x)
 	}
 	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, lapseOps(s, f, v))...)
-	placements := computePlacements(s, f, v)
+	placements := computePlacements(s, f, v, groups)
 	p.Ops = append(p.Ops, revokeOps(placements)...)
 	p.Ops = append(p.Ops, clientCheckExpiryOps(placements)...)
 	p.Next = switchoverTargets(placements)

@@ -123,6 +123,7 @@ func mustApply(t failer, s state.State, cmd state.Command) state.State {
 // and in sequence, preserve the state's invariants, and not be requested again afterward.
 func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	t.Helper()
+	checkPartialPlans(t, s, f, p)
 	rng := rand.New(rand.NewSource(1))
 	g := f
 	g.Nodes, g.Fences, g.Devices, g.Revokes = slices.Clone(f.Nodes), slices.Clone(f.Fences), slices.Clone(f.Devices), slices.Clone(f.Revokes)

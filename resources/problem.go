@@ -44,7 +44,7 @@ func (r *Runner) updateProblemSeries() {
 	case !ok:
 		r.firstProblem = nil
 	case r.firstProblem == nil:
-		r.firstProblem = &p
+		r.firstProblem = new(p)
 	default:
 		r.firstProblem.Failed = r.firstProblem.Failed || p.Failed
 	}

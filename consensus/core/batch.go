@@ -4,10 +4,14 @@ import "github.com/picket-ha/picket/consensus/state"
 
 // Batch delivers several events in one step. They are handled in order, and the components are then stepped once, so
 // that the cost of looking at every group is not paid for each event. The events must all be of one of the types
-// Applied, Proposed, Received and RunDone.
+// Proposed, Received and RunDone.
 type Batch []Event
 
-func (Batch) event() {}
+// AppliedBatch is like Batch for log entries. Each of them holds a state, which is too large to be copied into an interface.
+type AppliedBatch []Applied
+
+func (Batch) event()        {}
+func (AppliedBatch) event() {}
 
 // ApplyEntries applies the first entries of a nonempty list with state.ApplyBatch. They were created in the given term,
 // and their log indexes begin at index. It returns one event for each entry that it has applied. All of these hold the
@@ -27,6 +31,9 @@ func ApplyEntries(s state.State, index, term uint64, entries []state.Entry) []Ap
 func BatchOf[E Event](events []E) Event {
 	if len(events) == 1 {
 		return events[0]
+	}
+	if applied, ok := any(events).([]Applied); ok {
+		return AppliedBatch(applied)
 	}
 	b := make(Batch, len(events))
 	for i, e := range events {

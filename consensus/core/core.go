@@ -163,6 +163,10 @@ func (c *Core) handleEvent(ev Event) {
 		for _, x := range e {
 			c.handleEvent(x)
 		}
+	case AppliedBatch:
+		for i := range e {
+			c.handleApplied(e[i])
+		}
 	case Applied:
 		c.handleApplied(e)
 	case Restored:
@@ -326,9 +330,7 @@ func (c *Core) handleApplied(e Applied) {
 		c.prune()
 	}
 	c.journalAppliedEntry(e)
-	if c.lead.needsNewPlan(e) {
-		c.requestReplan()
-	}
+	c.lead.scheduleDecision(e)
 }
 
 // handleRestored replaces the state with that of a snapshot.

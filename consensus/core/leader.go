@@ -16,14 +16,16 @@ const stepDownInterval = 5 * time.Second
 // termState is the part of the leader's state that is reset in every term.
 type termState struct {
 	// ready is true once this term's Barrier has completed.
-	ready      bool
-	readyAt    time.Duration // when the Barrier completed
-	settledAt  time.Duration // readyAt, shifted by this process's delays since then
-	decidedAt  time.Duration
-	replanAt   time.Duration  // when to make a new plan even if nothing has happened
-	bulkMove   bool           // the result of isBulkMove for the newest plan
-	heldStarts []queuedReport // see holdStart
-	heldSince  time.Duration
+	ready       bool
+	readyAt     time.Duration // when the Barrier completed
+	settledAt   time.Duration // readyAt, shifted by this process's delays since then
+	decidedAt   time.Duration
+	replanAt    time.Duration  // when to make a new plan even if nothing has happened
+	bulkMove    bool           // the result of isBulkMove for the newest plan
+	hasReleases bool           // groups of a bulk move have been released since the last decision
+	continuedAt time.Duration  // when continueBulkMove last ran
+	heldStarts  []queuedReport // see holdStart
+	heldSince   time.Duration
 	// staleServers holds the nodes that were removed but still have a Raft server. A machine that has since
 	// joined under the same name has a different log.
 	staleServers     map[ids.Node]bool
@@ -52,22 +54,24 @@ type termState struct {
 // these decisions up to date, because any node may become the leader.
 type leader struct {
 	*shared
-	peers        *peers
-	exec         *executor
-	connectivity *connectivityTracker
-	clients      *clientChecks
-	witness      *witnessVoter
-	checksums    *checksums
-	queue        *proposalQueue
-	termState    // reset in every term
-	times        entryTimes
-	leaseStamps  lease.Stamps
-	earlier      earlierRounds
-	confirmation confirmationTimer
-	startedAt    time.Duration // when this process started, shifted by its delays
+	peers         *peers
+	exec          *executor
+	connectivity  *connectivityTracker
+	clients       *clientChecks
+	witness       *witnessVoter
+	checksums     *checksums
+	queue         *proposalQueue
+	termState     // reset in every term
+	times         entryTimes
+	leaseStamps   lease.Stamps
+	earlier       earlierRounds
+	confirmation  confirmationTimer
+	reportDecoder state.Decoder
+	startedAt     time.Duration // when this process started, shifted by its delays
 	// leaderSeenAt is when this node last knew of a leader. leaderless is how long it had no leader before the
 	// current one became known.
 	leaderSeenAt, leaderless time.Duration
+	expiriesScannedAt        uint64 // the index of the state whose pending expiries were last given a time
 	unansweredChecks         map[ids.Node]unansweredCheck
 
 	plan          plan.Plan // the newest plan, which was made from planFacts
@@ -158,12 +162,15 @@ func (d *leader) step() {
 		d.replanAt = min(d.replanAt, d.now+d.planLifetime())
 		d.reachedOrWakeAt(d.replanAt)
 	}
+	if d.hasReleases && !d.needsReplan && d.elapsedOrWake(d.continuedAt, gapPerGroup*time.Duration(len(d.st.Groups))) {
+		d.replanAt = min(d.replanAt, d.earliestWakeOf(d.continueBulkMove))
+	}
 	d.proposeFollowUps()
 }
 
 // decide reconciles the Raft configuration, makes a new plan and acts on it.
 func (d *leader) decide() {
-	d.decidedAt, d.revokeBudget = d.now, map[ids.Node]workBudget{}
+	d.decidedAt, d.revokeBudget, d.hasReleases = d.now, map[ids.Node]workBudget{}, false
 	d.syncVoteRecord()
 	d.reconcileMembership()
 	d.planFacts = d.facts()
@@ -284,7 +291,7 @@ func (d *leader) handleReport(from ids.Node, b []byte) {
 	if !d.isLeader() || !d.ready {
 		return
 	}
-	e, err := state.Decode(b)
+	e, err := d.reportDecoder.Decode(b)
 	if err != nil {
 		return
 	}

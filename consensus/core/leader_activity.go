@@ -13,9 +13,10 @@ import (
 
 // activityReport holds the activities that an owner sent with its newest renewal.
 type activityReport struct {
-	list []plan.GroupActivity
-	at   time.Duration
-	inc  ids.Incarnation
+	list    []plan.GroupActivity
+	at      time.Duration
+	inc     ids.Incarnation
+	renewal uint64 // the sequence number of that renewal
 	// replacedAt is when the first renewal of the incarnation inc arrived.
 	replacedAt time.Duration
 }
@@ -27,7 +28,10 @@ const inheritedCheckWindow = plan.SlowOperationThreshold / 2
 // withRenewal returns the report that replaces prev when renewal r arrives. It keeps the unanswered health
 // checks of a previous process for inheritedCheckWindow, unless r reports on the same group.
 func (prev activityReport) withRenewal(r Renew, now time.Duration) activityReport {
-	next := activityReport{list: slices.Clone(r.Doings), at: now, inc: r.Inc, replacedAt: prev.replacedAt}
+	if prev.inc == r.Inc && prev.renewal > r.Renewal.K {
+		return prev // Renewals can overtake each other.
+	}
+	next := activityReport{list: slices.Clone(r.Doings), at: now, inc: r.Inc, renewal: r.Renewal.K, replacedAt: prev.replacedAt}
 	if prev.inc != r.Inc {
 		next.replacedAt = now
 	}

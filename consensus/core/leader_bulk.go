@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -32,11 +34,52 @@ func (d *leader) isBulkMove() bool {
 	return !slices.ContainsFunc(d.st.Fences, func(f state.Fence) bool { return f.IsOpen() })
 }
 
-// needsNewPlan reports whether an applied entry calls for a decision now.
+// needsNewPlan reports whether an applied entry calls for a decision about all groups.
 func (d *leader) needsNewPlan(e Applied) bool {
 	switch e.Entry.Cmd.(type) {
-	case state.Revoke, state.Grant, state.Started:
+	case state.Revoke, state.Released, state.Grant, state.Started:
 		return !d.bulkMove || !e.Result.OK() || len(d.times.outage) == 0
+	}
+	return true
+}
+
+// scheduleDecision requests the decision that an applied entry calls for, if any.
+func (d *leader) scheduleDecision(e Applied) {
+	if d.needsNewPlan(e) {
+		d.requestReplan()
+	} else if _, ok := e.Entry.Cmd.(state.Released); ok {
+		d.hasReleases = true
+	}
+}
+
+// continueBulkMove plans only for the groups that a release lets advance: those without an owner, and those whose stop the
+// pacing has put off. Anything else that has become necessary is left to a complete plan, which is recorded with its reasons.
+func (d *leader) continueBulkMove() {
+	d.continuedAt, d.revokeBudget, d.hasReleases = d.now, map[ids.Node]workBudget{}, false
+	leaving := map[ids.Epoch]bool{}
+	for _, op := range d.plan.Ops {
+		if r, ok := op.Cmd.(state.Revoke); ok {
+			leaving[r.Epoch] = true
+		}
+	}
+	p := plan.DecideFor(d.st, d.facts(), func(g *state.Group) bool {
+		if g.Epoch == 0 {
+			return !d.queue.isInFlight("grant/" + string(g.Name))
+		}
+		return g.Phase != state.PhaseRevoked && leaving[g.Epoch]
+	})
+	if p.Yield || slices.ContainsFunc(p.Ops, isNeitherRevokeNorGrant) {
+		d.requestReplan()
+		d.wakeNow()
+		return
+	}
+	d.queue.proposeOps(d.delayRevokesForPrepare(p))
+}
+
+func isNeitherRevokeNorGrant(op plan.Op) bool {
+	switch op.Cmd.(type) {
+	case state.Revoke, state.Grant:
+		return false
 	}
 	return true
 }

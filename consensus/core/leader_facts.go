@@ -70,7 +70,8 @@ func (d *leader) recordAppliedEntry(e Applied) {
 	}
 	d.queue.onApplied(e.Entry.Cmd)
 	d.updateOutages(e.Entry.Cmd)
-	if mayStartExpiry(e.Entry.Cmd) {
+	if mayStartExpiry(e.Entry.Cmd) && d.expiriesScannedAt != d.st.Index { // The entries of a batch share one state.
+		d.expiriesScannedAt = d.st.Index
 		for _, x := range d.st.PendingExpiries() {
 			ageOrStartTimer(d.times.expiry, x.Entry, d.now)
 		}

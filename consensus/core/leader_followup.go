@@ -35,7 +35,7 @@ func (d *leader) proposeFollowUps() {
 		for _, cmd := range pending {
 			s, f = predictAfter(s, f, cmd)
 		}
-		for _, op := range plan.Decide(s, f).Ops {
+		for _, op := range plan.DecideFor(s, f, func(g *state.Group) bool { return g.Epoch == 0 }).Ops {
 			if d.dependsOnPending(op.Cmd) {
 				d.queue.propose(op.Key, op.Cmd, true)
 			}

@@ -33,31 +33,36 @@ func (d *leader) updateOutages(cmd state.Command) {
 		}
 	}
 	startFailed, _ := cmd.(state.StartFailed)
-	affected := cmp.Or(state.AffectedGroup(cmd), state.MovedGroup(cmd))
-	for i := range d.st.Groups {
-		g := &d.st.Groups[i]
-		if affected != "" && g.Name != affected {
-			continue
+	if affected := cmp.Or(state.AffectedGroup(cmd), state.MovedGroup(cmd)); affected != "" {
+		if g := d.st.Group(affected); g != nil {
+			d.updateOutage(g, startFailed.Group == g.Name)
 		}
-		fenced := g.Epoch != 0 && d.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
-		restarts := d.st.FormatEnabled(8) && g.RestartAt != 0
-		if g.Phase == state.PhaseStarted && !fenced && !restarts || g.Stopped && g.Epoch == 0 {
-			delete(d.times.outage, g.Name)
-			continue
-		}
-		x, known := d.times.outage[g.Name]
-		if !known {
-			x.since, x.predatesProcess = d.now, d.inc.Gen == 0
-			if fenced {
-				x.since -= max(0, d.peers.view(g.Owner.Node).Quiet)
-			} else {
-				x.since -= d.unansweredCheckAge(g)
-			}
-		}
-		x.failed = x.failed || fenced || startFailed.Group == g.Name || g.Phase == state.PhaseStopFailed ||
-			g.Why.Code == reason.MonitorFailed || g.Why.Code == reason.LeaseLost || d.isRecovering(g)
-		d.times.outage[g.Name] = x.withOwnership(g, d.now)
+		return
 	}
+	for i := range d.st.Groups {
+		d.updateOutage(&d.st.Groups[i], startFailed.Group == d.st.Groups[i].Name)
+	}
+}
+
+func (d *leader) updateOutage(g *state.Group, startFailed bool) {
+	fenced := g.Epoch != 0 && d.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
+	restarts := d.st.FormatEnabled(8) && g.RestartAt != 0
+	if g.Phase == state.PhaseStarted && !fenced && !restarts || g.Stopped && g.Epoch == 0 {
+		delete(d.times.outage, g.Name)
+		return
+	}
+	x, known := d.times.outage[g.Name]
+	if !known {
+		x.since, x.predatesProcess = d.now, d.inc.Gen == 0
+		if fenced {
+			x.since -= max(0, d.peers.view(g.Owner.Node).Quiet)
+		} else {
+			x.since -= d.unansweredCheckAge(g)
+		}
+	}
+	x.failed = x.failed || fenced || startFailed || g.Phase == state.PhaseStopFailed ||
+		g.Why.Code == reason.MonitorFailed || g.Why.Code == reason.LeaseLost || d.isRecovering(g)
+	d.times.outage[g.Name] = x.withOwnership(g, d.now)
 }
 
 // withOwnership returns the outage with unownedAt updated for the group's current ownership.

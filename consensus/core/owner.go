@@ -21,7 +21,7 @@ type owner struct {
 	// renewedWith is the leader and term for which the newest renewal was sent.
 	renewedWith Leadership
 	groupSet
-	dirty          dirtyGroups
+	allDirty       bool // the current step must visit every group
 	pacing         pacing
 	recordPos      int // 1-based position of this step's Record among its actions, or 0
 	disks          diskClaims
@@ -97,14 +97,15 @@ func (o *owner) step() {
 			return
 		}
 		o.updateServing(l)
-		if l.progress() != before {
+		advanced := l.progress() != before
+		if advanced {
 			o.wakeNow()
 		}
 		if !throttled {
-			o.scheduleVisit(l)
+			o.scheduleVisit(l, advanced)
 		}
 	}
-	o.dirty = dirtyGroups{}
+	o.allDirty = false
 	o.disks.step()
 }
 
@@ -146,7 +147,7 @@ func (o *owner) syncWithLog() {
 // been removed.
 func (o *owner) adoptNewGrants() {
 	at := grantScan{o.st.Index, o.inc}
-	if o.lastScan == at && !o.dirty.all {
+	if o.lastScan == at && !o.allDirty {
 		return
 	}
 	o.lastScan = at
@@ -359,7 +360,7 @@ func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 func (o *owner) handleRunDone(e RunDone) {
 	o.disks.dropRequests(e)
 	if l := o.byName[e.Result.Group]; l != nil && l.serial == e.Serial {
-		l.steady = false
+		l.markChanged()
 		if l.state.hasBegunStop() && l.firstStoppedAt == 0 && e.Result.Op == resources.OpStop && e.Result.Err == "" {
 			l.firstStoppedAt = o.now
 		}
@@ -375,7 +376,7 @@ func (o *owner) handleRunDone(e RunDone) {
 func (o *owner) expediteHealthChecks() {
 	for _, l := range o.sortedGroups() {
 		l.runner.ScheduleMonitorsWithin(o.now, o.timing.Dead)
-		l.steady = false
+		l.markChanged()
 	}
 }
 
@@ -383,7 +384,7 @@ func (o *owner) expediteHealthChecks() {
 func (o *owner) checkHealthNow(name ids.Group) {
 	if l := o.byName[name]; l != nil {
 		l.runner.VerifyHealth(o.now)
-		l.steady = false
+		l.markChanged()
 	}
 }
 

@@ -135,8 +135,11 @@ func (o *owner) reportFailures(l *localGroup, g *state.Group) {
 			l.pendingFailures = append(l.pendingFailures, m)
 		}
 	}
+	if len(l.pendingFailures) == 0 {
+		return
+	}
 	key := "monitor/" + string(l.name)
-	if o.reports.pendingCmd(key) != nil || len(l.pendingFailures) == 0 || l.state != localActive ||
+	if o.reports.pendingCmd(key) != nil || l.state != localActive ||
 		g == nil || g.Epoch != l.epoch || g.RestartAt > l.lastRestart {
 		return
 	}

@@ -3,55 +3,74 @@ package core
 import (
 	"time"
 
-	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
-// steadyRecheckInterval is how often a steady group is visited even though no event has concerned it.
-const steadyRecheckInterval = time.Second
+// This file selects the groups that a step of the owner visits. A node with hundreds of groups that visited each of them
+// after every event would have no time left to renew its lease. The end of the lease is checked for all groups regardless.
 
-// dirtyGroups records which of this node's groups the current event may concern. A node with hundreds of groups
-// that visited each of them after every heartbeat would have no time left to renew its lease.
-type dirtyGroups struct {
-	all   bool
-	group ids.Group // the only affected group, or ""
-}
+// steadyRecheckInterval is how often a group is visited even though no event has concerned it.
+const steadyRecheckInterval = time.Second
 
 // markAffectedGroupsDirty marks the groups that an applied command may have affected.
 func (o *owner) markAffectedGroupsDirty(cmd state.Command) {
 	if _, tick := cmd.(state.LeaseTick); tick {
 		return
 	}
-	g := state.AffectedGroup(cmd)
-	if g == "" || (o.dirty.group != "" && o.dirty.group != g) {
-		o.dirty.all = true
+	if g := state.AffectedGroup(cmd); g == "" {
+		o.markAllDirty()
+	} else if l := o.byName[g]; l != nil {
+		l.recheckAt = 0
 	}
-	o.dirty.group = g
 }
 
-func (o *owner) markAllDirty() { o.dirty.all = true }
+func (o *owner) markAllDirty() { o.allDirty = true }
+
+// markChanged must be called when the group's state or its runner changes outside of a visit.
+func (l *localGroup) markChanged() { l.steady, l.recheckAt = false, 0 }
 
 // needsVisit reports whether the current step must examine the group.
 func (o *owner) needsVisit(l *localGroup) bool {
 	// recheckAt is tested in every step, but does not cause one.
-	return !l.steady || o.dirty.all || o.dirty.group == l.name || o.now >= l.recheckAt
+	return o.allDirty || o.now >= l.recheckAt
 }
 
-// isSteady reports whether the group needs no attention until an event concerns it or its runner has work to
-// do. That is the case if all of its resources are running, nothing is pending, and the log agrees.
+// hasNothingPending reports whether the log assigns the group to this incarnation, and no adoption, restart, change or
+// report of a failure is pending.
+func (o *owner) hasNothingPending(l *localGroup, g *state.Group) bool {
+	return !l.leftover && !l.wasUnmanaged && len(l.pendingFailures)+len(l.dropped) == 0 &&
+		g != nil && g.Owner == o.inc && g.Epoch == l.epoch &&
+		g.HeldAt <= l.heldAt && g.RestartAt <= l.lastRestart && len(g.Dropped)+len(g.Added) == 0 && !o.st.IsUnmanaged(g)
+}
+
+// isSteady reports whether all of the group's resources are running, nothing is pending, and the log agrees.
 func (o *owner) isSteady(l *localGroup, g *state.Group) bool {
-	return l.runner.Phase() == resources.PhaseRunning && l.state == localActive && !l.leftover && !l.wasUnmanaged &&
-		len(l.pendingFailures)+len(l.dropped) == 0 && g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.Phase == state.PhaseStarted &&
-		g.HeldAt <= l.heldAt && g.RestartAt <= l.lastRestart && len(g.Dropped)+len(g.Added) == 0 &&
-		!o.st.IsUnmanaged(g)
+	return l.runner.Phase() == resources.PhaseRunning && l.state == localActive && o.hasNothingPending(l, g) && g.Phase == state.PhaseStarted
 }
 
-// scheduleVisit records when the group must next be visited.
-func (o *owner) scheduleVisit(l *localGroup) {
-	l.runnerDue = l.runner.NextTick()
+// awaitsResultOrEntry reports whether a group that is starting or stopping can advance only when an operation ends, or when
+// the log records its report.
+func (o *owner) awaitsResultOrEntry(l *localGroup, g *state.Group) bool {
+	if !o.hasNothingPending(l, g) {
+		return false
+	}
+	switch phase := l.runner.Phase(); l.state {
+	case localActive:
+		return g.Phase == state.PhaseGranted && (phase == resources.PhaseStarting || phase == resources.PhaseRunning)
+	case localStopping:
+		return phase == resources.PhaseStopping && l.drainPhase != drainWaiting
+	}
+	return l.state == localReleased
+}
+
+// scheduleVisit records when the group must next be visited unless an event concerns it. advanced tells whether the
+// current visit has changed the group, which may then be able to advance further.
+func (o *owner) scheduleVisit(l *localGroup, advanced bool) {
+	g := o.st.Group(l.name)
+	l.steady, l.recheckAt, l.runnerDue = o.isSteady(l, g), 0, l.runner.NextTick()
 	o.wakeAt(l.runnerDue)
-	if l.steady = o.isSteady(l, o.st.Group(l.name)); !l.steady {
+	if !l.steady && (advanced || !o.awaitsResultOrEntry(l, g)) {
 		return
 	}
 	l.recheckAt = o.now + steadyRecheckInterval

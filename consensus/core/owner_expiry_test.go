@@ -115,3 +115,30 @@ func TestLateGrantIsNoExtension(t *testing.T) {
 		t.Errorf("got expired = %t with a lease of age %v, want an expired address under the new lease", v.Local[0].Expired, v.Lease.Age)
 	}
 }
+
+// TestSkippedExtensionsOutlastTheDeadline checks that closely spaced renewals do not each extend the addresses of a running
+// group, whether or not the log shows it as started, and that no skipped extension lets a lifetime end before the deadline.
+func TestSkippedExtensionsOutlastTheDeadline(t *testing.T) {
+	const lifetime = 3 * secs
+	for _, phase := range []state.Phase{state.PhaseGranted, state.PhaseStarted} {
+		w := newTestCluster(t)
+		w.apply(manyGroups(1, 1))
+		o := w.cores["n2"].owner
+		l := o.byName["g000"]
+		o.st.Groups[0].Phase, l.steady = phase, phase == state.PhaseStarted
+		l.extendedRenewal, l.extendedAt, l.serving.lifetime = w.now, w.now, lifetime
+		for _, c := range []struct {
+			deadline, since time.Duration
+			want            bool
+		}{
+			{2 * secs, 10 * time.Millisecond, true},
+			{2 * secs, o.timing.Renew, false},
+			{lifetime, 10 * time.Millisecond, false},
+			{0, 10 * time.Millisecond, false},
+		} {
+			if o.deadline.enforced = c.deadline; o.maySkipExtension(l, w.now+c.since) != c.want {
+				t.Errorf("%s, deadline %v, %v after an extension: maySkipExtension() = %t", phase, c.deadline, c.since, !c.want)
+			}
+		}
+	}
+}

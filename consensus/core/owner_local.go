@@ -58,10 +58,8 @@ type localGroup struct {
 	// heldAt identifies the newest configuration that changed held and has been applied to this group.
 	heldAt    uint64
 	startedAt time.Duration // when the group was last started, restarted or reconfigured
-	// steady is true if the group needs no attention before recheckAt, unless an event concerns it. See
-	// dirtyGroups.
 	steady    bool
-	recheckAt time.Duration
+	recheckAt time.Duration // when the group must be visited even without an event; see scheduleVisit
 	runnerDue time.Duration // when the runner next has work to do, or -1
 	recorded  bool          // the newest Record lists the group
 	// extendedRenewal is the send time of the newest renewal whose grant was passed on to the group's

@@ -28,7 +28,8 @@ func (o *owner) beginPlannedStop(l *localGroup, why reason.Reason) {
 		o.beginStop(l, why)
 		return
 	}
-	l.stopReason, l.stopBeganAt, l.steady, l.drainPhase = why, o.now, false, drainWaiting
+	l.stopReason, l.stopBeganAt, l.drainPhase = why, o.now, drainWaiting
+	l.markChanged()
 }
 
 // stopIfDrained stops the resources of a group whose connection drain has ended. The drain also ends when a resource
@@ -51,7 +52,7 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 	}
 	l.stopReason = why
 	l.stopBeganAt = o.now
-	l.steady = false
+	l.markChanged()
 	if l.leftover {
 		l.runner.MarkUnknown(o.now)
 		l.leftover = false
@@ -68,6 +69,7 @@ func (o *owner) expediteStop(l *localGroup) {
 	}
 	if end := o.resetDeadline(l); end != l.expeditedTo {
 		l.expeditedTo = end
+		l.markChanged()
 		o.emitRuns(l, l.runner.ExpediteStop(o.now, end))
 	}
 }

@@ -65,20 +65,17 @@ func (r *reportQueue) markAllDue() {
 // their keys. It holds back the reports for which delayed returns true, because they must wait for another
 // report. Before a command is sent, refresh updates it, given the time since the reported event.
 func (r *reportQueue) step(delayed, settled func(state.Command) bool, refresh func(state.Command, time.Duration) state.Command) {
-	var keys []string
-	for k := range r.pending {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	for _, k := range keys {
-		rep := r.pending[k]
+	var due []string
+	for k, rep := range r.pending {
 		if settled(rep.cmd) {
 			delete(r.pending, k)
-			continue
+		} else if r.leader != "" && !delayed(rep.cmd) && (!rep.wasSent || r.elapsedOrWake(rep.sentAt, r.timing.Retry)) {
+			due = append(due, k)
 		}
-		if r.leader == "" || delayed(rep.cmd) || (rep.wasSent && !r.elapsedOrWake(rep.sentAt, r.timing.Retry)) {
-			continue
-		}
+	}
+	sort.Strings(due)
+	for _, k := range due {
+		rep := r.pending[k]
 		b, err := state.Encode(state.Entry{Cmd: refresh(rep.cmd, r.now-rep.eventAt)})
 		if err != nil {
 			delete(r.pending, k) // This cannot happen, because reports are built from parts of bounded size.

@@ -2,8 +2,10 @@ package core
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -385,5 +387,42 @@ func TestConstraintsPreventBulkMoves(t *testing.T) {
 		if got := w.cores["n1"].lead.needsNewPlan(Applied{Entry: state.Entry{Cmd: state.Started{}}}); got != (after != nil) {
 			t.Errorf("after: %v: needsNewPlan() = %t", after, got)
 		}
+	}
+}
+
+// TestReleasesNeedNoCompletePlan checks that the groups of a bulk move are granted as soon as they are released, and that
+// the leader does not plan for all groups to do so.
+func TestReleasesNeedNoCompletePlan(t *testing.T) {
+	w := newTestCluster(t)
+	w.apply(manyGroups(100, 1))
+	w.operationTime = 5 * secs
+	w.commit(state.NodeMode{Node: "n2", Standby: true, Operator: "op"})
+	w.advance(200 * time.Millisecond)
+	g, plans := w.s.Groups[0], w.count["plans"]
+	w.now += 10 * time.Millisecond // This exceeds the minimum time between two plans.
+	w.commit(state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch})
+	if granted := w.cores["n1"].lead.queue.isInFlight("grant/" + string(g.Name)); !granted || w.count["plans"] != plans {
+		t.Errorf("granted: %t, after %d complete plans; want true and 0", granted, w.count["plans"]-plans)
+	}
+}
+
+// TestMovingGroupsAreNotPolled checks that a step does not visit the groups that wait for an operation or a log entry.
+func TestMovingGroupsAreNotPolled(t *testing.T) {
+	w := newTestCluster(t)
+	w.apply(manyGroups(8, 1))
+	w.operationTime, w.commitTime = 200*time.Millisecond, 200*time.Millisecond
+	w.commit(state.NodeMode{Node: "n2", Standby: true, Operator: "op"})
+	skipped := map[string]bool{}
+	for range 100 {
+		w.advance(20 * time.Millisecond)
+		for n, c := range w.cores {
+			if l := c.owner.byName["g000"]; l != nil && !l.steady && !c.owner.needsVisit(l) {
+				skipped[fmt.Sprint(n, " ", l.runner.Phase())] = true
+			}
+		}
+	}
+	got, want := slices.Sorted(maps.Keys(skipped)), []string{"n2 stopped", "n2 stopping", "n3 running", "n3 starting"}
+	if g := w.s.Groups[0]; !slices.Equal(got, want) || g.Owner.Node != "n3" || g.Phase != state.PhaseStarted {
+		t.Errorf("the group is %s on %s and was skipped as %q, want started on n3 and %q", g.Phase, g.Owner.Node, got, want)
 	}
 }

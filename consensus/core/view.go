@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -24,7 +23,9 @@ func (c *Core) journalAppliedEntry(e Applied) {
 		return
 	}
 	j := Journal{Kind: n.Kind, Index: e.Index, Reason: n.Reason, Subject: n.Subject, Line: n.Line, Step: n.Step, Proposed: e.Entry.At}
-	j.Text = cmp.Or(n.Text, n.Reason.Text())
+	if j.Text = n.Text; j.Text == "" {
+		j.Text = n.Reason.Text()
+	}
 	if c.inc.Gen == 0 {
 		j.History, j.At = c.stage == lifeCatchUp && !c.lead.isReady(), e.Entry.At
 	}

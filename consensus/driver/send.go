@@ -23,7 +23,7 @@ type sendQueueKey struct {
 }
 
 // senders returns how many messages of the queue may be in flight at once. Urgent messages carry sequence numbers and can
-// overtake each other. If each waited for its predecessor, one lost packet would delay all later renewals of the lease.
+// overtake each other. If each waited for the reply to its predecessor, the delays of retransmissions would add up.
 func (k sendQueueKey) senders() int {
 	if k.urgent {
 		return 8

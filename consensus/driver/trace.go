@@ -16,7 +16,12 @@ func (d *Driver) trace(dir string, x any) {
 	if !d.opts.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
-	if batch, ok := x.(core.Batch); ok {
+	switch batch := x.(type) {
+	case core.AppliedBatch:
+		for _, ev := range batch {
+			d.trace(dir, ev)
+		}
+	case core.Batch:
 		for _, ev := range batch {
 			d.trace(dir, ev)
 		}

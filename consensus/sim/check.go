@@ -67,6 +67,8 @@ func (w *World) auditEvent(p *process, ev core.Event) {
 		for _, x := range e {
 			w.auditEvent(p, x)
 		}
+	case core.AppliedBatch:
+		w.recordAnnouncementAndGrants(p, e[0].State)
 	case core.Applied:
 		w.recordAnnouncementAndGrants(p, e.State)
 	case core.Restored:

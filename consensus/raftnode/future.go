@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"reflect"
+	"sync"
 
 	"github.com/hashicorp/raft"
 )
@@ -15,10 +16,26 @@ import (
 // waitFuture sets it by reflection. A test fails if a later version of the library removes the field.
 func (n *Node) waitFuture(f raft.Future) error {
 	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer && v.Elem().Kind() == reflect.Struct {
-		end := v.Elem().FieldByName("ShutdownCh")
-		if end.IsValid() && end.CanSet() && end.Type() == reflect.TypeOf(n.quit) {
+		if end := shutdownField(v.Elem()); end.CanSet() && end.Type() == reflect.TypeOf(n.quit) {
 			end.Set(reflect.ValueOf(n.quit))
 		}
 	}
 	return f.Error()
+}
+
+// shutdownFieldIndexes maps the type of a future to the index of its ShutdownCh, which is slow to find by name.
+var shutdownFieldIndexes sync.Map
+
+// shutdownField returns the ShutdownCh of a future, or the zero Value if it has none.
+func shutdownField(future reflect.Value) reflect.Value {
+	index, ok := shutdownFieldIndexes.Load(future.Type())
+	if !ok {
+		field, found := future.Type().FieldByName("ShutdownCh")
+		if !found {
+			return reflect.Value{}
+		}
+		index = field.Index
+		shutdownFieldIndexes.Store(future.Type(), index)
+	}
+	return future.FieldByIndex(index.([]int))
 }

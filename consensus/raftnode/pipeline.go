@@ -9,8 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// maxBatch is the maximum number of entries that Raft sends in one request.
-const maxBatch = 64
+// maxBatch is the maximum number of entries that Raft sends in one request, and applies at a time. It lets all groups
+// of a node take a step of their move with one write to each disk.
+const maxBatch = 256
 
 // pipeline wraps Raft's replication stream to one follower, for two purposes. First, it stops sending while the
 // leader is stalled, because followers treat requests on the stream as heartbeats. Second, it sends the

@@ -134,8 +134,10 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 		if !t.checkNotRolledBack(to) {
 			return errRolledBack
 		}
-		err = t.retryStaleConnections(func() error {
-			return t.NetworkTransport.AppendEntries(id, t.connectedAddress(target), req, resp)
+		err = appendInParts(req, resp, func(part *raft.AppendEntriesRequest) error {
+			return t.retryStaleConnections(func() error {
+				return t.NetworkTransport.AppendEntries(id, t.connectedAddress(target), part, resp)
+			})
 		})
 	}
 	if t.recordCallResult(to, err) {

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -48,6 +49,14 @@ type Event struct {
 	// Duplicate lists the IPv6 addresses that cannot be used because another machine has them
 	// (IFA_F_DADFAILED). The kernel does not retry them automatically.
 	Duplicate []netip.Prefix
+}
+
+// EqualExcept reports whether e and o differ in nothing but the given addresses.
+func (e Event) EqualExcept(o Event, ignored map[netip.Addr]bool) bool {
+	for _, list := range []*[]netip.Prefix{&e.Addrs, &e.Tentative, &e.Duplicate, &o.Addrs, &o.Tentative, &o.Duplicate} {
+		*list = slices.DeleteFunc(slices.Clone(*list), func(p netip.Prefix) bool { return ignored[p.Addr()] })
+	}
+	return e.equal(o)
 }
 
 func (e Event) equal(o Event) bool {
@@ -163,11 +172,11 @@ func (m *monitor) watch(ctx context.Context) error {
 	// until the library's goroutines have exited.
 	defer close(done)
 
-	h, err := netlink.NewHandleAt(m.ns, unix.NETLINK_ROUTE)
+	h, err := openReader(m.ns)
 	if err != nil {
-		return fmt.Errorf("cannot open a netlink socket: %w", err)
+		return err
 	}
-	defer h.Close()
+	defer h.close()
 	if err := m.readAll(h); err != nil {
 		return err
 	}
@@ -253,7 +262,7 @@ func (m *monitor) isRefresh(u netlink.AddrUpdate) bool {
 }
 
 // readAll reads every monitored interface, and calls OnEvent for those that have changed.
-func (m *monitor) readAll(h *netlink.Handle) error {
+func (m *monitor) readAll(h *reader) error {
 	for i, name := range m.opts.Interfaces {
 		e, index, err := readInterface(h, name)
 		if err != nil {
@@ -271,27 +280,47 @@ func (m *monitor) readAll(h *netlink.Handle) error {
 	return nil
 }
 
+// reader holds the sockets with which the state of interfaces is read.
+type reader struct {
+	links *netlink.Handle
+	addrs netif.AddrReader
+}
+
+func openReader(ns netns.NsHandle) (*reader, error) {
+	links, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, fmt.Errorf("cannot open a netlink socket: %w", err)
+	}
+	h := &reader{links: links}
+	if err := h.addrs.Open(ns, 0); err != nil {
+		h.close()
+		return nil, err
+	}
+	return h, nil
+}
+
+func (h *reader) close() {
+	h.links.Close()
+	h.addrs.Close()
+}
+
 // readInterface returns the state and index of an interface. An interface that disappears during the read
 // counts as absent. Other failures, such as a dump that the kernel marks as interrupted (NLM_F_DUMP_INTR), are
 // retried a few times.
-func readInterface(h *netlink.Handle, name string) (Event, int, error) {
+func readInterface(h *reader, name string) (Event, int, error) {
 	absent := Event{Interface: name}
 	var err error
 	for range 5 {
 		var link netlink.Link
-		link, err = h.LinkByName(name)
+		link, err = h.links.LinkByName(name)
 		if _, missing := errors.AsType[netlink.LinkNotFoundError](err); missing || errors.Is(err, unix.ENODEV) {
 			return absent, 0, nil
 		}
 		if err != nil {
 			continue
 		}
-		var addrs []netlink.Addr
-		addrs, err = h.AddrList(link, netlink.FAMILY_ALL)
-		if errors.Is(err, unix.ENODEV) {
-			return absent, 0, nil
-		}
-		if err != nil {
+		var addrs []netif.Addr
+		if addrs, err = h.addrs.List(); err != nil {
 			continue
 		}
 		e := newEvent(link.Attrs(), addrs)
@@ -301,20 +330,15 @@ func readInterface(h *netlink.Handle, name string) (Event, int, error) {
 	return absent, 0, fmt.Errorf("cannot read interface %s: %w", name, err)
 }
 
-func newEvent(a *netlink.LinkAttrs, addrs []netlink.Addr) Event {
+func newEvent(a *netlink.LinkAttrs, addrs []netif.Addr) Event {
 	e := Event{Interface: a.Name, Present: true, Up: a.Flags&net.FlagUp != 0}
 	oper := a.OperState == netlink.OperUp || a.OperState == netlink.OperUnknown
 	e.Carrier = e.Up && a.RawFlags&unix.IFF_LOWER_UP != 0 && oper
 	for _, x := range addrs {
-		if x.IPNet == nil {
+		if x.Index != a.Index {
 			continue
 		}
-		ip, ok := netip.AddrFromSlice(x.IP)
-		if !ok {
-			continue
-		}
-		ones, _ := x.Mask.Size()
-		p := netip.PrefixFrom(ip.Unmap(), ones)
+		p := netip.PrefixFrom(x.IP, x.Bits)
 		e.Addrs = append(e.Addrs, p)
 		switch {
 		case x.Flags&unix.IFA_F_DADFAILED != 0:
@@ -333,11 +357,11 @@ func newEvent(a *netlink.LinkAttrs, addrs []netlink.Addr) Event {
 // Event.CheckAddrUsable on it. Use it to explain why an assigned address cannot be bound. It returns nil if the
 // state cannot be read.
 func CheckAddrUsable(iface string, addr netip.Addr) error {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	h, err := openReader(netns.None())
 	if err != nil {
 		return nil
 	}
-	defer h.Close()
+	defer h.close()
 	e, _, err := readInterface(h, iface)
 	if err != nil {
 		return nil

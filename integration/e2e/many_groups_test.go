@@ -95,3 +95,34 @@ func (s *scenario) assertNoLeaseLost() {
 		}
 	}
 }
+
+// TestOneGroupDoesNotAnnounceOthers counts the gratuitous ARP frames of an address. Stopping and starting another group on
+// the same interface must cause none, whereas a change of the interface's own configuration must.
+func TestOneGroupDoesNotAnnounceOthers(t *testing.T) {
+	const quiet, framesPerBurst = "192.168.70.1", 6
+	newSerialCluster(t).runScenario("restarts", func(s *scenario) {
+		neighbor := s.otherMembers()[0]
+		s.runOn(neighbor, "nft", "table arp seen { chain in { type filter hook input priority 0; arp saddr ip "+quiet+" counter; }; }")
+		frames := func() (n int) {
+			_, counter, _ := strings.Cut(s.runOn(neighbor, "nft", "list table arp seen"), "packets ")
+			_, err := fmt.Sscan(counter, &n)
+			s.must(err)
+			return n
+		}
+		s.applyConfig(clusterFile(s.Nodes, "", "") + fmt.Sprintf(`  quiet: {nodes: [%[1]s], resources: [{ip: %[2]s/32, interface: eth0, refresh: 1h}]}
+  busy: {nodes: [%[1]s], resources: [{ip: 192.168.70.2/32, interface: eth0}]}
+`, s.owner, quiet))
+		s.awaitStatus("the first burst has been sent", func(cluster.Status) bool { return frames() >= framesPerBurst })
+		for range 3 {
+			for _, step := range [][2]string{{"stop", "stopped"}, {"start", "running"}} {
+				s.runPicket(s.owner, "group", step[0], "busy")
+				s.awaitStatus("the other group is "+step[1], func(st cluster.Status) bool { return st.Group("busy").State == step[1] })
+			}
+		}
+		if n := frames(); n != framesPerBurst {
+			s.Errorf("the neighbor received %d frames, want %d", n, framesPerBurst)
+		}
+		s.runOn(s.owner, "ip", "addr", "add", "192.168.71.1/24", "dev", "eth0")
+		s.awaitStatus("the address is announced again", func(cluster.Status) bool { return frames() >= 2*framesPerBurst })
+	})
+}

@@ -17,6 +17,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/netif"
 )
 
 // errNoLink indicates that no interface has the requested name.
@@ -48,6 +50,7 @@ type namespace struct {
 	// a dump that competes with a thousand starts might never complete.
 	changeMu sync.Mutex
 	writer   addrWriter
+	reader   netif.AddrReader
 
 	linksMu sync.Mutex
 	links   map[string]*sharedQuery[link]
@@ -125,7 +128,7 @@ func openNamespace() (*namespace, error) {
 		return nil, fmt.Errorf("cannot set the netlink timeout: %w", err)
 	}
 	s := &namespace{nl: h, handle: ns, key: key, refs: 1}
-	if err := errors.Join(s.writer.open(), s.changes.open()); err != nil {
+	if err := errors.Join(s.writer.open(), s.reader.Open(netns.None(), netlinkTimeout), s.changes.open()); err != nil {
 		return nil, errors.Join(err, s.closeHandles())
 	}
 	s.cache.read, s.cache.isExpensive = s.listAddrs, isLongList
@@ -149,6 +152,7 @@ func (s *namespace) unref() error {
 func (s *namespace) closeHandles() error {
 	s.nl.Close()
 	s.writer.close()
+	s.reader.Close()
 	s.changes.close()
 	return s.handle.Close()
 }
@@ -253,10 +257,10 @@ func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
 	defer pending.begin(time.Now())()
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
-	var list []netlink.Addr
+	var list []netif.Addr
 	var err error
 	for range maxDumpAttempts {
-		if list, err = s.nl.AddrList(nil, netlink.FAMILY_ALL); !errors.Is(err, netlink.ErrDumpInterrupted) {
+		if list, err = s.reader.List(); !errors.Is(err, netlink.ErrDumpInterrupted) {
 			break
 		}
 	}
@@ -265,13 +269,7 @@ func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
 	}
 	out := make(map[netip.Addr][]ifAddr, len(list))
 	for i, a := range list {
-		addr, ok := netip.AddrFromSlice(a.IP)
-		if !ok {
-			continue
-		}
-		addr = addr.Unmap()
-		bits, _ := a.Mask.Size()
-		out[addr] = append(out[addr], ifAddr{addr: addr, bits: bits, label: a.Label, flags: a.Flags, index: a.LinkIndex, position: i})
+		out[a.IP] = append(out[a.IP], ifAddr{addr: a.IP, bits: a.Bits, label: a.Label, flags: a.Flags, index: a.Index, position: i})
 	}
 	return out, nil
 }

@@ -130,6 +130,13 @@ type finding struct {
 	reported bool
 }
 
+// LatestNICEvent returns the recorded state of a NIC, or the zero Event if there is none.
+func (ls *Links) LatestNICEvent(iface string) linkmon.Event {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return ls.nics[iface]
+}
+
 // RecordNICEvent records the latest state of a NIC.
 func (ls *Links) RecordNICEvent(e linkmon.Event) {
 	ls.mu.Lock()

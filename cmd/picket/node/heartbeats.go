@@ -1,10 +1,12 @@
 package node
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
@@ -80,13 +82,30 @@ func (n *Node) handleOffPathHeartbeat(b heartbeat.Beat) {
 // handleLinkEvent passes a kernel event about a network interface to the components that depend on the
 // interface.
 func (n *Node) handleLinkEvent(e linkmon.Event) {
+	previous := n.links.LatestNICEvent(e.Interface)
 	n.links.RecordNICEvent(e)
 	n.driver.Post(core.Carrier{Interface: e.Interface, Up: e.Carrier})
 	n.links.ReportDuplicateAddress(e)
 	n.udp.NotifyInterfaceChanged(e.Interface)
 	n.mesh.RecheckNICs()
-	if e.Carrier {
-		n.resources.Announce(e.Interface)
-		n.fences.RecheckFailedDevices()
+	if !e.Carrier {
+		return
 	}
+	// The start or stop of one virtual IP is no reason to broadcast all the others.
+	if !e.EqualExcept(previous, configuredVirtualIPs(n.replica.State().Config)) {
+		n.resources.Announce(e.Interface)
+	}
+	n.fences.RecheckFailedDevices()
+}
+
+func configuredVirtualIPs(c state.Config) map[netip.Addr]bool {
+	out := map[netip.Addr]bool{}
+	for i := range c.Groups {
+		for j := range c.Groups[i].Resources {
+			if ip := c.Groups[i].Resources[j].IP; ip != nil {
+				out[ip.Prefix.Addr()] = true
+			}
+		}
+	}
+	return out
 }

@@ -2,16 +2,13 @@ package control
 
 import (
 	"hash/fnv"
-	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-// numberPattern matches the counts, durations and addresses in which two occurrences of one problem may differ.
-var numberPattern = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
 
 // causeHash computes Event.Cause. The value is meaningful only when it is compared with another.
 func causeHash(e Event) string {
@@ -29,7 +26,7 @@ func causeHash(e Event) string {
 		text = strings.ReplaceAll(e.Text, e.Group, "")
 	}
 	h := fnv.New64a()
-	h.Write([]byte(e.Kind + " " + e.Code + " " + numberPattern.ReplaceAllString(text, "")))
+	h.Write(appendWithoutNumbers(append(make([]byte, 0, 256), e.Kind+" "+e.Code+" "...), text))
 	return strconv.FormatUint(h.Sum64(), 36)
 }
 
@@ -51,4 +48,19 @@ func (e Event) EndsFailedAttempt() bool {
 // StartsAttempt reports whether e begins an attempt to start a group or to power off a node.
 func (e Event) StartsAttempt() bool {
 	return e.Step == string(state.StepPowerOff) || e.Step == string(state.StepGrant)
+}
+
+// appendWithoutNumbers appends text without the counts, durations and addresses in which two occurrences of one problem
+// may differ. A regular expression would take longer than all the rest of recording an event.
+func appendWithoutNumbers(b []byte, text string) []byte {
+	inWord, inNumber := false, false
+	for _, c := range text {
+		digit, lower := '0' <= c && c <= '9', 'a' <= c && c <= 'z'
+		inNumber = digit && !inWord || inNumber && (digit || lower || c == 'µ' || c == '.' || c == ':')
+		inWord = digit || lower || 'A' <= c && c <= 'Z' || c == '_'
+		if !inNumber {
+			b = utf8.AppendRune(b, c)
+		}
+	}
+	return b
 }

@@ -33,7 +33,7 @@ const (
 	// time away from managing them.
 	minWritePause    = 50 * time.Millisecond
 	writePauseFactor = 50
-	// A decision about more than manyGroups groups is written only after largeDecisionDelay, when the move that it
+	// A decision about more than manyGroups groups is written only at the age of largeDecisionDelay, when the move that it
 	// began no longer needs the processor.
 	manyGroups         = 32
 	largeDecisionDelay = time.Second
@@ -42,7 +42,7 @@ const (
 // queuedDecision is a decision that is waiting to be written, with the time at which it was queued.
 type queuedDecision struct {
 	core.Decision
-	unixMilli int64
+	queuedAt time.Time
 }
 
 // decisionLog saves the decisions that this node makes as the leader, together with their inputs, so that they
@@ -70,7 +70,7 @@ func newDecisionLog(stateDir string, node ids.Node, version string, log *slog.Lo
 // Offer queues a decision, or drops it if the queue is full. It never blocks.
 func (dl *decisionLog) Offer(d core.Decision) {
 	select {
-	case dl.queue <- queuedDecision{d, time.Now().UnixMilli()}:
+	case dl.queue <- queuedDecision{d, time.Now()}:
 	default:
 		dl.missed.Add(1)
 	}
@@ -88,7 +88,7 @@ func (dl *decisionLog) Run(ctx context.Context) error {
 		if len(d.State.Groups) > manyGroups {
 			select {
 			case <-ctx.Done():
-			case <-time.After(largeDecisionDelay):
+			case <-time.After(time.Until(d.queuedAt.Add(largeDecisionDelay))):
 			}
 		}
 		missed, began := int(dl.missed.Swap(0)), time.Now()
@@ -114,7 +114,7 @@ func (dl *decisionLog) Run(ctx context.Context) error {
 // file that a power failure has torn fails to decode and is reported as broken.
 func (dl *decisionLog) write(d queuedDecision, missed int) error {
 	in := plan.NewInput(d.State, d.Facts, d.Plan)
-	in.Version, in.Node, in.Term, in.At, in.Missed = dl.version, dl.node, d.Term, d.unixMilli, missed
+	in.Version, in.Node, in.Term, in.At, in.Missed = dl.version, dl.node, d.Term, d.queuedAt.UnixMilli(), missed
 	if !d.Refused.IsZero() {
 		in.Refused = d.Refused.Text()
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
@@ -30,7 +31,7 @@ func TestSavedDecisions(t *testing.T) {
 	dir := t.TempDir()
 	r := newDecisionLog(dir, "node3", "v1", slog.New(slog.DiscardHandler))
 	for i := range maxDecisionFiles + 5 {
-		if err := r.write(queuedDecision{newTestDecision(2), int64(i) * 1000}, i%2); err != nil {
+		if err := r.write(queuedDecision{newTestDecision(2), time.Unix(int64(i), 0)}, i%2); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -88,7 +89,7 @@ func TestSavedDecisionsSizeLimit(t *testing.T) {
 	d := newTestDecision(800)
 	most, size := 0, int64(0)
 	for range 30 {
-		if err := r.write(queuedDecision{d, 0}, 0); err != nil {
+		if err := r.write(queuedDecision{d, time.Unix(0, 0)}, 0); err != nil {
 			t.Fatal(err)
 		}
 		files, err := listDecisionFiles(r.dir)
@@ -131,4 +132,21 @@ func TestSavedDecisionsNeverBlock(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
+}
+
+// TestDelaysOfLargeDecisionsOverlap checks that a burst of large decisions is delayed once, and not once for each of them.
+func TestDelaysOfLargeDecisionsOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newDecisionLog(t.TempDir(), "node3", "v1", slog.New(slog.DiscardHandler))
+		for range 5 {
+			r.Offer(newTestDecision(manyGroups + 1))
+		}
+		go func() { _ = r.Run(t.Context()) }()
+		for _, want := range []int{0, 5} {
+			<-time.After(largeDecisionDelay * 3 / 4)
+			if files, err := listDecisionFiles(r.dir); err != nil || len(files) != want {
+				t.Fatalf("%d decisions are saved, want %d; error %v", len(files), want, err)
+			}
+		}
+	})
 }

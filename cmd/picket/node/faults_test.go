@@ -180,7 +180,7 @@ func TestStartWithoutRunRecord(t *testing.T) {
 		"no record":       func() { os.Remove(runRecordPath(owner.paths)) },
 		"a broken record": func() { _ = os.WriteFile(runRecordPath(owner.paths), []byte(`{"boot":`), 0o600) },
 		"another boot's": func() {
-			if err := writeRunRecord(runRecordPath(owner.paths), "99999999-9999-4999-8999-999999999999", nil); err != nil {
+			if err := new(runRecordWriter).write(runRecordPath(owner.paths), "99999999-9999-4999-8999-999999999999", nil); err != nil {
 				t.Error(err)
 			}
 		},

@@ -32,7 +32,7 @@ func FuzzRecords(f *testing.F) {
 		}
 		_ = readHeldVotes(path, "b", "k").Has(vote.Vote{Epoch: 1})
 		if entries, ok := readRunRecord(path, "b"); ok {
-			if err := writeRunRecord(path+".again", "b", entries); err != nil {
+			if err := new(runRecordWriter).write(path+".again", "b", entries); err != nil {
 				t.Fatal(err)
 			}
 		}

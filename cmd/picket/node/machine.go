@@ -219,7 +219,7 @@ func (m driverMachine) LinkChanged(l core.LinkChanged) {
 
 // Record stores which resources may be running during this boot. It implements driver.Machine.
 func (n *Node) Record(entries []core.RunEntry) error {
-	return writeRunRecord(runRecordPath(n.opt.Paths), n.host.Boot, entries)
+	return n.runRecord.write(runRecordPath(n.opt.Paths), n.host.Boot, entries)
 }
 
 // logFlushTimeout is how long a machine reset or a fatal exit waits for pending log lines to be written. It is

@@ -95,6 +95,7 @@ type Node struct {
 	savedTiming state.Timing // timing that was active when the previous process ended
 
 	events        *control.EventLog
+	runRecord     runRecordWriter
 	eventsFile    *status.EventsFile
 	decisions     *decisionLog
 	meters        *status.Meters

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 
 	"golang.org/x/sys/unix"
 
@@ -42,9 +43,46 @@ func readRunRecord(path string, boot ids.Boot) ([]core.RunEntry, bool) {
 	return r.Entries, true
 }
 
-// writeRunRecord atomically stores which resources may be running during the given boot.
-func writeRunRecord(path string, boot ids.Boot, entries []core.RunEntry) error {
-	b, err := json.Marshal(runRecord{Boot: boot, Entries: entries})
+// runRecordWriter writes the run record. It keeps the encoding of each entry, because a large move rewrites the record many
+// times and changes only some entries each time. The zero value is ready to use.
+type runRecordWriter struct {
+	encoded map[ids.Group]*encodedRunEntry
+	buffer  []byte
+}
+
+type encodedRunEntry struct {
+	entry core.RunEntry
+	json  []byte
+}
+
+// encode returns the JSON of a runRecord, which is valid until the next call.
+func (w *runRecordWriter) encode(boot ids.Boot, entries []core.RunEntry) ([]byte, error) {
+	empty, err := json.Marshal(runRecord{Boot: boot, Entries: []core.RunEntry{}})
+	if err != nil {
+		return nil, err
+	}
+	const end = "]}"
+	b, encoded := append(w.buffer[:0], bytes.TrimSuffix(empty, []byte(end))...), make(map[ids.Group]*encodedRunEntry, len(entries))
+	for i := range entries {
+		e := w.encoded[entries[i].Group]
+		if e == nil || !reflect.DeepEqual(&e.entry, &entries[i]) { // This is fast for resource lists that share their memory.
+			e = &encodedRunEntry{entry: entries[i]}
+			if e.json, err = json.Marshal(&e.entry); err != nil {
+				return nil, err
+			}
+		}
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b, encoded[e.entry.Group] = append(b, e.json...), e
+	}
+	w.buffer, w.encoded = append(b, end...), encoded
+	return w.buffer, nil
+}
+
+// write atomically stores which resources may be running during the given boot.
+func (w *runRecordWriter) write(path string, boot ids.Boot, entries []core.RunEntry) error {
+	b, err := w.encode(boot, entries)
 	if err != nil {
 		return fmt.Errorf("encode the record of running resources: %w", err)
 	}

@@ -113,12 +113,12 @@ func TestRunRecordOnFullDisk(t *testing.T) {
 	dir, toggleFull := mountSmallDisk(t)
 	path := filepath.Join(dir, "run.json")
 	old := []core.RunEntry{{Group: "web", Epoch: 7, Start: time.Second}}
-	if err := writeRunRecord(path, "boot", old); err != nil {
+	if err := new(runRecordWriter).write(path, "boot", old); err != nil {
 		t.Fatal(err)
 	}
 	toggleFull()
 	for _, size := range []int{100, 3, 0, 120, 1} {
-		if err := writeRunRecord(path, "boot", slices.Repeat(old, size)); err != nil {
+		if err := new(runRecordWriter).write(path, "boot", slices.Repeat(old, size)); err != nil {
 			t.Fatalf("writing %d entries on a full disk: %v", size, err)
 		}
 		if got, ok := readRunRecord(path, "boot"); !ok || len(got) != size {
@@ -130,7 +130,7 @@ func TestRunRecordOnFullDisk(t *testing.T) {
 		}
 	}
 	many := make([]core.RunEntry, 2000)
-	err := writeRunRecord(path, "boot", many)
+	err := new(runRecordWriter).write(path, "boot", many)
 	if err == nil || !strings.Contains(err.Error(), path[:len(path)-len("run.json")]) ||
 		!strings.Contains(err.Error(), "is full: free up space") {
 		t.Errorf("got %v", err)
@@ -138,7 +138,7 @@ func TestRunRecordOnFullDisk(t *testing.T) {
 	if got, ok := readRunRecord(path, "boot"); !ok || len(got) != 1 || got[0].Epoch != 7 {
 		t.Errorf("the run record lost its previous contents: got %v, %t", got, ok)
 	}
-	if err := writeRunRecord(path, "boot", nil); err != nil {
+	if err := new(runRecordWriter).write(path, "boot", nil); err != nil {
 		t.Errorf("writing after a failed write: %v", err)
 	}
 	if got, ok := readRunRecord(path, "boot"); !ok || len(got) != 0 {

@@ -20,6 +20,7 @@ import (
 const (
 	maxEventsFileSize = 2 << 20 // bytes, for each of the two files
 	maxEventLineSize  = 64 << 10
+	typicalEventSize  = 512
 	// eventBatchInterval is the minimum time between two writes.
 	eventBatchInterval = 50 * time.Millisecond
 	// touchInterval is how often the modification time of the current file is updated. The next daemon uses
@@ -92,7 +93,7 @@ func (c *EventsFile) Run(ctx context.Context, events <-chan *control.Event) erro
 		case <-touch.C:
 			c.touch()
 		case e := <-events:
-			c.writeAndLogFailure(append([]control.Event{*e}, drainEvents(events)...)...)
+			c.writeAndLogFailure(drainEvents(events, e)...)
 		case <-ctx.Done():
 			c.writeAndLogFailure(drainEvents(events)...)
 			return nil
@@ -104,12 +105,12 @@ func (c *EventsFile) Run(ctx context.Context, events <-chan *control.Event) erro
 	}
 }
 
-// drainEvents returns the events that are queued in the channel, without blocking.
-func drainEvents(events <-chan *control.Event) (out []control.Event) {
+// drainEvents appends the events that are queued in the channel to out, without blocking.
+func drainEvents(events <-chan *control.Event, out ...*control.Event) []*control.Event {
 	for {
 		select {
 		case e := <-events:
-			out = append(out, *e)
+			out = append(out, e)
 		default:
 			return out
 		}
@@ -117,7 +118,7 @@ func drainEvents(events <-chan *control.Event) (out []control.Event) {
 }
 
 // writeAndLogFailure writes events and logs the first of a series of failures.
-func (c *EventsFile) writeAndLogFailure(list ...control.Event) {
+func (c *EventsFile) writeAndLogFailure(list ...*control.Event) {
 	if len(list) == 0 {
 		return
 	}
@@ -140,19 +141,20 @@ func (c *EventsFile) touch() {
 
 // write appends events to the current file, in writes of at most maxEventLineSize bytes. It skips events that
 // do not fit in one line.
-func (c *EventsFile) write(list []control.Event) error {
+func (c *EventsFile) write(list []*control.Event) error {
 	var errs []error
-	var lines []byte
+	var line bytes.Buffer
+	encoder, lines := json.NewEncoder(&line), make([]byte, 0, min(maxEventLineSize, len(list)*typicalEventSize))
 	for _, e := range list {
-		line, err := json.Marshal(e)
-		if err != nil || len(line) >= maxEventLineSize {
+		line.Reset()
+		if err := encoder.Encode(e); err != nil || line.Len() > maxEventLineSize {
 			errs = append(errs, err)
 			continue
 		}
-		if len(lines)+len(line) >= maxEventLineSize {
+		if len(lines)+line.Len() > maxEventLineSize {
 			errs, lines = append(errs, c.appendLines(lines)), lines[:0]
 		}
-		lines = append(append(lines, line...), '\n')
+		lines = append(lines, line.Bytes()...)
 	}
 	return errors.Join(append(errs, c.appendLines(lines))...)
 }

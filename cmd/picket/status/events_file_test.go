@@ -50,7 +50,7 @@ func TestEventsFileSurvivesRestart(t *testing.T) {
 	if strings.Join(got, "; ") != "from the log; web runs on node1" || c.Known != 7 {
 		t.Errorf("loaded events %q up to entry %d, want the two complete events up to entry 7", got, c.Known)
 	}
-	c.writeAndLogFailure(control.Event{Time: time.UnixMilli(3000), Text: "after the tear"})
+	c.writeAndLogFailure(&control.Event{Time: time.UnixMilli(3000), Text: "after the tear"})
 	if got, _ = loadEventsFile(t, dir); len(got) != 3 {
 		t.Errorf("loaded events %q after appending to a torn file, want 3 events", got)
 	}
@@ -62,9 +62,9 @@ func TestEventsFileIsBounded(t *testing.T) {
 	_, c := loadEventsFile(t, dir)
 	long := strings.Repeat("x", maxEventLineSize/2)
 	for i := range 5 * maxEventsFileSize / len(long) {
-		c.writeAndLogFailure(control.Event{Time: time.UnixMilli(int64(i + 1)), Index: uint64(i + 1), Text: long})
+		c.writeAndLogFailure(&control.Event{Time: time.UnixMilli(int64(i + 1)), Index: uint64(i + 1), Text: long})
 	}
-	c.writeAndLogFailure(control.Event{Time: time.UnixMilli(1), Text: "last"})
+	c.writeAndLogFailure(&control.Event{Time: time.UnixMilli(1), Text: "last"})
 	list, err := os.ReadDir(dir)
 	if err != nil || len(list) != 2 {
 		t.Fatalf("%v %v", list, err)
@@ -87,7 +87,7 @@ func TestEventsFileDowntime(t *testing.T) {
 	if c.DaemonDowntime() != 0 {
 		t.Errorf("Downtime at the first start = %s, want 0", c.DaemonDowntime())
 	}
-	c.writeAndLogFailure(control.Event{Time: time.UnixMilli(1000), Text: "web runs on node1"})
+	c.writeAndLogFailure(&control.Event{Time: time.UnixMilli(1000), Text: "web runs on node1"})
 	for ago, least := range map[time.Duration]time.Duration{2 * time.Hour: 2 * time.Hour, -time.Hour: 0} {
 		at := time.Now().Add(-ago)
 		if err := os.Chtimes(filepath.Join(dir, config.EventsFile), at, at); err != nil {
@@ -108,14 +108,14 @@ func TestDowntimeSpansFailedBoot(t *testing.T) {
 	for joined, want := range map[bool]time.Duration{false: 2 * time.Hour, true: 0} {
 		dir, event := t.TempDir(), control.Event{Time: time.Now(), Text: "starting"}
 		_, c := loadEventsFile(t, dir)
-		c.writeAndLogFailure(event)
+		c.writeAndLogFailure(&event)
 		failedAt := time.Now().Add(-150 * time.Minute)
 		if err := os.Chtimes(filepath.Join(dir, config.EventsFile), failedAt, failedAt); err != nil {
 			t.Fatal(err)
 		}
 		_, c = loadEventsFile(t, dir)
 		c.Node = bootAnnounced(joined)
-		c.writeAndLogFailure(event)
+		c.writeAndLogFailure(&event)
 		if _, c = loadEventsFile(t, dir); c.DaemonDowntime().Truncate(time.Hour) != want {
 			t.Errorf("joined %v: the downtime is %s, want about %s", joined, c.DaemonDowntime(), want)
 		}

@@ -57,14 +57,7 @@ func MakeDaemonsRealtime() error { return setRealtimePriority("picket daemon", 1
 
 // MakePeerRealtime gives another product's daemon the scheduling that picket's daemons have.
 // program is a part of its command line.
-func MakePeerRealtime(program string) error {
-	for _, pid := range findDescendants(program) {
-		if err := setThreadPriorities(threads(pid), 1); err != nil {
-			return fmt.Errorf("make %s realtime (needs root): %w", program, err)
-		}
-	}
-	return nil
-}
+func MakePeerRealtime(program string) error { return setRealtimePriority(program, 1) }
 
 // PrioritizeOverDaemons gives the processes whose command line contains program a higher real-time priority
 // than the daemons. It is meant for a client that would have its own machine in production, and that could
@@ -74,7 +67,7 @@ func PrioritizeOverDaemons(program string) error { return setRealtimePriority(pr
 func setRealtimePriority(program string, priority uint32) error {
 	for range 3 { // repeat, in case a thread created another before its own policy was changed
 		for _, pid := range findDescendants(program) {
-			if err := setThreadPriorities(goroutineThreads(pid), priority); err != nil {
+			if err := setThreadPriorities(threads(pid), priority); err != nil {
 				return fmt.Errorf("make %s realtime (needs root): %w", program, err)
 			}
 		}
@@ -96,7 +89,7 @@ func setThreadPriorities(tids []int, priority uint32) error {
 // scheduling.
 func CountRealtimeThreads() (all, realtime int) {
 	for _, pid := range DaemonPIDs() {
-		for _, tid := range goroutineThreads(pid) {
+		for _, tid := range threads(pid) {
 			if a, err := unix.SchedGetAttr(tid, 0); err == nil {
 				all++
 				if a.Policy == unix.SCHED_RR {
@@ -108,17 +101,7 @@ func CountRealtimeThreads() (all, realtime int) {
 	return all, realtime
 }
 
-// goroutineThreads returns the threads of a Go process that run goroutines. These are all except the second,
-// which is the runtime's monitor thread (sysmon).
-func goroutineThreads(pid int) []int {
-	all := threads(pid)
-	if len(all) < 2 {
-		return all
-	}
-	return slices.Delete(all, 1, 2)
-}
-
-// threads returns the threads of a process in the order of their creation.
+// threads returns the threads of a process.
 func threads(pid int) []int {
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 // These are the names of the parts that the benchmarks with many addresses report.
 const (
 	partAllAnswer      = "command or fault -> every address answers"
+	partAllRunning     = "command or fault -> every group is reported as running"
 	partMedianSilence  = "silence of one address, median"
 	partLongestSilence = "silence of one address, longest"
 )
@@ -80,7 +81,7 @@ func BenchmarkAddresses(b *testing.B) {
 	picket := picketForAddresses(b)
 	for _, s := range addressLayouts {
 		if opt.shape == "" || opt.shape == s.String() {
-			runOnce(b, s.String(), func(b *testing.B) { s.measure(b, picket) })
+			measureLayouts(b, picket, addressLayout.String, s)
 		}
 	}
 	b.ReportMetric(0, "ns/op")
@@ -101,7 +102,31 @@ func picketForAddresses(b *testing.B) string {
 	return buildPicket(b)
 }
 
-func (s addressLayout) measure(b *testing.B, picket string) {
+// roundsPerCluster is the number of rounds after which measureLayouts turns to the next layout.
+const roundsPerCluster = 5
+
+// measureLayouts measures the layouts in turns, so that a change in the machine's speed affects them alike, and prints
+// the results. name returns the name of a layout's sub-benchmark.
+func measureLayouts(b *testing.B, picket string, name func(addressLayout) string, layouts ...addressLayout) {
+	parts := []string{partAllAnswer, partAllRunning, partMedianSilence, partLongestSilence}
+	var moves, crashes []*series
+	for _, s := range layouts {
+		moves, crashes = append(moves, newSeries("move-"+s.String(), parts...)), append(crashes, newSeries("takeover-"+s.String(), parts...))
+	}
+	for left := opt.addressRuns; left > 0; left -= roundsPerCluster {
+		for i, s := range layouts {
+			runOnce(b, name(s), func(b *testing.B) { s.measure(b, picket, min(left, roundsPerCluster), moves[i], crashes[i]) })
+		}
+	}
+	for i := range layouts {
+		if len(crashes[i].values(partAllAnswer, nil)) > 0 { // The pattern of -bench may have excluded the layout.
+			printLine("%s%s", moves[i].report(b), crashes[i].report(b))
+		}
+	}
+}
+
+// measure forms a cluster and adds the given number of switchovers and failovers to the series.
+func (s addressLayout) measure(b *testing.B, picket string, rounds int, moves, crashes *series) {
 	ctx := b.Context()
 	nodes := []string{"node1", "node2", "node3"}
 	bc := newUnprobedCluster(b, cluster.Options{File: s.baseClusterFile(nodes), Lab: netlab.Options{Picket: picket, Nodes: nodes, EchoEvery: observerInterval, Privileged: s.expiry}})
@@ -112,19 +137,8 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 	if err := bc.applyServiceTuning(ctx, s.clusterFile(nodes)); err != nil {
 		b.Fatal(err)
 	}
-	moves, crashes := newSeries(
-		"move-"+s.String(),
-		partAllAnswer,
-		partMedianSilence,
-		partLongestSilence,
-	), newSeries(
-		"takeover-"+s.String(),
-		partAllAnswer,
-		partMedianSilence,
-		partLongestSilence,
-	)
 	from, to := nodes[0], nodes[1]
-	for range opt.addressRuns { // Each round is a switchover by standby, followed by a failover back.
+	for range rounds { // Each round is a switchover by standby, followed by a failover back.
 		note := "standby " + from
 		err := bc.measureSweep(b, moves, sweep, note, func() error {
 			_, err := bc.PicketChecked(ctx, to, "node", "standby", from)
@@ -144,8 +158,6 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 			b.Fatal(err)
 		}
 	}
-	printLine("%s%s", moves.report(b), crashes.report(b))
-	opt.medians["move-"+s.String()] = median(moves.values(partAllAnswer, nil))
 }
 
 // endStandby brings node back online by running a command on the node via. It retries if the reply is lost,
@@ -183,7 +195,7 @@ func (bc *benchCluster) measureSweep(b *testing.B, s *series, sweep *sweepReader
 	if err := errors.Join(harness.MakeDaemonsRealtime(), harness.PrioritizeOverDaemons("bench-sweep")); err != nil {
 		return err
 	}
-	used, from := readCPUTimes(), check.Now()
+	used, from, began := readCPUTimes(), check.Now(), time.Now()
 	if err := trigger(); err != nil {
 		return err
 	}
@@ -192,8 +204,31 @@ func (bc *benchCluster) measureSweep(b *testing.B, s *series, sweep *sweepReader
 	}
 	note += "; " + readCPUTimes().describeSince(used)
 	all, typical, longest := sweep.takeResult(from)
-	s.add(b, map[string]float64{partAllAnswer: all, partMedianSilence: typical, partLongestSilence: longest}, note, busy)
+	running, err := bc.awaitLastStart(ctx)
+	if err != nil {
+		return fmt.Errorf("not every group is running again: %w", err)
+	}
+	s.add(b, map[string]float64{partAllAnswer: all, partAllRunning: harness.Milliseconds(running.Sub(began)),
+		partMedianSilence: typical, partLongestSilence: longest}, note, busy)
 	return nil
+}
+
+// awaitLastStart waits until all groups are running, and returns when the leader proposed the last of their Started entries.
+// The status and the health endpoint depend on those entries.
+func (bc *benchCluster) awaitLastStart(ctx context.Context) (last time.Time, err error) {
+	err = pollUntil(ctx, time.Minute, func() (bool, error) {
+		st, err := bc.Status(ctx)
+		for _, g := range st.Groups {
+			if g.State != "running" {
+				return false, nil
+			}
+			if g.Since.After(last) {
+				last = g.Since
+			}
+		}
+		return true, err
+	})
+	return last, err
 }
 
 // addressProfileDuration is how long -address-profile profiles each daemon, starting just before a switchover

@@ -64,11 +64,17 @@ type comparedLab struct {
 func (c *comparedCase) measure(b *testing.B, dir string) (err error) {
 	ctx := b.Context()
 	l := &comparedLab{manager: c.manager, result: &c.Result, arp: fileTail{path: filepath.Join(dir, "records", "arp.jsonl")}}
+	bootLock.RLock()
 	l.Cluster, err = c.manager.start(ctx, netlab.Options{
 		Dir: dir, Nodes: []string{"node1", "node2", "node3"}, EchoEvery: check.DefaultARPInterval, BootDelay: time.Millisecond,
 	})
+	bootLock.RUnlock()
 	if l.Cluster != nil {
-		defer func() { err = errors.Join(err, l.Lab.Close()) }()
+		defer func() {
+			bootLock.RLock()
+			defer bootLock.RUnlock()
+			err = errors.Join(err, l.Lab.Close())
+		}()
 	}
 	if err != nil {
 		return err

@@ -25,9 +25,7 @@ func BenchmarkScale(b *testing.B) {
 	}
 	for _, proof := range []string{"fencing", "expiry"} {
 		few, many := addressLayout{1000, 20, proof == "expiry"}, addressLayout{1000, 250, proof == "expiry"}
-		for _, s := range []addressLayout{few, many} {
-			runOnce(b, fmt.Sprint(proof, "-", s.groups), func(b *testing.B) { s.measure(b, picket) })
-		}
+		measureLayouts(b, picket, func(s addressLayout) string { return fmt.Sprint(proof, "-", s.groups) }, few, many)
 		compare("switchover with "+proof+", 250 / 20 groups", opt.medians["move-"+many.String()], opt.medians["move-"+few.String()], "ms")
 		compare("failover with "+proof+", 250 / 20 groups", opt.medians["takeover-"+many.String()], opt.medians["takeover-"+few.String()], "ms")
 	}
@@ -159,6 +157,9 @@ func (bc *benchCluster) startIdleMeter(b *testing.B) func() idleCost {
 			} else if owned[n] > most {
 				cost.owner, most = cpu, owned[n]
 			}
+		}
+		if cost.leader == 0 || cost.owner == 0 {
+			b.Fatalf("no processor time was measured for the leader, or for a follower that owns a group: %+v", cost)
 		}
 		return cost
 	}

@@ -161,6 +161,9 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 	if err := errors.Join(err, watchErr, harness.Sleep(ctx, 2*time.Second)); err != nil {
 		return err
 	}
+	if len(margins) > 0 && len(margins) != len(c.Nodes) { // On a kernel without support, the report says that none was armed.
+		return fmt.Errorf("only %d of %d nodes armed an address deadline", len(margins), len(c.Nodes))
+	}
 	for addr, left := range margins {
 		if addr == expiringAddress(c.NodeIndex(before.Leader)) {
 			r.LeaderMargins = append(r.LeaderMargins, left)

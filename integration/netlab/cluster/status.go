@@ -92,10 +92,11 @@ type (
 	}
 	// Group is a resource group in a Status.
 	Group struct {
-		Name   string `json:"name"`
-		State  string `json:"state"`
-		Owner  string `json:"owner"`
-		Epoch  uint64 `json:"epoch"`
+		Name   string    `json:"name"`
+		State  string    `json:"state"`
+		Owner  string    `json:"owner"`
+		Epoch  uint64    `json:"epoch"`
+		Since  time.Time `json:"since"`
 		Reason struct {
 			Code   string `json:"code"`
 			Text   string `json:"text"`

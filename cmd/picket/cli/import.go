@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -60,9 +61,13 @@ func (r *runner) printImportVerdict(res convert.Result, file string) error {
 }
 
 // printImportError prints an importer's error, which lists the locations that it could not parse, and returns
-// the exit code for invalid usage.
+// the exit code for invalid usage. Input that is only too costly to convert counts as an incomplete import.
 func (r *runner) printImportError(err error) error {
 	fmt.Fprintln(r.stderr, sanitize(err.Error()))
+	var errs convert.Errors
+	if errors.As(err, &errs) && errs.IsTooCostly() {
+		return exitCode(control.ExitDegraded)
+	}
 	return exitCode(control.ExitUsage)
 }
 

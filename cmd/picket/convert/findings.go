@@ -80,6 +80,9 @@ func (e Errors) Error() string {
 	return strings.Join(lines, "\n")
 }
 
+// IsTooCostly reports whether the input was refused only because of the cost of converting it.
+func (e Errors) IsTooCostly() bool { return len(e) == 1 && e[0].Grade == Lost }
+
 // Log collects the findings and errors of an import. Its methods translate the line numbers of a [Text] into
 // those of the user's file. The zero value is ready to use.
 type Log struct {
@@ -99,17 +102,29 @@ func (l *Log) Fail(file string, line int, fix, format string, args ...any) {
 	}
 }
 
-// FailOversized records that the input exceeds a limit of docs/reference/limits.md. The first such error replaces
-// all others, and the caller should stop reading.
+// FailOversized records that the input exceeds a limit for which docs/reference/limits.md lists exit code 2. The first
+// such error replaces all others, and the caller should stop reading.
 func (l *Log) FailOversized(file string, line int, fix, format string, args ...any) {
-	if !l.isOversized {
-		l.errs = nil
+	if !l.isOversized || l.errs.IsTooCostly() {
+		l.errs, l.isOversized = nil, false
 		l.Fail(file, line, fix+" (docs/reference/limits.md)", format, args...)
 		l.isOversized = true
 	}
 }
 
-// IsOversized reports whether [Log.FailOversized] has been called.
+// FailTooCostly is like [Log.FailOversized] for a limit with exit code 1, which only bounds the cost of an import.
+// Input that is already known to be invalid keeps exit code 2.
+func (l *Log) FailTooCostly(file string, line int, fix, format string, args ...any) {
+	if l.isOversized {
+		return
+	}
+	isValid := !l.Failed()
+	if l.FailOversized(file, line, fix, format, args...); isValid {
+		l.errs[0].Grade = Lost
+	}
+}
+
+// IsOversized reports whether [Log.FailOversized] or [Log.FailTooCostly] has been called.
 func (l *Log) IsOversized() bool { return l.isOversized }
 
 // SplitClusterRemedy is the advice for a configuration that is larger than one picket cluster can be.

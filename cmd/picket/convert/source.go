@@ -31,7 +31,7 @@ func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
 	s, err := plaintext.Decode(data)
 	delete(l.sourceLines, file)
 	if line := findExcessLine(s); line > 0 {
-		l.FailOversized(file, line, "import only the configuration", "the input has more than %d lines", maxLines)
+		l.FailTooCostly(file, line, "import only the configuration", "the input has more than %d lines", maxLines)
 		return Text{}, false
 	}
 	var bad *plaintext.Error

@@ -105,7 +105,7 @@ func (im *importer) parseHAConfig() {
 		code := withoutComment(raw)
 		fields := strings.Fields(code)
 		if wordCount += len(fields) + strings.Count(code, ","); wordCount > maxConfigWords {
-			im.FailOversized("ha.cf", i+1, "remove the directives that are not needed", "the file has more than %d directives and values", maxConfigWords)
+			im.FailTooCostly("ha.cf", i+1, "remove the directives that are not needed", "the file has more than %d directives and values", maxConfigWords)
 		}
 		if im.IsOversized() {
 			return

@@ -41,8 +41,8 @@ func (im *importer) parseHAResources() {
 	if !ok {
 		return
 	}
-	all, listed := file.Lines, 0
-	for i := 0; i < len(all) && !im.IsOversized(); i++ {
+	all, listed, unparsed := file.Lines, 0, 0
+	for i := 0; i < len(all); i++ {
 		first := i + 1
 		var text strings.Builder
 		for ; i < len(all); i++ {
@@ -62,13 +62,17 @@ func (im *importer) parseHAResources() {
 		if len(words) == 0 {
 			continue
 		}
-		if len(im.groups) >= maxGroups {
+		if len(im.groups)+unparsed >= maxGroups {
 			im.FailOversized("haresources", first, convert.SplitClusterRemedy, "the file has more than %d resource lines", maxGroups)
 			return
 		}
+		if im.IsOversized() { // Keep counting, because too many lines have another exit code.
+			unparsed++
+			continue
+		}
 		im.parseResourceLine(first, words)
 		if listed += max(len(words)-1, 1); listed > maxListedResources {
-			im.FailOversized("haresources", first, convert.SplitClusterRemedy, "the file lists more than %d resources", maxListedResources)
+			im.FailTooCostly("haresources", first, convert.SplitClusterRemedy, "the file lists more than %d resources", maxListedResources)
 		}
 	}
 	if len(im.groups) == 0 && !im.Failed() {

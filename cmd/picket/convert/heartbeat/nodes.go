@@ -23,11 +23,10 @@ func (im *importer) addNode(line int, host string) {
 			"%s is not a valid host name", printable(host))
 		return
 	}
-	n := im.findNode(host)
-	if n == nil && len(im.cf.nodes) == maxNodes {
-		im.FailOversized("ha.cf", line, convert.SplitClusterRemedy, "the configuration has more than the %d nodes that picket supports", maxNodes)
-		return
+	if len(im.cf.nodes) > maxNodes {
+		return // nameNodes reports the excess, unless Pacemaker manages the cluster.
 	}
+	n := im.findNode(host)
 	if n == nil {
 		im.cf.nodes = append(im.cf.nodes, node{host: host, line: line})
 		return
@@ -59,10 +58,15 @@ func (im *importer) findNode(host string) *node {
 	return found
 }
 
-// nameNodes checks that there are nodes and assigns each node its name in picket.
+// nameNodes checks the number of nodes and assigns each node its name in picket.
 func (im *importer) nameNodes() {
 	if len(im.cf.nodes) == 0 && !im.Failed() {
 		im.Fail("ha.cf", 0, "add a 'node' line for each node", "the file does not define any nodes")
+	}
+	if len(im.cf.nodes) > maxNodes {
+		im.FailOversized("ha.cf", im.cf.nodes[maxNodes].line, convert.SplitClusterRemedy,
+			"the configuration has more than the %d nodes that picket supports", maxNodes)
+		return
 	}
 	var hosts []string
 	for _, n := range im.cf.nodes {

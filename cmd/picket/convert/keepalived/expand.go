@@ -17,7 +17,9 @@ type expander struct {
 	nodeID       string // ID that '@ID' conditions are compared with
 	include      func(at position, pattern string) iter.Seq[configFile]
 	defs         map[string]definition
-	mentionedIDs []string // all IDs that appear in conditions
+	mentionedIDs []string        // all IDs that appear in conditions
+	isMentioned  map[string]bool // mentionedIDs in lower case
+	isStopped    bool            // a limit has ended the expansion
 	lineCount    int
 	byteCount    int
 	log          *convert.Log // receives the error for an exceeded limit
@@ -69,7 +71,8 @@ func (r *expander) applyNodeConditions(s string) (string, bool) {
 			return "", false
 		}
 		id, not := strings.CutPrefix(s[1:i], "^")
-		if !not && len(r.mentionedIDs) <= maxNodeIDs && !containsFold(r.mentionedIDs, id) && id != "" {
+		if key := strings.ToLower(id); !not && !r.isMentioned[key] && id != "" {
+			r.isMentioned[key] = true
 			r.mentionedIDs = append(r.mentionedIDs, id)
 		}
 		if strings.EqualFold(id, r.nodeID) == not {
@@ -126,8 +129,10 @@ func (r *expander) expandLine(at position, s string, rest []string, depth int) {
 func (r *expander) includeOrAddLine(at position, s string, depth int) {
 	word, pattern, _ := strings.Cut(strings.ReplaceAll(s, "\t", " "), " ")
 	if !isInclude(word) || pattern == "" {
-		r.tree.addLine(at, s)
-		r.checkTree(at)
+		if !r.log.IsOversized() { // Otherwise lines are only counted, because too many have another exit code.
+			r.tree.addLine(at, s)
+			r.checkTree(at)
+		}
 		return
 	}
 	for f := range r.include(at, strings.Trim(pattern, `" `)) {
@@ -207,7 +212,7 @@ func (r *expander) expandRepetition(at position, s string, depth int) {
 			}
 			r.defs[n] = definition{v}
 		}
-		if r.expandLine(at, rest, nil, depth+1); r.log.IsOversized() {
+		if r.expandLine(at, rest, nil, depth+1); r.isStopped {
 			return
 		}
 	}

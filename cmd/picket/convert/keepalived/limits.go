@@ -14,25 +14,31 @@ const (
 	maxLineLength = 16 << 10
 	maxDepth      = 24 // nesting of definitions, sequences and included files
 	maxBlockDepth = 1024
-	maxNodeIDs    = 256 // different names in '@ID' conditions
+	maxPeers      = 256 // nodes that are inferred from unicast_peer
 	// maxObjects applies to each kind of object that the importer compares pairwise. It is well above the number of
 	// resources in a cluster, because duplicates and unused objects do not become resources.
 	maxObjects = 4096
 )
 
-// within reports whether n is at most limit and no other limit has been exceeded. It records an error in which what
-// has a verb for limit.
+const expansionRemedy = "remove any recursive definitions and includes, or import a smaller file"
+
+// within reports whether n is at most limit and expansion may continue. It records an error in which what has a verb
+// for limit.
 func (r *expander) within(n, limit int, at position, what string) bool {
-	if n > limit {
-		r.log.FailOversized(at.file, at.line, "remove any recursive definitions and includes, or import a smaller file", what, limit)
+	if n > limit && !r.isStopped {
+		r.log.FailOversized(at.file, at.line, expansionRemedy, what, limit)
+		r.isStopped = true
 	}
-	return !r.log.IsOversized()
+	return !r.isStopped
 }
 
 // countBytes adds n bytes to the text that has been expanded, and reports whether expansion may continue.
 func (r *expander) countBytes(at position, n int) bool {
-	r.byteCount += n
-	return r.within(r.byteCount, maxBytes, at, "the configuration expands to more than %d bytes")
+	if r.byteCount += n; r.byteCount > maxBytes {
+		r.log.FailTooCostly(at.file, at.line, expansionRemedy, "the configuration expands to more than %d bytes", maxBytes)
+		r.isStopped = true
+	}
+	return !r.isStopped
 }
 
 // countLine counts a line at the given depth of expansion, and reports whether expansion may continue.
@@ -41,33 +47,38 @@ func (r *expander) countLine(at position, s string, depth int) bool {
 	return r.within(r.lineCount, maxLines, at, "the configuration expands to more than %d lines") &&
 		r.within(depth, maxDepth, at, "definitions, sequences and included files are nested more than %d deep") &&
 		r.within(len(s), maxLineLength, at, "the line expands to more than %d bytes") &&
-		r.within(len(r.mentionedIDs), maxNodeIDs, at, "the '@' conditions name more than %d nodes") && r.countBytes(at, len(s))
+		r.countBytes(at, len(s))
 }
 
 // checkTree checks the size of the tree after a line was added to it.
 func (r *expander) checkTree(at position) {
-	r.within(r.wordCount, maxWords, at, "the configuration expands to more than %d words")
+	if r.wordCount > maxWords {
+		r.log.FailTooCostly(at.file, at.line, expansionRemedy, "the configuration expands to more than %d words", maxWords)
+	}
 	if len(r.stack) > maxBlockDepth {
-		r.log.FailOversized(at.file, at.line, "add the missing '}'", "blocks are nested more than %d deep", maxBlockDepth)
+		r.log.FailTooCostly(at.file, at.line, "add the missing '}'", "blocks are nested more than %d deep", maxBlockDepth)
 	}
 }
 
 // checkObjectCounts records an error if the file of n has too many objects of one kind.
 func (im *importer) checkObjectCounts(n *node) {
-	counts := map[string]int{}
-	count := func(e *entry, kind string, n, limit int) {
-		if counts[kind] += n; counts[kind] > limit {
-			im.FailOversized(e.at.file, e.at.line, convert.SplitClusterRemedy, "the configuration has more than %d %s", limit, kind)
+	counts, instances := map[string]int{}, 0
+	count := func(e *entry, kind string, n int) {
+		if counts[kind] += n; counts[kind] > maxObjects {
+			im.FailTooCostly(e.at.file, e.at.line, convert.SplitClusterRemedy, "the configuration has more than %d %s", maxObjects, kind)
 		}
 	}
 	for _, top := range n.parsed.root.block {
 		switch top.key() {
 		case "vrrp_instance":
-			count(top, "instances", 1, maxGroups)
+			if instances++; instances > maxGroups {
+				im.FailOversized(top.at.file, top.at.line, convert.SplitClusterRemedy, "the configuration has more than %d instances", maxGroups)
+				return
+			}
 		case "vrrp_sync_group":
-			count(top, "sync groups", 1, maxObjects)
+			count(top, "sync groups", 1)
 		case "vrrp_script", "vrrp_track_process", "track_file", "vrrp_track_file", "bfd_instance":
-			count(top, "checks", 1, maxObjects)
+			count(top, "checks", 1)
 		}
 		const listed = "peers, tracked objects, members or recipients in one block"
 		counts[listed] = 0
@@ -75,9 +86,9 @@ func (im *importer) checkObjectCounts(n *node) {
 			for _, item := range e.block {
 				switch e.key() {
 				case "virtual_ipaddress", "virtual_ipaddress_excluded", "virtual_routes":
-					count(item, "virtual IPs and routes", 1, maxObjects)
+					count(item, "virtual IPs and routes", 1)
 				case "unicast_peer", "group", "notification_email", "track_script", "track_interface", "track_process", "track_file", "track_bfd":
-					count(item, listed, len(item.words), maxObjects)
+					count(item, listed, len(item.words))
 				}
 			}
 		}

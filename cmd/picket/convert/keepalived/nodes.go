@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"net/netip"
 	"path"
 	"regexp"
 	"slices"
@@ -64,7 +63,7 @@ func (n *node) syncGroupOf(i *instance) *syncGroup {
 // parse parses the node's file as keepalived does when it is started with '-i ID'.
 func (n *node) parse(id string) {
 	n.parsed = &expander{nodeID: id, log: n.log, defs: map[string]definition{"_INSTANCE": {id}, "_PWD": {"/etc/keepalived"}}}
-	n.parsed.include = n.readIncludes
+	n.parsed.include, n.parsed.isMentioned = n.readIncludes, map[string]bool{}
 	n.parsed.expandFile(n.file, 0)
 }
 
@@ -79,7 +78,7 @@ func (n *node) readIncludes(at position, pattern string) iter.Seq[configFile] {
 	}
 	return func(yield func(configFile) bool) {
 		for _, name := range names {
-			if _, ok := n.included[name]; !ok && !n.log.IsOversized() {
+			if _, ok := n.included[name]; !ok && !n.parsed.isStopped {
 				base := path.Base(name)
 				file, _ := n.log.ReadConfig(printable(base), base, n.source.Beside[name], n.syntax)
 				n.included[name] = configFile{printable(base), file.Lines}
@@ -213,25 +212,23 @@ func nodeNames(sources []Source, host string) (out []string, guessed bool) {
 	return out, guessed
 }
 
-// addInferredNodes adds the missing nodes if only one node's file was given. It adds one node for each unicast peer,
-// or one node if there are no peers.
+// addInferredNodes adds the missing nodes if only one node's file was given. It adds one node for each address that
+// inferPeers selects, or one node if there are no peers.
 func (im *importer) addInferredNodes() {
 	if len(im.nodes) != 1 || len(im.services) == 0 {
 		return
 	}
 	im.singleFile = true
 	n := im.nodes[0]
-	var peers []netip.Addr
-	seen := map[netip.Addr]bool{}
-	for _, i := range n.instances {
-		for _, p := range i.peers {
-			if !seen[p] && p != i.src {
-				peers, seen[p] = append(peers, p), true
-			}
-		}
-	}
-	if !im.checkNodeCount(printable(n.source.Path), 1+len(peers)) {
+	peers, others := n.inferPeers()
+	if len(peers) > maxPeers {
+		im.FailTooCostly(printable(n.source.Path), 0, convert.SplitClusterRemedy, "the configuration has more than %d peers", maxPeers)
 		return
+	}
+	if len(others) > 0 {
+		im.noteTodo(allNodes, "if there are more nodes, import the files of all nodes as NODE=FILE",
+			"the importer assumes that the cluster has %d nodes, and that these unicast peers are their addresses on other networks: %s",
+			1+len(peers), convert.PrintableN(convert.JoinAnd(others), 200))
 	}
 	for i := range max(len(peers), 1) {
 		o := &node{name: fmt.Sprintf("node%d", i+2)}

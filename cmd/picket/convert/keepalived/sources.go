@@ -67,8 +67,11 @@ func (im *importer) loadSources(sources []Source) {
 		hosts = append(hosts, n.host)
 	}
 	for _, n := range im.nodes {
+		if len(sources) == 1 && containsFold(n.parsed.mentionedIDs, n.host) {
+			continue
+		}
 		for _, id := range n.parsed.mentionedIDs {
-			if !containsFold(hosts, id) && !(len(sources) == 1 && containsFold(n.parsed.mentionedIDs, n.host)) {
+			if !containsFold(hosts, id) {
 				im.noteLost(allNodes, "specify the file once for each node, using the names in the file: "+printable(id)+"=FILE",
 					"the lines that begin with @%s were not imported, because no node has that name", printable(id))
 			}

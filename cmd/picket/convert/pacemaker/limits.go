@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Limits on the input, which docs/reference/limits.md lists. Each is checked before the stage whose cost it bounds.
@@ -12,11 +13,13 @@ const (
 	// maxGroups and maxResources are the limits of a cluster configuration.
 	maxGroups    = 256
 	maxResources = 1024
-	// maxDefinitions limits the primitives, groups, clones, bundles and templates. It leaves room for those that do
-	// not become resources, such as fence devices.
+	// maxClones limits the units of clones, each of which lists all the clones that it requires.
+	maxClones = 512
+	// maxDefinitions limits the primitives, groups, clones, bundles and templates. It is well above the limits of a
+	// cluster configuration, because the administrator can trim or split a result that is too large.
 	maxDefinitions = 4096
 	// maxNodeEntries includes remote nodes, and the repeated entries of pcs output.
-	maxNodeEntries = 1024
+	maxNodeEntries = 4096
 	// maxSettings limits the attributes of an element, and the elements within one object.
 	maxSettings = 4096
 	// maxElems limits the elements outside the status section, including the copies that references and templates
@@ -37,6 +40,14 @@ var (
 
 // within reports whether n is at most limit. If it is not, it records an error in which what has a verb for limit.
 func (im *importer) within(n, limit, line int, fix, what string) bool {
+	if n > limit && !im.IsOversized() {
+		im.FailTooCostly("", line, fix, what, limit)
+	}
+	return n <= limit
+}
+
+// withinHardLimit is like within for the limits that have exit code 2.
+func (im *importer) withinHardLimit(n, limit, line int, fix, what string) bool {
 	if n > limit {
 		im.FailOversized("", line, fix, what, limit)
 	}
@@ -45,14 +56,15 @@ func (im *importer) within(n, limit, line int, fix, what string) bool {
 
 const toolOutputRemedy = "import the unchanged output of 'cibadmin -Q'"
 
-// census counts the elements of an input.
+// census counts the elements of an input. It continues past a limit on cost, because a hard limit takes precedence.
 type census struct {
 	*importer
 	elems, definitions, nodeEntries, constraints int
+	members                                      int // the nodes that are not remote
 }
 
-// count adds an element at the given depth, and reports whether the input is still within the limits.
-func (c *census) count(name string, line, depth int) bool {
+// count adds an element, and reports whether the input is still within the hard limits.
+func (c *census) count(name string, line int) bool {
 	c.elems++
 	switch {
 	case name == "node":
@@ -63,18 +75,32 @@ func (c *census) count(name string, line, depth int) bool {
 		c.constraints++
 	}
 	const fix = convert.SplitClusterRemedy
-	return c.checkDepth(depth, line) && c.checkElemCount(c.elems, line) &&
-		c.within(c.definitions, maxDefinitions, line, fix, "the input defines more than %d resources") &&
-		c.within(c.nodeEntries, maxNodeEntries, line, fix, "the input has more than %d node entries") &&
-		c.within(c.constraints, maxRelations, line, fix, "the input has more than %d constraints")
+	c.checkElemCount(c.elems, line)
+	c.within(c.definitions, maxDefinitions, line, fix, "the input defines more than %d resources")
+	c.within(max(c.nodeEntries, c.members), maxNodeEntries, line, fix, "the input has more than %d node entries")
+	// The count of members may include duplicates, so it matters only if determineClusterNodes will not run.
+	return (!c.IsOversized() || c.withinHardLimit(c.members, state.MaxNodes, 0, fix, "the configuration has more than the %d nodes that picket supports")) &&
+		c.withinHardLimit(c.constraints, maxRelations, line, fix, "the input has more than %d constraints")
 }
 
+// countMember counts an element if it is a node and its text does not make it a remote one.
+func (c *census) countMember(name, text string) {
+	if name == "node" && !strings.Contains(text, "remote") {
+		c.members++
+	}
+}
+
+const (
+	tooDeep      = "the input is nested more than %d levels deep"
+	tooManyElems = "the configuration expands to more than %d elements"
+)
+
 func (im *importer) checkDepth(depth, line int) bool {
-	return im.within(depth, maxTreeDepth, line, toolOutputRemedy, "the input is nested more than %d levels deep")
+	return im.within(depth, maxTreeDepth, line, toolOutputRemedy, tooDeep)
 }
 
 func (im *importer) checkElemCount(n, line int) bool {
-	return im.within(n, maxElems, line, convert.SplitClusterRemedy, "the configuration expands to more than %d elements")
+	return im.within(n, maxElems, line, convert.SplitClusterRemedy, tooManyElems)
 }
 
 func (im *importer) checkSettingCount(n, line int) bool {
@@ -108,7 +134,11 @@ func (c *census) countXML(text string, line int) bool {
 			if siblings++; name != "nvpair" && name != "op" || statusDepth > 0 {
 				siblings = 0
 			}
-			if !c.checkSettingCount(max(attrs, siblings), line) || !c.checkDepth(depth, line) || statusDepth == 0 && !c.count(name, line, depth) {
+			c.checkSettingCount(max(attrs, siblings), line)
+			tag, _, _ := strings.Cut(text, "<")
+			c.countMember(name, tag)
+			if !c.withinHardLimit(depth, maxTreeDepth, line, toolOutputRemedy, tooDeep) || statusDepth == 0 &&
+				!(c.count(name, line) && c.withinHardLimit(c.elems, maxElems, line, convert.SplitClusterRemedy, tooManyElems)) {
 				return false
 			}
 			if isEmpty {
@@ -119,7 +149,7 @@ func (c *census) countXML(text string, line int) bool {
 			statusDepth = 0
 		}
 	}
-	return true
+	return !c.IsOversized()
 }
 
 // scanStartTag describes the start tag whose '<' precedes s. isEmpty is true if the tag also ends its element.
@@ -166,13 +196,19 @@ func (im *importer) checkTextSize(lines []string) bool {
 			name = "primitive"
 		case name == "location", name == "colocation", name == "order":
 			name = "rsc_" + name
+		case im.IsOversized() && containsAny(l, " then ", " with "): // an estimate for pcs, as checkTree will not run
+			name = "rsc_order"
+		case i > 0 && strings.TrimSpace(lines[i-1]) == "Pacemaker Nodes:":
+			c.members = strings.Count(l, " ") + 1
 		}
-		if !im.within(len(l), maxLineLength, i+1, toolOutputRemedy, "the line is longer than %d bytes") || !im.checkSettingCount(settings, i+1) ||
-			!im.within(words, maxWords, i+1, convert.SplitClusterRemedy, "the input has more than %d words") || !c.count(name, i+1, 0) {
+		im.within(len(l), maxLineLength, i+1, toolOutputRemedy, "the line is longer than %d bytes")
+		im.checkSettingCount(settings, i+1)
+		im.within(words, maxWords, i+1, convert.SplitClusterRemedy, "the input has more than %d words")
+		if c.countMember(name, l); !c.count(name, i+1) {
 			return false
 		}
 	}
-	return true
+	return !im.IsOversized()
 }
 
 // checkOutlineDepth reports whether the rows below r, which is at the given depth, are within maxTreeDepth.
@@ -197,7 +233,7 @@ func (im *importer) checkTree(root *elem) bool {
 			*settings++
 			n = max(n, *settings)
 		}
-		return c.count(e.name, e.line, depth) && im.checkSettingCount(n, e.line) &&
+		return c.count(e.name, e.line) && !im.IsOversized() && im.checkDepth(depth, e.line) && im.checkSettingCount(n, e.line) &&
 			!slices.ContainsFunc(e.children, func(k *elem) bool { return !walk(k, depth+1, settings) })
 	}
 	return !slices.ContainsFunc(root.children, func(e *elem) bool { return !walk(e, 1, nil) })
@@ -237,29 +273,34 @@ func (r *resource) countSettings() int {
 // checkRelationCount reports whether n relations, or n references to resources, are within the limit. It returns
 // false once any limit has been exceeded.
 func (im *importer) checkRelationCount(n, line int) bool {
-	return !im.IsOversized() && im.within(n, maxRelations, line, convert.SplitClusterRemedy,
+	return !im.IsOversized() && im.withinHardLimit(n, maxRelations, line, convert.SplitClusterRemedy,
 		"the constraints expand to more than %d relations between resources")
 }
 
-// checkResourceCount reports whether the converted primitives fit into a cluster configuration.
-func (im *importer) checkResourceCount() bool {
-	n := 0
-	for _, p := range im.primitives {
-		if p.becomesGroupResource() && p.converted.IsImported() {
-			n++
+// checkUnits reports whether the units can be ordered and linked at a moderate cost. The links are limited only if
+// there are more than validUnits units, in which case the result could not be applied.
+func (im *importer) checkUnits(validUnits int) bool {
+	const fix = convert.SplitClusterRemedy
+	clones, links := 0, 0
+	for _, u := range im.units {
+		if u.isCloned() {
+			clones++
 		}
-		if !im.within(n, maxResources, p.line, convert.SplitClusterRemedy, "the configuration has more than the %d resources that picket supports") {
+		if !im.within(clones, maxClones, u.firstLine(), fix, "the configuration has more than %d clones") ||
+			!im.within(len(u.members), maxResources, u.firstLine(), fix, "one group has more than %d resources") {
+			return false
+		}
+	}
+	if len(im.units) <= validUnits {
+		return true
+	}
+	for _, r := range im.relations {
+		if r.b != nil {
+			links += len(r.a.units()) * len(r.b.units())
+		}
+		if !im.within(links, maxRelations, r.a.line, fix, "the constraints relate more than %d pairs of groups") {
 			return false
 		}
 	}
 	return true
-}
-
-// checkGroupCount reports whether the units fit into a cluster configuration.
-func (im *importer) checkGroupCount() bool {
-	if len(im.units) > maxGroups {
-		im.FailOversized("", im.units[maxGroups].firstLine(), "put resources that run together into groups, or split the cluster",
-			"the resources form %d groups, but picket supports at most %d", len(im.units), maxGroups)
-	}
-	return len(im.units) <= maxGroups
 }

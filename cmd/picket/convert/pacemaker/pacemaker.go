@@ -119,12 +119,12 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	im.classifyPrimitives()
 	im.markHeld()
 	im.uncloneSingleNodeClones()
-	if im.convertPrimitives(); !im.checkResourceCount() {
+	im.convertPrimitives()
+
+	if im.makeUnits(); !im.checkUnits(maxResources) {
 		return convert.Result{}, im.Errors()
 	}
-
-	im.makeUnits()
-	if im.mergeColocatedUnits(); !im.checkGroupCount() {
+	if im.mergeColocatedUnits(); !im.checkUnits(maxGroups) {
 		return convert.Result{}, im.Errors()
 	}
 	im.recordRequiredClones()

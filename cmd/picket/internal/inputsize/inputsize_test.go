@@ -21,6 +21,9 @@ const (
 	faulty   = "faulty"   // within the size limits, but with errors or losses
 )
 
+// costly precedes the message of a refusal that has exit code 1 instead of 2.
+const costly = "too costly: "
+
 // sample is a generated input. want is accepted, faulty, or a part of the message that refuses it.
 type sample struct {
 	name, want string
@@ -77,7 +80,12 @@ func (s sample) checkOutcome(t testing.TB, code int, stderr string) {
 	t.Helper()
 	ok := code >= 0 && (code == 0) == (s.want == accepted) && !refusal.MatchString(stderr) && !strings.Contains(stderr, "goroutine ")
 	if s.isRefused() {
-		ok = code == 2 && refusal.MatchString(stderr) && strings.Contains(stderr, s.want)
+		message, isCostly := strings.CutPrefix(s.want, costly)
+		wantCode := 2
+		if isCostly {
+			wantCode = 1
+		}
+		ok = code == wantCode && refusal.MatchString(stderr) && strings.Contains(stderr, message)
 	}
 	if !ok {
 		t.Errorf("want %q, got exit code %d after %q", s.want, code, stderr[max(len(stderr)-300, 0):])
@@ -120,6 +128,37 @@ func TestRefusals(t *testing.T) { checkSamples(t, 150e6, sample.isRefused) }
 // TestLargestConfigurations checks that the size limits admit the largest clusters.
 func TestLargestConfigurations(t *testing.T) {
 	checkSamples(t, 700e6, func(s sample) bool { return strings.HasPrefix(s.name, "largest") })
+}
+
+// TestImportsAboveClusterLimits checks the results that scripts rely on for input that is large but affordable.
+func TestImportsAboveClusterLimits(t *testing.T) {
+	pacemaker, keepalived := reader{command: "import pacemaker", file: "cib"}, reader{command: "import keepalived", file: "node1"}
+	for _, x := range []struct {
+		name           string
+		reader         reader
+		text           text
+		code           int
+		stdout, stderr string
+	}{
+		{"257 groups", pacemaker, crmSyntax.resources(257), 1, "r256", "on stdout is incomplete"},
+		{"1025 resources in XML", pacemaker, xmlSyntax.chain(1025, 1024, 1024), 1, "r1024", "on stdout is incomplete"},
+		{"1025 groups in pcs", pacemaker, pcsSyntax.resources(1025), 1, "r1024", "on stdout is incomplete"},
+		{"replicated data", pacemaker, join(crmSyntax.resources(300), "primitive db galera\nms m db meta master-max=3\n"), 6, "r299", "must keep running"},
+		{"16 peers", keepalived, join(numbered(1, instance), instanceHead, "unicast_peer {\n", numbered(16, "10.1.0.<j>\n"), "}}"), 1, "node17", "on stdout is incomplete"},
+		{"file for 300 machines", keepalived, join(numbered(1, instance), numbered(300, "@node<j> $A=<j>\n")), 0, "10.0.0.1", "can be applied"},
+		{"Heartbeat with Pacemaker", reader{command: "import heartbeat", file: "ha.cf"}, join(numbered(20, "node n<i>\n"), "crm on\n"), 4, "", "Pacemaker"},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			var stdout, stderr strings.Builder
+			code := cli.Run(t.Context(), x.reader.prepare(t, sample{text: x.text}), strings.NewReader(""), &stdout, &stderr, cli.Hooks{})
+			if report := stderr.String(); code != x.code || !strings.Contains(report, x.stderr) {
+				t.Errorf("got exit code %d after %q, want %d and %q", code, report[max(len(report)-300, 0):], x.code, x.stderr)
+			}
+			if !strings.Contains(stdout.String(), x.stdout) {
+				t.Errorf("the cluster configuration lacks %q", x.stdout)
+			}
+		})
+	}
 }
 
 // TestLimitsAreDocumented checks that the manual has every limit that a refusal names.

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +31,10 @@ const (
 // statusJudge renders status and why on every responsive node, and compares them with the ground truth and with each
 // other. It must run in a synctest bubble, whose clock it keeps equal to the world's.
 type statusJudge struct {
+	// worldMu orders the simulation before the background goroutines that run while it sleeps, because a timer does not
+	// synchronize memory. Each of them begins by asking for the leader.
+	worldMu sync.Mutex
+
 	w     *World
 	truth *groundTruth
 	nodes map[*process]*statusNode
@@ -71,7 +76,7 @@ func (j *statusJudge) hearingBound() time.Duration {
 
 func (j *statusJudge) node(p *process) *statusNode {
 	if j.nodes[p] == nil {
-		j.nodes[p] = newStatusNode(p, func(p *process) *statusNode { return j.nodes[p] })
+		j.nodes[p] = newStatusNode(p, &j.worldMu, func(p *process) *statusNode { return j.nodes[p] })
 	}
 	return j.nodes[p]
 }
@@ -107,7 +112,10 @@ func (j *statusJudge) stepped() {
 			delete(j.nodes, p)
 		}
 	}
-	time.Sleep(time.Until(j.epoch.Add(w.now)))
+	j.worldMu.Lock()
+	until := j.epoch.Add(w.now)
+	j.worldMu.Unlock()
+	time.Sleep(time.Until(until))
 	synctest.Wait()
 	var live []*statusNode
 	for _, m := range w.machines {

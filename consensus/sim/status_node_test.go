@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
@@ -21,12 +22,13 @@ import (
 type statusNode struct {
 	cluster.Cluster // Nil: status must not propose anything.
 
-	p      *process
-	peers  func(*process) *statusNode
-	calls  cluster.CallMux
-	status *status.Status
-	events *control.EventLog
-	stop   context.CancelFunc
+	p       *process
+	worldMu *sync.Mutex // see statusJudge
+	peers   func(*process) *statusNode
+	calls   cluster.CallMux
+	status  *status.Status
+	events  *control.EventLog
+	stop    context.CancelFunc
 
 	// applied is the newest entry at the last check, and judged the newest one whose downtime was checked.
 	applied, judged uint64
@@ -37,14 +39,14 @@ type statusNode struct {
 
 var errNoAnswer = errors.New("no answer")
 
-func newStatusNode(p *process, peers func(*process) *statusNode) *statusNode {
+func newStatusNode(p *process, worldMu *sync.Mutex, peers func(*process) *statusNode) *statusNode {
 	ctx, stop := context.WithCancel(context.Background())
-	n := &statusNode{p: p, peers: peers, calls: cluster.CallMux{}, events: control.NewEventLog(512), stop: stop,
+	n := &statusNode{p: p, worldMu: worldMu, peers: peers, calls: cluster.CallMux{}, events: control.NewEventLog(512), stop: stop,
 		completeSince: p.m.w.now}
 	silent := func() []ids.Node { return p.currentHeartbeat().Silent }
 	leaderless := status.NewLeaderless(status.LeaderlessOptions{
 		Cluster: n,
-		Raft:    statusRaft{p.raft},
+		Raft:    statusRaft{p.raft, worldMu},
 		Mesh:    n,
 		Port:    6940,
 		View:    n.View,
@@ -60,7 +62,7 @@ func newStatusNode(p *process, peers func(*process) *statusNode) *statusNode {
 		Name:       "sim",
 		Began:      time.Now(),
 		Ways:       n.Ways,
-		Raft:       statusRaft{p.raft},
+		Raft:       statusRaft{p.raft, worldMu},
 		Timing:     func(state.State) state.Timing { return p.m.w.timing() },
 		Silent:     silent,
 		Conditions: conditions,
@@ -84,10 +86,14 @@ func (p *process) isResponsive() bool {
 func (n *statusNode) Self() ids.Node                  { return n.p.m.name }
 func (n *statusNode) State() state.State              { return n.p.raft.st }
 func (n *statusNode) Known() (state.State, time.Time) { return n.State(), time.Time{} }
-func (n *statusNode) Leader() ids.Node                { return n.p.raft.leader }
 func (n *statusNode) Leads() bool                     { return n.p.raft.role == leaderRole }
+func (n *statusNode) Leader() ids.Node                { return n.p.raft.leader }
 
-func (n *statusNode) View(context.Context) (core.View, error) { return n.p.core.View(), nil }
+func (n *statusNode) View(context.Context) (core.View, error) {
+	n.worldMu.Lock()
+	defer n.worldMu.Unlock()
+	return n.p.core.View(), nil
+}
 
 func (n *statusNode) CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
 	w := n.p.m.w
@@ -125,12 +131,20 @@ func (n *statusNode) Ways() (ways []mesh.PathStatus) {
 }
 
 // statusRaft is the simulator's Raft server as the status package sees it.
-type statusRaft struct{ s *raftServer }
+type statusRaft struct {
+	s       *raftServer
+	worldMu *sync.Mutex
+}
 
-func (r statusRaft) Committed() uint64          { return r.s.st.Index }
-func (r statusRaft) Term() uint64               { return r.s.storage.term }
-func (r statusRaft) Leader() (ids.Node, uint64) { return r.s.leader, r.s.storage.term }
-func (r statusRaft) VotesHeld() bool            { return false }
+func (r statusRaft) Committed() uint64 { return r.s.st.Index }
+func (r statusRaft) Term() uint64      { return r.s.storage.term }
+func (r statusRaft) Leader() (ids.Node, uint64) {
+	r.worldMu.Lock()
+	defer r.worldMu.Unlock()
+	return r.s.leader, r.s.storage.term
+}
+
+func (r statusRaft) VotesHeld() bool { return false }
 
 func (r statusRaft) LastIndex() uint64 {
 	index, _ := r.s.lastEntry()

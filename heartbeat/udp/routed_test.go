@@ -166,9 +166,11 @@ func TestRoutedLinksFailIndependently(t *testing.T) {
 		if strings.Count(a.log.String(), "opened a heartbeat link") != 2 {
 			t.Error("a missing route closed a socket")
 		}
+		r.mu.Lock()
 		if n := r.sent[[2]netip.Addr{netip.MustParseAddr("10.2.1.1"), netip.MustParseAddr("10.1.2.1")}]; n != 0 {
 			t.Errorf("a sent %d packets from its second link to b's first", n)
 		}
+		r.mu.Unlock()
 		a.stop()
 		a = r.start(t, hostConfig{name: "a", session: 101, start: 2, routedPaths: a.RoutedPaths()}, twoLinksA, "b", twoLinksB)
 		time.Sleep(time.Second)

@@ -68,6 +68,69 @@ func TestBatchEqualsSingleEntries(t *testing.T) {
 	}
 }
 
+// TestBatchKeepsEffectsOnOtherGroups covers the entries for which a batch must still examine all groups. If it did not,
+// nodes that divide the log differently would have different states. Random states rarely contain such a group.
+func TestBatchKeepsEffectsOnOtherGroups(t *testing.T) {
+	inc, disk := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, []state.Claim{{What: "device /dev/vdb"}}
+	for _, x := range []struct {
+		name      string
+		prepare   func(s *state.State)
+		isUpdated func(c *state.Group) bool
+	}{
+		{
+			"an obsolete failure record",
+			func(s *state.State) { s.Group("c").Failures = []state.Failure{{Node: "n2", Count: 1}} },
+			func(c *state.Group) bool { return len(c.Failures) == 0 },
+		},
+		{
+			"waiting for a resource",
+			func(s *state.State) {
+				s.Config.Group("b").Resources = []state.ResourceConfig{{ID: "new"}}
+				s.Config.Group("c").Resources = []state.ResourceConfig{{ID: "c"}, {ID: "b"}}
+			},
+			func(c *state.Group) bool { return len(c.Held) == 2 },
+		},
+		{
+			"waiting for a disk",
+			func(s *state.State) {
+				s.Group("b").Disks = []state.Disk{{Resource: "b", Claims: disk}}
+				s.Group("c").Disks = []state.Disk{{Resource: "c", Claims: disk, Waits: "b"}}
+			},
+			func(c *state.Group) bool { return c.Disks[0].Waits == "" },
+		},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			s := state.State{Index: 9, Format: state.Format, Nodes: []state.Node{{Name: "n1", Role: state.Member, Up: inc}}}
+			var releases []state.Entry
+			for i, name := range []ids.Group{"a", "b", "c"} {
+				g := state.Group{Name: name, Owner: inc, Epoch: ids.Epoch(i + 1), Phase: state.PhaseStarted, Held: []state.ResourceConfig{{ID: ids.Resource(name)}}}
+				if name != "c" {
+					g.Phase = state.PhaseRevoked
+					releases = append(releases, state.Entry{Cmd: state.Released{Group: name, Inc: inc, Epoch: g.Epoch}})
+				}
+				s.Groups = append(s.Groups, g)
+				s.Config.Groups = append(s.Config.Groups, state.GroupConfig{Name: name, Nodes: []ids.Node{"n1", "n2"}, Resources: g.Held})
+			}
+			x.prepare(&s)
+			want := s
+			for _, e := range releases {
+				want, _ = state.Apply(want, want.Index+1, e)
+			}
+			if x.isUpdated(s.Group("c")) || !x.isUpdated(want.Group("c")) {
+				t.Fatal("the releases do not change the third group, so this case tests nothing")
+			}
+			for len(releases) > 0 {
+				var results []state.Result
+				s, results = state.ApplyBatch(s, s.Index+1, releases)
+				releases = releases[len(results):]
+			}
+			if s.Digest() != want.Digest() {
+				t.Errorf("batches left the group as %+v, and single entries as %+v", *s.Group("c"), *want.Group("c"))
+			}
+		})
+	}
+}
+
 // TestMovesCopyTheGroupsOnce checks that the memory for moving a group does not grow with the number of groups.
 func TestMovesCopyTheGroupsOnce(t *testing.T) {
 	bytesPerGroup := func(groups int) uint64 {

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// checkPartialPlans checks that a decision for any one group has the operations of the complete plan p for that group, and
-// none that p lacks.
+// checkPartialPlans checks that a decision for any one group has the operations of the complete plan p for that group and
+// for the cluster as a whole, and none that p lacks.
 func checkPartialPlans(t failer, s state.State, f plan.Facts, p plan.Plan) {
 	t.Helper()
 	lacks := func(p plan.Plan, op plan.Op) bool {
@@ -23,8 +23,14 @@ func checkPartialPlans(t failer, s state.State, f plan.Facts, p plan.Plan) {
 			}
 		}
 		for _, op := range p.Ops {
-			_, isFence := op.Cmd.(state.FenceIntent)
-			if (isFence || state.MovedGroup(op.Cmd) == g.Name) && lacks(partial, op) {
+			if _, ok := op.Cmd.(state.ConfigRollback); ok {
+				continue // Only a complete plan rolls back.
+			}
+			group := state.MovedGroup(op.Cmd)
+			if e, ok := op.Cmd.(state.Expire); ok && e.Group != "" && s.Group(e.Group).ClientFailures.Entry == e.Entry {
+				group = e.Group
+			}
+			if (group == "" || group == g.Name) && lacks(partial, op) {
 				t.Fatalf("the plan for group %s lacks %#v", g.Name, op)
 			}
 		}

@@ -96,6 +96,7 @@ func TestScenarios(t *testing.T) {
 				if err != nil {
 					d.Fatalf(t, "%v", err)
 				}
+				checkPartialPlans(t, s, f, plan.Decide(s, f))
 				return runForecastCommand(t, d, s, f)
 			}
 			d.Fatalf(t, "unknown verb %s", d.Cmd)

@@ -53,7 +53,8 @@ func (d *leader) scheduleDecision(e Applied) {
 }
 
 // continueBulkMove plans only for the groups that a release lets advance: those without an owner, and those whose stop the
-// pacing has put off. Anything else that has become necessary is left to a complete plan, which is recorded with its reasons.
+// pacing has put off. It requests a complete plan instead if the result has anything but revokes and grants. Only a complete
+// plan is saved for replay.
 func (d *leader) continueBulkMove() {
 	d.continuedAt, d.revokeBudget, d.hasReleases = d.now, map[ids.Node]workBudget{}, false
 	leaving := map[ids.Epoch]bool{}

@@ -11,8 +11,8 @@ import (
 
 const (
 	// maxInFlight limits the number of per-group entries that the leader has in flight, because a renewal waits
-	// behind them in Raft's queue, on the disks and in the state machine. A log
-	// that has been observed to be fast gets more (see hasRoomForGroupEntry).
+	// behind them in Raft's queue, on the disks and in the state machine. A log that has been observed to be fast
+	// gets more (see hasRoomForGroupEntry).
 	maxInFlight = 32
 	// maxBacklog limits the number of reports that wait to be proposed. An owner resends a report that is
 	// dropped.

@@ -112,8 +112,8 @@ func Decide(s state.State, f Facts) Plan {
 	return p
 }
 
-// decideOps runs the stages of Decide that produce operations, and also returns their intermediate results. A
-// forecast calls it directly, because it needs the status only at the end. The facts must be sorted.
+// decideOps runs the stages of Decide that produce operations, and also returns their intermediate results. The
+// facts must be sorted.
 func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
 	return decideOpsFor(s, f, allGroups(&s))
 }

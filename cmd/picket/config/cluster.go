@@ -145,6 +145,7 @@ func readCluster(name string, data []byte, stored bool, storedLines map[string]b
 	}
 	r.readTopLevel(root)
 	if len(r.errs) == 0 {
+		r.warnUnwatchedInterfaces() // This comes first, so that the warnings about each group cannot displace it.
 		r.applyExpiryProof()
 	}
 	if len(r.errs) == 0 {

@@ -112,6 +112,10 @@ func runHelperProcess() {
 		fmt.Fprintln(os.Stderr, nodeProberMain(os.Args[2:]))
 		os.Exit(1)
 	}
+	if len(os.Args) > 1 && os.Args[1] == argAddressPinger {
+		fmt.Fprintln(os.Stderr, addressPingerMain(os.Args[2:]))
+		os.Exit(1)
+	}
 	if len(os.Args) > 1 && os.Args[1] == argCapture {
 		fmt.Fprintln(os.Stderr, captureMain())
 		os.Exit(1)

@@ -30,7 +30,7 @@ const (
 	connectivityGrace = 2 * time.Second
 	// maxConnectivityNames limits the length of each list in a report, and maxConnectivityText the length of
 	// each string.
-	maxConnectivityNames = 64
+	maxConnectivityNames = 256
 	maxConnectivityText  = 512
 )
 

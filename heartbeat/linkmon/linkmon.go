@@ -24,7 +24,7 @@ import (
 // Limits of a monitor.
 const (
 	// MaxInterfaces is the maximum number of interfaces that one call of Run can monitor.
-	MaxInterfaces = 64
+	MaxInterfaces = 256
 	// receiveBuffer is the requested buffer size of each netlink socket, in bytes. If a burst overflows the
 	// buffer anyway, the monitor subscribes again and rereads the state.
 	receiveBuffer  = 1 << 20
@@ -89,6 +89,9 @@ type monitor struct {
 	reported    []Event // last reported states, in the order of opts.Interfaces
 	indexes     []int   // interface indexes as last read; 0 if absent
 	hasReported []bool  // whether each element of reported is valid
+
+	addrs         []netif.Addr // the latest complete list of addresses, or nil before the first
+	addrsOutdated bool         // the latest attempt to read that list was interrupted
 }
 
 // errSubscriptionLost means that the kernel dropped notifications or closed the socket.
@@ -182,6 +185,9 @@ func (m *monitor) watch(ctx context.Context) error {
 	}
 	var addrTimer <-chan time.Time // fires when pending address changes should be read
 	for {
+		if m.addrsOutdated && addrTimer == nil {
+			addrTimer = time.After(coalesceDelay)
+		}
 		changed := false
 		select {
 		case <-ctx.Done():
@@ -205,6 +211,9 @@ func (m *monitor) watch(ctx context.Context) error {
 			continue
 		}
 		addrTimer = nil
+		for range len(links) { // The read covers these notifications too. One cable can cause hundreds of them.
+			<-links
+		}
 		if err := m.readAll(h); err != nil {
 			return err
 		}
@@ -262,13 +271,30 @@ func (m *monitor) isRefresh(u netlink.AddrUpdate) bool {
 }
 
 // readAll reads every monitored interface, and calls OnEvent for those that have changed.
+//
+// While addresses change continuously, the kernel may interrupt every attempt to list them. The previous list is then used, so
+// that the loss of a carrier is still reported at once.
 func (m *monitor) readAll(h *reader) error {
+	links := make([]*netlink.LinkAttrs, len(m.opts.Interfaces))
 	for i, name := range m.opts.Interfaces {
-		e, index, err := readInterface(h, name)
+		var err error
+		if links[i], err = h.readLink(name); err != nil {
+			return err
+		}
+	}
+	addrs, err := h.readAddrs()
+	m.addrsOutdated = errors.Is(err, netlink.ErrDumpInterrupted) && m.addrs != nil
+	if !m.addrsOutdated {
 		if err != nil {
 			return err
 		}
-		m.indexes[i] = index
+		m.addrs = addrs
+	}
+	for i, name := range m.opts.Interfaces {
+		e := newEvent(name, links[i], m.addrs)
+		if m.indexes[i] = 0; e.Present {
+			m.indexes[i] = links[i].Index
+		}
 		if m.hasReported[i] && m.reported[i].equal(e) {
 			continue
 		}
@@ -283,7 +309,10 @@ func (m *monitor) readAll(h *reader) error {
 // reader holds the sockets with which the state of interfaces is read.
 type reader struct {
 	links *netlink.Handle
-	addrs netif.AddrReader
+	addrs interface {
+		List() ([]netif.Addr, error)
+		Close()
+	}
 }
 
 func openReader(ns netns.NsHandle) (*reader, error) {
@@ -291,12 +320,12 @@ func openReader(ns netns.NsHandle) (*reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot open a netlink socket: %w", err)
 	}
-	h := &reader{links: links}
-	if err := h.addrs.Open(ns, 0); err != nil {
-		h.close()
+	addrs := &netif.AddrReader{}
+	if err := addrs.Open(ns, 0); err != nil {
+		links.Close()
 		return nil, err
 	}
-	return h, nil
+	return &reader{links, addrs}, nil
 }
 
 func (h *reader) close() {
@@ -304,34 +333,41 @@ func (h *reader) close() {
 	h.addrs.Close()
 }
 
-// readInterface returns the state and index of an interface. An interface that disappears during the read
-// counts as absent. Other failures, such as a dump that the kernel marks as interrupted (NLM_F_DUMP_INTR), are
-// retried a few times.
-func readInterface(h *reader, name string) (Event, int, error) {
-	absent := Event{Interface: name}
-	var err error
-	for range 5 {
+// maxReadAttempts bounds the attempts at one query, which the kernel may mark as interrupted (NLM_F_DUMP_INTR).
+const maxReadAttempts = 5
+
+// readLink returns the attributes of an interface, or nil if it does not exist.
+func (h *reader) readLink(name string) (_ *netlink.LinkAttrs, err error) {
+	for range maxReadAttempts {
 		var link netlink.Link
 		link, err = h.links.LinkByName(name)
 		if _, missing := errors.AsType[netlink.LinkNotFoundError](err); missing || errors.Is(err, unix.ENODEV) {
-			return absent, 0, nil
+			return nil, nil
 		}
-		if err != nil {
-			continue
+		if err == nil {
+			return link.Attrs(), nil
 		}
-		var addrs []netif.Addr
-		if addrs, err = h.addrs.List(); err != nil {
-			continue
-		}
-		e := newEvent(link.Attrs(), addrs)
-		e.Interface = name // may be an alternative name
-		return e, link.Attrs().Index, nil
 	}
-	return absent, 0, fmt.Errorf("cannot read interface %s: %w", name, err)
+	return nil, fmt.Errorf("cannot read interface %s: %w", name, err)
 }
 
-func newEvent(a *netlink.LinkAttrs, addrs []netif.Addr) Event {
-	e := Event{Interface: a.Name, Present: true, Up: a.Flags&net.FlagUp != 0}
+// readAddrs returns the addresses of all interfaces.
+func (h *reader) readAddrs() (addrs []netif.Addr, err error) {
+	for range maxReadAttempts {
+		if addrs, err = h.addrs.List(); err == nil {
+			return addrs, nil
+		}
+	}
+	return nil, fmt.Errorf("cannot list the addresses of this node: %w", err)
+}
+
+// newEvent returns the state of the interface that was looked up as name, which may be an alternative name. a is nil if the
+// interface does not exist.
+func newEvent(name string, a *netlink.LinkAttrs, addrs []netif.Addr) Event {
+	if a == nil {
+		return Event{Interface: name}
+	}
+	e := Event{Interface: name, Present: true, Up: a.Flags&net.FlagUp != 0}
 	oper := a.OperState == netlink.OperUp || a.OperState == netlink.OperUnknown
 	e.Carrier = e.Up && a.RawFlags&unix.IFF_LOWER_UP != 0 && oper
 	for _, x := range addrs {
@@ -362,11 +398,15 @@ func CheckAddrUsable(iface string, addr netip.Addr) error {
 		return nil
 	}
 	defer h.close()
-	e, _, err := readInterface(h, iface)
+	link, err := h.readLink(iface)
 	if err != nil {
 		return nil
 	}
-	return e.CheckAddrUsable(addr)
+	addrs, err := h.readAddrs()
+	if err != nil {
+		return nil
+	}
+	return newEvent(iface, link, addrs).CheckAddrUsable(addr)
 }
 
 // CheckAddrUsable returns an error if addr cannot be used because duplicate address detection is in progress or

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/integration/testlog"
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
@@ -144,6 +145,39 @@ func TestOverflow(t *testing.T) {
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
+	}
+}
+
+// interruptedList is an address list that the kernel never completes.
+type interruptedList struct{}
+
+func (interruptedList) List() ([]netif.Addr, error) { return nil, netlink.ErrDumpInterrupted }
+func (interruptedList) Close()                      {}
+
+// TestInterruptedAddressList checks that a change of the link is reported although the addresses cannot be listed, and that no
+// address is reported as lost.
+func TestInterruptedAddressList(t *testing.T) {
+	t.Parallel()
+	a, b := testns.New(t), testns.New(t)
+	testns.Veth(t, a, "eth0", "10.1.0.1/24", b, "far0", "10.1.0.2/24")
+	working, err := openReader(a.Handle)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer working.close()
+	interrupted := &reader{working.links, interruptedList{}}
+	m := &monitor{
+		opts:     Options{Interfaces: []string{"eth0"}, OnEvent: func(Event) {}},
+		reported: make([]Event, 1), indexes: make([]int, 1), hasReported: make([]bool, 1),
+	}
+	if err := m.readAll(interrupted); err == nil || m.hasReported[0] {
+		t.Fatalf("the first read returned %v and reported %+v, although no addresses are known", err, m.reported[0])
+	}
+	wait.Until(t, 20*time.Second, "a complete read", func() bool { return m.readAll(working) == nil && !m.addrsOutdated })
+	a.Down(t, "eth0")
+	err = m.readAll(interrupted)
+	if e := m.reported[0]; err != nil || e.Up || !slices.Contains(e.Addrs, netip.MustParsePrefix("10.1.0.1/24")) || !m.addrsOutdated {
+		t.Errorf("got %+v, error %v, outdated %t; want a link that is down, its previous address, and another read", e, err, m.addrsOutdated)
 	}
 }
 

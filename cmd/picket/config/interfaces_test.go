@@ -10,18 +10,19 @@ import (
 // TestUnwatchedInterfaces checks the warning about interfaces whose carrier no node watches.
 func TestUnwatchedInterfaces(t *testing.T) {
 	for _, c := range []struct {
-		groups, interfaces int
-		want               string // part of the only warning about interfaces, or "" if there must be none
+		interfaces int
+		want       string // part of the only warning about interfaces, or "" if there must be none
 	}{
-		{64, 64, ""},
-		{200, 64, ""},
-		{65, 65, "use 65 interfaces, but picket watches only 64, so a group does not move if vlan064 or"},
-		{200, 100, "use 100 interfaces, but picket watches only 64, so a group does not move if vlan064 or"},
+		{256, ""},
+		{257, "use 257 interfaces, but picket watches only 256, so a group does not move if vlan256 or"},
+		{400, "use 400 interfaces, but picket watches only 256, so a group does not move if vlan256 or"},
 	} {
 		text := "cluster: prod\nnodes: {node1: , node2: }\ngroups:\n"
-		for i := range c.groups {
-			text += fmt.Sprintf("  g%d: {nodes: [node1, node2], resources: [{ip: 10.0.%[1]d.9/24, interface: vlan%03d}]}\n",
-				i, (c.groups-1-i)%c.interfaces)
+		for i := range 200 {
+			text += fmt.Sprintf("  g%d:\n    nodes: [node1, node2]\n    resources:\n", i)
+			for j := range 2 {
+				text += fmt.Sprintf("      - {ip: 10.%d.%d.9/24, interface: vlan%03d}\n", j, i, (399-2*i-j)%c.interfaces)
+			}
 		}
 		parsed, err := ParseCluster("c.yaml", []byte(text))
 		if err != nil {
@@ -29,7 +30,7 @@ func TestUnwatchedInterfaces(t *testing.T) {
 		}
 		got := slices.DeleteFunc(parsed.Warnings, func(w string) bool { return !strings.Contains(w, "interfaces") })
 		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.Contains(got[0], c.want)) {
-			t.Errorf("%d groups on %d interfaces: got %q, want %q", c.groups, c.interfaces, got, c.want)
+			t.Errorf("%d interfaces: got %q, want %q", c.interfaces, got, c.want)
 		}
 	}
 }

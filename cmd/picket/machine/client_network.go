@@ -134,19 +134,28 @@ func pingConfig(s state.State, role state.Role) ping.Config {
 	return out
 }
 
+// Before log format manyNICsFormat, the leader may run a version that discards a report of more than oldMaxNICs interfaces.
+const (
+	manyNICsFormat = 9
+	oldMaxNICs     = 64
+)
+
 // virtualIPNICs returns the sorted names of the interfaces that carry virtual IPs, limited to the number that
-// linkmon can watch.
+// can be watched and reported.
 func virtualIPNICs(s state.State) []string {
-	var out []string
+	names := map[string]bool{}
 	for _, g := range s.Config.Groups {
 		for _, r := range g.Resources {
-			if r.IP != nil && !slices.Contains(out, r.IP.Interface) {
-				out = append(out, r.IP.Interface)
+			if r.IP != nil {
+				names[r.IP.Interface] = true
 			}
 		}
 	}
-	slices.Sort(out)
-	return out[:min(len(out), linkmon.MaxInterfaces)]
+	limit := oldMaxNICs
+	if s.FormatEnabled(manyNICsFormat) {
+		limit = linkmon.MaxInterfaces
+	}
+	return slices.Sorted(maps.Keys(names))[:min(len(names), limit)]
 }
 
 // groupCreatedNICs returns the interfaces of the virtual IPs that follow one of the iface agents of

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -71,4 +72,18 @@ func TestAbsentNIC(t *testing.T) {
 	}
 	w.handleNICEvent(linkmon.Event{Interface: "eth0"})
 	expect("another is missed", []string{"vip0"}, nil, []string{"eth0"})
+}
+
+// TestWatchedNICsDependOnFormat checks that a node reports many interfaces only when every possible leader accepts that.
+func TestWatchedNICsDependOnFormat(t *testing.T) {
+	var g state.GroupConfig
+	for i := range 300 {
+		g.Resources = append(g.Resources, state.ResourceConfig{IP: &state.IPResource{Interface: "vlan" + strconv.Itoa(i)}})
+	}
+	for format, want := range map[int]int{8: 64, 9: 256} {
+		s := state.State{Format: format, Config: state.Config{Groups: []state.GroupConfig{g}}}
+		if got := len(virtualIPNICs(s)); got != want {
+			t.Errorf("format %d: %d interfaces are watched, want %d", format, got, want)
+		}
+	}
 }

@@ -20,6 +20,7 @@ import (
 type addrWriter struct {
 	socket   *nl.NetlinkSocket
 	deadline deadline.Timer
+	pacer    grantPacer
 }
 
 // open opens the netlink socket in the network namespace of the calling thread.
@@ -73,13 +74,18 @@ func (c *addrWriter) execute(r *nl.NetlinkRequest) error {
 // its request would take effect whenever the lock is released. executeBefore therefore first waits for the lock
 // with a harmless request, which removes an address from the nonexistent interface 0.
 func (c *addrWriter) executeBefore(before time.Duration, r *nl.NetlinkRequest) error {
-	if deadline.Now()+deadline.Margin >= before {
+	grant := c.pacer.use(deadline.Now(), before)
+	if !grant.allows(deadline.Now()) {
 		return deadline.ErrLate
 	}
 	harmless := newAddrRequest(unix.RTM_DELADDR, unix.NLM_F_ACK, 0, netip.PrefixFrom(netip.IPv4Unspecified(), 32))
 	if err := c.execute(harmless); err != nil && !errors.Is(err, unix.ENODEV) {
 		return err
 	}
+	if !grant.allows(deadline.Now()) {
+		return deadline.ErrLate
+	}
+	grant.requests++
 	return c.deadline.RunBefore(before, func() error { return c.execute(r) })
 }
 

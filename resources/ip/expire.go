@@ -14,8 +14,12 @@ import (
 // (see "Address expiry" in consensus/DESIGN.md). Without grants the address therefore expires, regardless of
 // what happens to this process.
 
-// grantPollInterval is the time between checks for a newer lease grant.
-const grantPollInterval = 2 * time.Millisecond
+// While a start waits for a lease grant, it also tries again at intervals that grow from minGrantPoll to maxGrantPoll, because
+// no signal tells it that an interface has become usable.
+const (
+	minGrantPoll = 2 * time.Millisecond
+	maxGrantPoll = 100 * time.Millisecond
+)
 
 // configWithLifetime returns config with the address's lifetime, if it has one, and with the deadline until which the
 // latest lease grant allows the address to be added or extended on l.
@@ -32,7 +36,7 @@ func (a *Address) configWithLifetime(l link, config addrConfig) addrConfig {
 // addWhenLeaseAllows adds or extends the address. If the address has a lifetime, it waits until a lease grant
 // allows that.
 func (a *Address) addWhenLeaseAllows(ctx context.Context, l link, config addrConfig) error {
-	for {
+	for poll := minGrantPoll; ; poll = min(4*poll, maxGrantPoll) {
 		err := a.ns.addAddress(l, a.opt.Prefix, a.configWithLifetime(l, config))
 		if !errors.Is(err, deadline.ErrLate) {
 			return err
@@ -40,7 +44,8 @@ func (a *Address) addWhenLeaseAllows(ctx context.Context, l link, config addrCon
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("cannot add %s to %s because this node's lease was not renewed in time: %w", a.opt.Prefix, l.name, ctx.Err())
-		case <-time.After(grantPollInterval):
+		case <-a.granted:
+		case <-time.After(poll):
 		}
 	}
 }
@@ -58,6 +63,7 @@ func (a *Address) expiredHint() string {
 // Extend signals that a new lease grant allows the address's lifetime to be extended. The extension happens in
 // the background.
 func (a *Address) Extend() {
+	notify(a.granted)
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
 	if a.announcer != nil && a.opt.Lifetime > 0 {
@@ -81,7 +87,7 @@ func (v *announcer) extendLifetime() (restored bool) {
 	a, wasExpired, now := v.addr, v.isAddressExpired(), time.Now()
 	config, err := a.desiredConfig(v.link)
 	if err == nil {
-		config.replace = true
+		config.replace, config.extendedAt = true, v.extendedAt
 		err = a.ns.addAddress(v.link, a.opt.Prefix, a.configWithLifetime(v.link, config))
 	}
 	switch {

@@ -112,6 +112,8 @@ type Address struct {
 	log *slog.Logger
 	ns  *namespace
 
+	granted chan struct{} // wakes a start that waits for a lease grant
+
 	mu        sync.Mutex // serializes Start, Stop, Monitor and Close
 	closed    bool
 	lastCheck passedCheck
@@ -156,7 +158,7 @@ func New(opt Options) (*Address, error) {
 		return nil, fmt.Errorf("address %s: %w", opt.Prefix.Addr(), err)
 	}
 	log := opt.Logger.With("resource", string(opt.ID), "address", opt.Prefix.String(), "interface", opt.Interface)
-	a := &Address{opt: opt, log: log, ns: s, ownIfaces: map[int]bool{}, foreignIfaces: map[int]bool{}}
+	a := &Address{opt: opt, log: log, ns: s, granted: make(chan struct{}, 1), ownIfaces: map[int]bool{}, foreignIfaces: map[int]bool{}}
 	s.registerVIP(a)
 	return a, nil
 }

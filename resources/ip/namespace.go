@@ -2,6 +2,7 @@ package ip
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -48,7 +49,7 @@ type namespace struct {
 
 	// changeMu is held while addresses are changed or listed. The kernel interrupts a dump on every change, so
 	// a dump that competes with a thousand starts might never complete.
-	changeMu sync.Mutex
+	changeMu oldestFirstMutex
 	writer   addrWriter
 	reader   netif.AddrReader
 
@@ -255,8 +256,8 @@ func (s *namespace) findAddrs(maxAge time.Duration, want ...netip.Addr) ([]ifAdd
 // (rtnetlink(7)).
 func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
 	defer pending.begin(time.Now())()
-	s.changeMu.Lock()
-	defer s.changeMu.Unlock()
+	s.changeMu.lock(time.Now())
+	defer s.changeMu.unlock()
 	var list []netif.Addr
 	var err error
 	for range maxDumpAttempts {
@@ -316,14 +317,17 @@ type addrConfig struct {
 	lifetime, notAfter time.Duration
 	// replace updates an existing address, which resets its lifetime.
 	replace bool
+	// extendedAt, if set, is when the lifetime was last reset. The request precedes all that were made since then.
+	extendedAt time.Time
 }
 
 // applyChange sends a request that adds or removes an address. It enforces config.notAfter if the address has a
 // lifetime.
 func (s *namespace) applyChange(r *nl.NetlinkRequest, config addrConfig) error {
-	defer pending.begin(time.Now())()
-	s.changeMu.Lock()
-	defer s.changeMu.Unlock()
+	now := time.Now()
+	defer pending.begin(now)()
+	s.changeMu.lock(cmp.Or(config.extendedAt, now))
+	defer s.changeMu.unlock()
 	if config.lifetime > 0 {
 		return s.writer.executeBefore(config.notAfter, r)
 	}

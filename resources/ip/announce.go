@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -25,6 +26,8 @@ const (
 	// on the network processes each of these broadcasts, so the repeats for a thousand addresses would
 	// otherwise delay the addresses that start last.
 	minAnnounceSpacing = time.Millisecond
+	// spreadThreshold is the number of addresses on an interface from which their refreshes are spread over the interval.
+	spreadThreshold = 100
 	// probeRetransmitInterval is the time between probes. It equals RetransTimer (RFC 4861 10) and is between
 	// PROBE_MIN and PROBE_MAX (RFC 5227 1.1).
 	probeRetransmitInterval = time.Second
@@ -285,7 +288,7 @@ func (v *announcer) stop() {
 func (v *announcer) loop() {
 	timer := time.NewTimer(burstInterval)
 	defer timer.Stop()
-	remaining, slotReserved := burstCount-1, false
+	remaining, slotReserved, inBurst := burstCount-1, false, true
 	for {
 		select {
 		case <-v.ctx.Done():
@@ -325,11 +328,28 @@ func (v *announcer) loop() {
 		case remaining > 0:
 			timer.Reset(burstInterval)
 		case v.addr.opt.Refresh > 0:
-			timer.Reset(v.addr.opt.Refresh)
+			timer.Reset(refreshDelay(v.addr.opt.Refresh, v.addr.ns.socketUsers(v.socket), inBurst, rand.Float64()))
 		default:
 			timer.Stop()
 		}
+		inBurst = remaining > 0
 	}
+}
+
+// refreshDelay returns the time until the next refresh of one of the given number of addresses, which never exceeds interval.
+// random is between 0 and 1.
+//
+// Switches and routers limit the rate of ARP and neighbor discovery. If many addresses that started together kept their order and
+// pace, the same announcements would be dropped each time. The first refresh after a burst therefore has a random phase, and
+// later ones vary slightly.
+func refreshDelay(interval time.Duration, addresses int, afterBurst bool, random float64) time.Duration {
+	if addresses < spreadThreshold {
+		return interval
+	}
+	if !afterBurst {
+		random /= 10
+	}
+	return interval - time.Duration(random*float64(interval))
 }
 
 // sendRefreshAnnouncement sends one announcement, through a new socket if the interface was recreated or its hardware address

@@ -143,6 +143,16 @@ func (w *sharedSocket) write(f frame) error {
 	return err
 }
 
+// socketUsers returns the number of references to w, or 0 if w is nil.
+func (s *namespace) socketUsers(w *sharedSocket) int {
+	if w == nil {
+		return 0
+	}
+	s.socketsMu.Lock()
+	defer s.socketsMu.Unlock()
+	return w.refs
+}
+
 // reserveAnnouncementSlot reserves the next free time for a repeated announcement and returns how long to wait for it. It
 // returns 0 if w is nil.
 func (w *sharedSocket) reserveAnnouncementSlot() time.Duration {

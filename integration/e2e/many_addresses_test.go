@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/integration/harness"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
@@ -65,12 +64,11 @@ func withHostPrefixes(groups []addressGroup) []addressGroup {
 	return groups
 }
 
-// groupsOnManyInterfaces returns 200 groups that prefer node1. Each has one address, and together they use as many
-// interfaces as picket can watch.
+// groupsOnManyInterfaces returns 200 groups that prefer node1. Each has one address on an interface of its own.
 func groupsOnManyInterfaces() []addressGroup {
 	groups := dualStackGroups("node1")[:200]
 	for i, g := range groups {
-		groups[i].nic = fmt.Sprint("macvlan", i%(linkmon.MaxInterfaces-1)) // The group web uses the last one.
+		groups[i].nic = fmt.Sprint("macvlan", i)
 		groups[i].addresses = []netip.Prefix{netip.PrefixFrom(g.addresses[0].Addr(), 32)}
 	}
 	return groups
@@ -186,6 +184,13 @@ func TestManyAddresses(t *testing.T) {
 			s.awaitServedWithout("node1")
 			s.runPicket("node2", "node", "online", "node1")
 		}},
+		{"announcements-are-rate-limited", onOneNode, func(s *addressScenario) {
+			s.filterAnnouncements("limit rate over 100/second burst 50 packets drop")
+			s.runPicket("node2", "node", "standby", "node1")
+			s.awaitServedWithout("node1")
+			s.runOnClient("nft", "delete table arp announcements; delete table ip6 announcements")
+			s.runPicket("node2", "node", "online", "node1")
+		}},
 	} {
 		t.Run(c.name, func(t *testing.T) { playAddressScenario(t, c.groups, c.play) })
 	}
@@ -209,11 +214,13 @@ func playAddressScenario(t *testing.T, groups []addressGroup, play func(*address
 		s.awaitArmed()
 		s.keepDaemonsRealtime()
 		s.createInterfaces(groups)
+		pids := s.daemonPIDs()
 		s.applyGroups(groups)
 		s.awaitPlacedWithout()
 		s.startPinger()
 		s.awaitServedWithout()
 		s.before = s.awaitHealthy()
+		s.assertDaemonsSurvived(pids, s.groups)
 		firstRound := len(s.pingRounds())
 
 		play(s)
@@ -224,6 +231,7 @@ func playAddressScenario(t *testing.T, groups []addressGroup, play func(*address
 		s.sleep(watchPeriod)
 		s.awaitServedWithout()
 		s.assertNotRestarted(s.spared)
+		s.assertDaemonsSurvived(pids, s.spared)
 		s.assertAlwaysAnswered(s.spared, s.pingRounds()[firstRound:])
 		s.assertNoFencing()
 	})
@@ -460,6 +468,29 @@ func (s *addressScenario) assertNotRestarted(groups []addressGroup) {
 		if was, now := s.before.Group(g.name), st.Group(g.name); now.Owner != was.Owner || now.Epoch != was.Epoch {
 			s.Errorf("%s was on %s at epoch %d, and is on %s at epoch %d", g.name, was.Owner, was.Epoch, now.Owner, now.Epoch)
 			return
+		}
+	}
+}
+
+func (s *addressScenario) daemonPIDs() map[string]int {
+	s.Helper()
+	st, err := s.Lab.Status(s.ctx)
+	s.must(err)
+	pids := map[string]int{}
+	for _, n := range st.Nodes {
+		pids[n.Name] = n.DaemonPID
+	}
+	return pids
+}
+
+// assertDaemonsSurvived checks that the first owners of the groups still run the given processes. The lab restarts a daemon
+// that is killed for a late extension, which could otherwise go unnoticed.
+func (s *addressScenario) assertDaemonsSurvived(pids map[string]int, groups []addressGroup) {
+	s.Helper()
+	now := s.daemonPIDs()
+	for _, g := range groups {
+		if owner := s.before.Group(g.name).Owner; now[owner] != pids[owner] {
+			s.Fatalf("the daemon of %s has died", owner)
 		}
 	}
 }

@@ -14,11 +14,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// After adding an IPv6 address, picket polls for its local route every localRoutePollInterval, for at most
-// localRouteTimeout.
+// After adding an IPv6 address, picket polls for its local route for at most localRouteTimeout, at intervals that grow from
+// minLocalRoutePoll to maxLocalRoutePoll. Hundreds of starts that kept polling at realtime priority would leave no processor
+// to the kernel's work queue, for which they are waiting.
 const (
-	localRoutePollInterval = 200 * time.Microsecond
-	localRouteTimeout      = time.Second
+	minLocalRoutePoll = 200 * time.Microsecond
+	maxLocalRoutePoll = 50 * time.Millisecond
+	localRouteTimeout = time.Second
 )
 
 // dadPollInterval is the time between checks on an address whose duplicate address detection the kernel has not
@@ -154,13 +156,12 @@ func (a *Address) waitForLocalRoute(ctx context.Context, l link) {
 	if addr.Is4() {
 		return
 	}
-	t := time.NewTicker(localRoutePollInterval)
-	defer t.Stop()
-	for end := time.Now().Add(localRouteTimeout); !a.ns.hasLocalRoute(l, addr) && time.Now().Before(end); {
+	end := time.Now().Add(localRouteTimeout)
+	for poll := minLocalRoutePoll; !a.ns.hasLocalRoute(l, addr) && time.Now().Before(end); poll = min(4*poll, maxLocalRoutePoll) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-time.After(poll):
 		}
 	}
 }

@@ -13,7 +13,7 @@ const (
 	// without any event.
 	busyReplanInterval = 25 * time.Millisecond
 	// bulkReplanInterval replaces busyReplanInterval during a bulk move (see isBulkMove).
-	bulkReplanInterval = 100 * time.Millisecond
+	bulkReplanInterval = 300 * time.Millisecond
 	// maxReplanInterval is the longest time for which a plan remains in effect if nothing happens.
 	maxReplanInterval = 2 * time.Second
 )

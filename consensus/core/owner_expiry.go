@@ -117,8 +117,14 @@ func extensionWindow(list []state.ResourceConfig) time.Duration {
 
 // hasExpiringResource reports whether the group may be running a resource that expires without lease grants.
 func hasExpiringResource(l *localGroup) bool {
-	expiring := func(r state.ResourceConfig) bool { return r.RenewalLifetime() > 0 }
-	return slices.ContainsFunc(l.held, expiring) || slices.ContainsFunc(l.dropped, expiring)
+	for _, list := range [][]state.ResourceConfig{l.held, l.dropped} {
+		for i := range list { // slices.ContainsFunc would copy every resource in every step.
+			if list[i].RenewalLifetime() > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // endsByExpiry reports whether the group has an expiring resource, and every resource that it may be running

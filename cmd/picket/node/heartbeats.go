@@ -87,15 +87,16 @@ func (n *Node) handleLinkEvent(e linkmon.Event) {
 	n.driver.Post(core.Carrier{Interface: e.Interface, Up: e.Carrier})
 	n.links.ReportDuplicateAddress(e)
 	n.udp.NotifyInterfaceChanged(e.Interface)
-	n.mesh.RecheckNICs()
-	if !e.Carrier {
-		return
-	}
-	// The start or stop of one virtual IP is no reason to broadcast all the others.
+	// The start or stop of one virtual IP is no reason to list or to broadcast all the others.
 	if !e.EqualExcept(previous, configuredVirtualIPs(n.replica.State().Config)) {
-		n.resources.Announce(e.Interface)
+		n.mesh.RecheckNICs()
+		if e.Carrier {
+			n.resources.Announce(e.Interface)
+		}
 	}
-	n.fences.RecheckFailedDevices()
+	if e.Carrier {
+		n.fences.RecheckFailedDevices()
+	}
 }
 
 func configuredVirtualIPs(c state.Config) map[netip.Addr]bool {

@@ -36,7 +36,7 @@ const (
 	// A decision about more than manyGroups groups is written only at the age of largeDecisionDelay, when the move that it
 	// began no longer needs the processor.
 	manyGroups         = 32
-	largeDecisionDelay = time.Second
+	largeDecisionDelay = 2 * time.Second
 )
 
 // queuedDecision is a decision that is waiting to be written, with the time at which it was queued.

@@ -183,12 +183,22 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	return out
 }
 
+// After the first unpacedExaminations, resources are examined at intervals of examinationSpacing. A thousand quick checks
+// would otherwise occupy every processor at realtime priority for long enough to delay heartbeats.
+const (
+	unpacedExaminations = 64
+	examinationSpacing  = time.Millisecond
+)
+
 // forEachResource calls fn for each resource, with at most examineConcurrency calls at a time, and waits for
 // them to return.
 func forEachResource(list []state.ResourceConfig, fn func(state.ResourceConfig)) {
 	var wg sync.WaitGroup
 	sem := make(chan struct{}, examineConcurrency)
-	for _, x := range list {
+	for i, x := range list {
+		if i >= unpacedExaminations {
+			time.Sleep(examinationSpacing)
+		}
 		wg.Go(func() {
 			sem <- struct{}{}
 			defer func() { <-sem }()

@@ -25,6 +25,9 @@ const (
 	manyIPv6Network = "fd00:60::1:0/112"
 )
 
+// extraLinkGroup is the device group (ip-link(8)) of the interfaces that a scenario creates.
+const extraLinkGroup = "7"
+
 // addressGroup is a resource group that consists of virtual IPs and fails over by address expiry.
 type addressGroup struct {
 	name, nic string
@@ -144,7 +147,7 @@ func TestManyAddresses(t *testing.T) {
 			var commands []string
 			for i := range 200 {
 				commands = append(commands,
-					fmt.Sprintf("link add a%[1]d up type veth peer name b%[1]d", i),
+					fmt.Sprintf("link add a%[1]d up group %[2]s type veth peer name b%[1]d", i, extraLinkGroup),
 					fmt.Sprintf("link set b%d up", i),
 					fmt.Sprintf("address add 10.88.%[1]d.1/24 dev a%[1]d", i))
 			}
@@ -213,6 +216,7 @@ func playAddressScenario(t *testing.T, groups []addressGroup, play func(*address
 		s := &addressScenario{scenario: base}
 		s.awaitArmed()
 		s.keepDaemonsRealtime()
+		defer s.deleteExtraInterfaces()
 		s.createInterfaces(groups)
 		pids := s.daemonPIDs()
 		s.applyGroups(groups)
@@ -255,7 +259,7 @@ func (s *addressScenario) createInterfaces(groups []addressGroup) {
 	s.Helper()
 	var commands []string
 	for _, g := range groups {
-		if add := "link add " + g.nic + " link eth0 up type macvlan"; g.nic != netlab.LinkPublic && !slices.Contains(commands, add) {
+		if add := "link add " + g.nic + " link eth0 up group " + extraLinkGroup + " type macvlan"; g.nic != netlab.LinkPublic && !slices.Contains(commands, add) {
 			commands = append(commands, add)
 		}
 	}
@@ -266,6 +270,14 @@ func (s *addressScenario) createInterfaces(groups []addressGroup) {
 		s.writeNodeFile(n, "/proc/sys/net/ipv4/conf/all/arp_ignore", "1")
 		s.writeNodeFile(n, "/proc/sys/net/ipv6/conf/default/disable_ipv6", "1")
 		s.runIPBatch(n, commands)
+	}
+}
+
+// deleteExtraInterfaces waits until the scenario's interfaces are gone. The kernel would otherwise delete them after the test, and
+// hold the network configuration lock for so long that the next lab could not start.
+func (s *addressScenario) deleteExtraInterfaces() {
+	for _, n := range s.Nodes {
+		_, _ = s.Lab.Run(s.ctx, n, "ip", "link", "delete", "group", extraLinkGroup) // It fails if there are none.
 	}
 }
 

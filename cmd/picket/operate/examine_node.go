@@ -183,11 +183,14 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	return out
 }
 
-// After the first unpacedExaminations, resources are examined at intervals of examinationSpacing. A thousand quick checks
-// would otherwise occupy every processor at realtime priority for long enough to delay heartbeats.
+// After the first unpacedExaminations, virtual IPs are examined at intervals of examinationSpacing. A thousand quick checks
+// would otherwise occupy every processor at realtime priority for long enough to delay heartbeats. Other resources are not
+// paced, because their checks mostly wait, and may need all of the time.
 const (
 	unpacedExaminations = 64
 	examinationSpacing  = time.Millisecond
+	// maxExaminationDelay limits the delay of any one address, because the checks must end within examineLocalTimeout.
+	maxExaminationDelay = examineLocalTimeout / 3
 )
 
 // forEachResource calls fn for each resource, with at most examineConcurrency calls at a time, and waits for
@@ -195,11 +198,15 @@ const (
 func forEachResource(list []state.ResourceConfig, fn func(state.ResourceConfig)) {
 	var wg sync.WaitGroup
 	sem := make(chan struct{}, examineConcurrency)
-	for i, x := range list {
-		if i >= unpacedExaminations {
-			time.Sleep(examinationSpacing)
+	addresses := 0
+	for _, x := range list {
+		var delay time.Duration
+		if x.IP != nil {
+			addresses++
+			delay = min(time.Duration(addresses-unpacedExaminations)*examinationSpacing, maxExaminationDelay)
 		}
 		wg.Go(func() {
+			time.Sleep(delay)
 			sem <- struct{}{}
 			defer func() { <-sem }()
 			fn(x)

@@ -56,7 +56,7 @@ func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Grou
 	if len(groups) == 0 {
 		return nil
 	}
-	reserved, quorumShutdown := s.Reserved(), quorumShutdownReason(s, f)
+	reserved, quorumShutdown := s.Contested(), quorumShutdownReason(s, f)
 	for i, g := range groups {
 		out[i] = placement{group: g, conf: s.Config.Group(g.Name), quorumShutdown: quorumShutdown, connectivityCache: cache}
 	}

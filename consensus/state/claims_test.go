@@ -95,8 +95,55 @@ func TestClaims(t *testing.T) {
 		if same != c.same {
 			t.Errorf("claims %v and %v: conflict = %t, want %t", c.a.Claims(), theirs, same, c.same)
 		}
+		for _, s := range []state.State{ownedAndWaiting(c.a, c.b), ownedAndWaiting(c.b, c.a)} {
+			waiting := &s.Config.Groups[1].Resources[0]
+			if got, want := s.Contested().ConflictReason(&s, "waiting", waiting), s.Reserved().ConflictReason(&s, "waiting", waiting); got.String() != want.String() {
+				t.Errorf("claims %v and %v: Contested gives the conflict %q, but Reserved gives %q", c.a.Claims(), theirs, got, want)
+			}
+		}
 		if found, want := doubleGrantViolations(c.a, c.b), state.ConflictingClaim(&c.a, &c.b); (found == nil) != (want == "") {
 			t.Errorf("claims %v and %v: ConflictingClaim = %q, but granting both gives the violations %v", c.a.Claims(), theirs, want, found)
+		}
+	}
+}
+
+// ownedAndWaiting returns a state in which the owner of one group holds its configured resource, and a second group has no owner.
+func ownedAndWaiting(owned, waiting state.ResourceConfig) state.State {
+	held := []state.ResourceConfig{owned}
+	return state.State{
+		Format: state.Format,
+		Config: state.Config{Groups: []state.GroupConfig{{Name: "owned", Resources: held}, {Name: "waiting", Resources: []state.ResourceConfig{waiting}}}},
+		Groups: []state.Group{{Name: "owned", Epoch: 2, Held: held}, {Name: "waiting"}},
+	}
+}
+
+// TestContested checks that State.Contested leaves out an owner only if no configured resource can conflict with it.
+func TestContested(t *testing.T) {
+	address := func(a string) state.ResourceConfig {
+		r := ipResource(a+"/24", "eth0")
+		r.ID = ids.Resource("ip:" + a)
+		return r
+	}
+	one, two, agent := address("10.0.0.1"), address("10.0.0.2"), ocfResource("IPaddr2", "ip:=10.0.0.1")
+	agent.ID = "agent"
+	if s := ownedAndWaiting(one, two); len(s.Contested()) > 0 {
+		t.Errorf("unrelated addresses are contested: %v", s.Contested())
+	}
+	for name, change := range map[string]func(*state.State){
+		"an agent claims the held ID":  func(s *state.State) { *s = ownedAndWaiting(one, agent) },
+		"a held agent claims the ID":   func(s *state.State) { *s = ownedAndWaiting(agent, one) },
+		"the address changed groups":   func(s *state.State) { s.Groups[0].Held = []state.ResourceConfig{two} },
+		"the address is being dropped": func(s *state.State) { s.Groups[0].Dropped = []state.ResourceConfig{two} },
+		"a disk has the claim":         func(s *state.State) { s.Groups[0].Disks = []state.Disk{{Claims: two.Claims()}} },
+		"the group was removed": func(s *state.State) {
+			*s = ownedAndWaiting(two, two)
+			s.Config.Groups = s.Config.Groups[1:]
+		},
+	} {
+		s := ownedAndWaiting(one, two)
+		change(&s)
+		if why := s.Contested().ConflictReason(&s, "waiting", &s.Config.Group("waiting").Resources[0]); why.IsZero() {
+			t.Errorf("%s: there is no conflict", name)
 		}
 	}
 }

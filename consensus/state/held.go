@@ -59,7 +59,7 @@ func (g *Group) differsFromConfig(gc *GroupConfig) bool {
 }
 
 // AwaitsResourceRelease reports whether the owned group g lacks a configured resource because another owner has not
-// released it yet. reserved is the result of State.Reserved.
+// released it yet. reserved is the result of State.Reserved or State.Contested.
 func (s *State) AwaitsResourceRelease(g *Group, reserved Reserved) bool {
 	gc := s.Config.Group(g.Name)
 	if gc == nil {

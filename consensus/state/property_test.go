@@ -463,6 +463,18 @@ func TestApplyRandomCommands(t *testing.T) {
 	}
 }
 
+// checkContested checks that State.Contested gives every configured resource the same answer as State.Reserved.
+func checkContested(t *rapid.T, s *state.State) {
+	contested, reserved := s.Contested(), s.Reserved()
+	for _, g := range s.Config.Groups {
+		for _, r := range g.Resources {
+			if got, want := contested.ConflictReason(s, g.Name, &r), reserved.ConflictReason(s, g.Name, &r); got.String() != want.String() {
+				t.Fatalf("%s of group %s: got the conflict %q, want %q\n%s", r.ID, g.Name, got, want, scenario.FormatState(*s))
+			}
+		}
+	}
+}
+
 func applyAndCheck(t *rapid.T, s state.State, cmd state.Command, applied map[string]int) state.State {
 	was := s.Digest()
 	e := state.Entry{At: 3, Cmd: cmd}
@@ -476,6 +488,7 @@ func applyAndCheck(t *rapid.T, s state.State, cmd state.Command, applied map[str
 	for _, v := range append(state.Check(next), state.CheckStep(s, next, e.Cmd)...) {
 		t.Fatalf("after %#v: %s: %s\n%s", cmd, v.Rule, v.Text, scenario.FormatState(next))
 	}
+	checkContested(t, &next)
 	if !r.OK() {
 		same := next
 		same.Index = s.Index

@@ -30,6 +30,39 @@ func (s *State) Reserved() Reserved {
 	return r
 }
 
+// Contested is like Reserved, but is valid only for lookups of the resources in the current configuration. That lets it leave out
+// nearly everything in a large cluster.
+//
+// The IDs of configured resources are unique. An owner that holds exactly its configured resources can therefore conflict with
+// another group only over an object that some configured resource claims in addition to its ID.
+func (s *State) Contested() Reserved {
+	var buf claimBuffer
+	additional := map[string]bool{}
+	for i := range s.Config.Groups {
+		list := s.Config.Groups[i].Resources
+		for j := range list {
+			for _, c := range s.effectiveClaims(&list[j], buf[:]) {
+				if c.What != string(list[j].ID) {
+					additional[c.What] = true
+				}
+			}
+		}
+	}
+	isAdditional := func(r ResourceConfig) bool {
+		return slices.ContainsFunc(s.effectiveClaims(&r, buf[:]), func(c Claim) bool { return additional[c.What] })
+	}
+	r := Reserved{}
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		gc := s.Config.groupAt(i, g.Name)
+		if gc == nil || !Untouched(g.Held, gc.Resources) || len(g.Dropped)+len(g.Disks) > 0 ||
+			len(additional) > 0 && slices.ContainsFunc(g.Held, isAdditional) {
+			r.add(s, g)
+		}
+	}
+	return r
+}
+
 // add adds the objects that the owner of g may be using. It does not remove the group's existing reservations.
 func (r Reserved) add(s *State, g *Group) {
 	if g.Epoch == 0 {
@@ -81,6 +114,9 @@ func (s *State) configHasClaim(g ids.Group, c Claim) bool {
 // ConflictReason returns a reason that names the other owner which may still be using something that res, a
 // resource of group g, needs. It returns the zero Reason if there is no conflict.
 func (r Reserved) ConflictReason(s *State, g ids.Group, res *ResourceConfig) reason.Reason {
+	if len(r) == 0 {
+		return reason.Reason{}
+	}
 	var buf claimBuffer
 	for _, c := range s.effectiveClaims(res, buf[:]) {
 		holders := r[c.What]

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"reflect"
 	"slices"
 	"time"
 
@@ -65,9 +66,41 @@ func (q *proposalQueue) proposeOps(ops []plan.Op) {
 
 // onApplied discards the deferred operations, unless the entry is a normal step of moving a group. After any
 // other entry, the next plan decides what is needed.
+//
+// A step of a move also stops counting toward the limit on entries in flight. The outcome of its proposal arrives only after
+// the next plan, which would otherwise find no room for its operations. onApplied is not called for a refused entry.
 func (q *proposalQueue) onApplied(cmd state.Command) {
 	if state.MovedGroup(cmd) == "" {
 		q.deferredOps = nil
+	} else if id, ok := q.moves[moveStepOf(cmd)]; ok {
+		q.freeSlot(id, true)
+	}
+}
+
+// moveStep identifies one step in moving a group by the type of its command.
+type moveStep struct {
+	group   ids.Group
+	command reflect.Type
+}
+
+func moveStepOf(cmd state.Command) moveStep {
+	return moveStep{state.MovedGroup(cmd), reflect.TypeOf(cmd)}
+}
+
+// freeSlot stops counting a proposal toward the limit on per-group entries, unless that has happened already.
+func (q *proposalQueue) freeSlot(id uint64, committed bool) {
+	p := q.byID[id]
+	if q.moves[p.step] == id {
+		delete(q.moves, p.step)
+	}
+	if !p.holdsSlot {
+		return
+	}
+	p.holdsSlot = false
+	q.byID[id] = p
+	q.groupEntries--
+	if committed {
+		q.committed.add(p.at, q.now, q.timing.Renew, 1)
 	}
 }
 
@@ -106,9 +139,11 @@ func (q *proposalQueue) notifyCommit(ok, notify bool) {
 
 // proposal describes an entry that is in flight.
 type proposal struct {
-	key              string
-	notify, perGroup bool
-	at               time.Duration
+	key       string
+	notify    bool
+	holdsSlot bool // the entry is counted in proposalQueue.groupEntries
+	step      moveStep
+	at        time.Duration
 }
 
 // proposalQueue tracks the entries that the leader has in flight, and the reports and operations that are
@@ -118,8 +153,9 @@ type proposalQueue struct {
 	admit         func(state.Command) bool
 	inflight      map[string]uint64 // proposal ID by key
 	byID          map[uint64]proposal
-	groupEntries  int        // number of per-group entries in flight
-	committed     throughput // per-group entries that were recently committed
+	moves         map[moveStep]uint64 // proposal ID of each step of a move that still holds a slot
+	groupEntries  int                 // number of per-group entries in flight
+	committed     throughput          // per-group entries that were recently committed
 	backlog       []queuedReport
 	backlogKeys   map[string]bool         // keys of the reports in backlog
 	notifyPending bool                    // the followers have yet to be sent the commit index
@@ -141,6 +177,7 @@ func (q *proposalQueue) resetTerm() {
 		admit:       q.admit,
 		inflight:    map[string]uint64{},
 		byID:        map[uint64]proposal{},
+		moves:       map[moveStep]uint64{},
 		backlogKeys: map[string]bool{},
 		released:    map[ids.Group]ids.Epoch{},
 	}
@@ -153,10 +190,13 @@ func (q *proposalQueue) propose(key string, cmd state.Command, notify bool) {
 	if _, busy := q.inflight[key]; busy || !q.canPropose(cmd) {
 		return
 	}
-	id, p := q.nextID(), proposal{key, notify, state.IsPerGroup(cmd), q.now}
+	id, p := q.nextID(), proposal{key, notify, state.IsPerGroup(cmd), moveStepOf(cmd), q.now}
 	q.inflight[key], q.byID[id] = id, p
-	if p.perGroup {
+	if p.holdsSlot {
 		q.groupEntries++
+	}
+	if p.step.group != "" {
+		q.moves[p.step] = id
 	}
 	q.emit(Propose{id, cmd})
 	if mayFreeGroups(cmd) {
@@ -177,14 +217,9 @@ func (q *proposalQueue) handleProposed(e Proposed) bool {
 	if !ok {
 		return false
 	}
+	q.freeSlot(e.ID, e.OK)
 	delete(q.byID, e.ID)
 	delete(q.inflight, p.key)
-	if p.perGroup {
-		q.groupEntries--
-		if e.OK {
-			q.committed.add(p.at, q.now, q.timing.Renew, 1)
-		}
-	}
 	q.notifyCommit(e.OK, p.notify)
 	return true
 }

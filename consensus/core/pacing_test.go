@@ -158,6 +158,40 @@ func TestDeferredOpsAreProposedWhenPossible(t *testing.T) {
 	}
 }
 
+// TestAppliedEntryFreesItsSlotOnce checks that the application of an entry makes room for exactly one other, whether it
+// precedes or follows the outcome of its proposal, and that the entry is not proposed again in between.
+func TestAppliedEntryFreesItsSlotOnce(t *testing.T) {
+	q := newProposalQueue(&shared{}, func(state.Command) bool { return true })
+	outcome := func(key string) { q.handleProposed(Proposed{ID: q.inflight[key], OK: true, Known: true}) }
+	q.propose("a", state.Grant{Group: "a"}, true)
+	q.propose("b", state.Grant{Group: "b"}, true)
+	q.propose("c", state.Grant{Group: "c"}, true)
+	for i, c := range []struct {
+		do   func()
+		want int
+	}{
+		{func() { q.onApplied(state.Revoke{Group: "a"}); q.onApplied(state.Grant{Group: "other"}) }, 3},
+		{func() { q.onApplied(state.Grant{Group: "a"}) }, 2},
+		{func() { q.propose("a", state.Grant{Group: "a"}, true) }, 2},
+		{func() { q.onApplied(state.Grant{Group: "a"}); outcome("a") }, 2},
+		{func() { outcome("b") }, 1},
+		{func() { q.onApplied(state.Grant{Group: "b"}) }, 1},
+		{func() { q.propose("c again", state.Grant{Group: "c"}, true); outcome("c") }, 1},
+		{func() { q.onApplied(state.Grant{Group: "c"}) }, 0},
+		{func() { outcome("c again") }, 0},
+	} {
+		if c.do(); q.groupEntries != c.want {
+			t.Fatalf("step %d: %d entries are in flight, want %d", i, q.groupEntries, c.want)
+		}
+	}
+	if n := len(q.moves) + len(q.byID) + len(q.inflight); n > 0 {
+		t.Errorf("%d records remain", n)
+	}
+	if got := q.committed.recent; len(got) != 1 || got[0].amount != 4 {
+		t.Errorf("the measured throughput is %+v, want one sample of 4 entries", got)
+	}
+}
+
 // TestQueuedReleaseIsRemembered checks that the queue remembers a release for its exact group and epoch before
 // the entry is committed, so that the owner can be given another stop.
 func TestQueuedReleaseIsRemembered(t *testing.T) {

@@ -120,7 +120,15 @@ func (r Reason) String() string {
 // expand replaces each {key} placeholder in template with that argument's value. A missing argument expands to
 // "", because an older node may not supply every argument.
 func (r Reason) expand(template string) string {
+	if !strings.Contains(template, "{") {
+		return template
+	}
 	var b strings.Builder
+	size := len(template)
+	for _, a := range r.Args {
+		size += len(a.Value)
+	}
+	b.Grow(size)
 	for {
 		text, rest, _ := strings.Cut(template, "{")
 		b.WriteString(text)
@@ -139,7 +147,10 @@ const maxListedGroups = 5
 // formatArg formats an argument for a message. It abbreviates a long "groups" argument to its first names and a
 // count of the rest.
 func formatArg(key, value string) string {
-	if names := strings.Split(value, ","); key == "groups" && len(names) > maxListedGroups+1 {
+	if key != "groups" {
+		return value
+	}
+	if names := strings.Split(value, ","); len(names) > maxListedGroups+1 {
 		return strings.Join(names[:maxListedGroups], ",") + " and " + strconv.Itoa(len(names)-maxListedGroups) + " more"
 	}
 	return value

@@ -106,10 +106,9 @@ func picketForAddresses(b *testing.B) string {
 const roundsPerCluster = 5
 
 // measureLayouts measures the layouts in turns, so that a change in the machine's speed affects them alike, and prints
-// the results. name returns the name of a layout's sub-benchmark.
-func measureLayouts(b *testing.B, picket string, name func(addressLayout) string, layouts ...addressLayout) {
+// the results. name returns the name of a layout's sub-benchmark. Each result has one series for each layout.
+func measureLayouts(b *testing.B, picket string, name func(addressLayout) string, layouts ...addressLayout) (moves, crashes []*series) {
 	parts := []string{partAllAnswer, partAllRunning, partMedianSilence, partLongestSilence}
-	var moves, crashes []*series
 	for _, s := range layouts {
 		moves, crashes = append(moves, newSeries("move-"+s.String(), parts...)), append(crashes, newSeries("takeover-"+s.String(), parts...))
 	}
@@ -123,6 +122,7 @@ func measureLayouts(b *testing.B, picket string, name func(addressLayout) string
 			printLine("%s%s", moves[i].report(b), crashes[i].report(b))
 		}
 	}
+	return moves, crashes
 }
 
 // measure forms a cluster and adds the given number of switchovers and failovers to the series.

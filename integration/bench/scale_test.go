@@ -23,11 +23,17 @@ func BenchmarkScale(b *testing.B) {
 			ratios = append(ratios, fmt.Sprintf("ratio: %-64s %8.2f / %7.2f %s = %.2f", what, many, few, unit, many/few))
 		}
 	}
+	compareSeries := func(what string, many, few *series) {
+		compare(what, opt.medians[many.name], opt.medians[few.name], "ms")
+		if turns := ratiosByTurn(many, few); len(turns) > 1 {
+			ratios = append(ratios, fmt.Sprintf("       in each turn of %d runs: %.2f", roundsPerCluster, turns))
+		}
+	}
 	for _, proof := range []string{"fencing", "expiry"} {
 		few, many := addressLayout{1000, 20, proof == "expiry"}, addressLayout{1000, 250, proof == "expiry"}
-		measureLayouts(b, picket, func(s addressLayout) string { return fmt.Sprint(proof, "-", s.groups) }, few, many)
-		compare("switchover with "+proof+", 250 / 20 groups", opt.medians["move-"+many.String()], opt.medians["move-"+few.String()], "ms")
-		compare("failover with "+proof+", 250 / 20 groups", opt.medians["takeover-"+many.String()], opt.medians["takeover-"+few.String()], "ms")
+		moves, crashes := measureLayouts(b, picket, func(s addressLayout) string { return fmt.Sprint(proof, "-", s.groups) }, few, many)
+		compareSeries("switchover with "+proof+", 250 / 20 groups", moves[1], moves[0])
+		compareSeries("failover with "+proof+", 250 / 20 groups", crashes[1], crashes[0])
 	}
 	for _, c := range []struct{ name, what, many, few string }{
 		{"idle", fmt.Sprintf("%d groups / 1 group", opt.groups), groupsFile(nodes, opt.groups, opt.timing), groupsFile(nodes, 1, opt.timing)},
@@ -43,6 +49,16 @@ func BenchmarkScale(b *testing.B) {
 	for _, line := range ratios {
 		printLine("%s", line)
 	}
+}
+
+// ratiosByTurn returns the ratio of the medians for each complete turn of measureLayouts. Their spread shows how much
+// of a result is noise.
+func ratiosByTurn(many, few *series) (ratios []float64) {
+	for turn := range min(len(many.runs), len(few.runs)) / roundsPerCluster {
+		inTurn := func(s sample) bool { return (s.Run-1)/roundsPerCluster == turn }
+		ratios = append(ratios, median(many.values(partAllAnswer, inTurn))/median(few.values(partAllAnswer, inTurn)))
+	}
+	return ratios
 }
 
 // runOnce runs f as a sub-benchmark, so that its labs are gone before the next measurement begins.

@@ -7,33 +7,44 @@ import "github.com/picket-ha/picket/consensus/state"
 // Proposed, Received and RunDone.
 type Batch []Event
 
-// AppliedBatch is like Batch for log entries. Each of them holds a state, which is too large to be copied into an interface.
-type AppliedBatch []Applied
+// AppliedBatch is like Batch for consecutive log entries of one term. It stands for one Applied event for each entry, and all of
+// these hold the state after the last entry.
+type AppliedBatch struct {
+	Index, Term uint64 // Index is that of the first entry
+	Entries     []state.Entry
+	Results     []state.Result
+	State       state.State
+	// checksums holds the checksums that are due within the batch. Every node divides the log differently, and the states in
+	// between no longer exist.
+	checksums []Checksum
+}
 
 func (Batch) event()        {}
 func (AppliedBatch) event() {}
 
-// ApplyEntries applies the first entries of a nonempty list with state.ApplyBatch. They were created in the given term,
-// and their log indexes begin at index. It returns one event for each entry that it has applied. All of these hold the
-// state after the last of them, so they must be delivered in one step (see BatchOf).
-func ApplyEntries(s state.State, index, term uint64, entries []state.Entry) []Applied {
-	// Every node must see the state after an entry at which checksums are compared.
-	checksumAt := max(index, (s.Index/checksumIndexInterval+1)*checksumIndexInterval)
-	next, results := state.ApplyBatch(s, index, entries[:min(uint64(len(entries)), checksumAt-index+1)])
-	out := make([]Applied, len(results))
-	for i, r := range results {
-		out[i] = Applied{Index: index + uint64(i), Term: term, Entry: entries[i], Result: r, State: next}
-	}
-	return out
+// ApplyEntries applies the first entries of a nonempty list with state.ApplyBatch, and returns the event for those that it
+// has applied. They were created in the given term, and their log indexes begin at index.
+func ApplyEntries(s state.State, index, term uint64, entries []state.Entry) AppliedBatch {
+	b, before := AppliedBatch{Index: index, Term: term}, s.Index
+	b.State, b.Results = state.ApplyBatch(s, index, entries, func(s *state.State) {
+		if isChecksumDue(before, s.Index) {
+			b.checksums = append(b.checksums, checksumOf(s))
+		}
+		before = s.Index
+	})
+	b.Entries = entries[:len(b.Results)]
+	return b
+}
+
+// At returns the event for the entry at position i of the batch.
+func (b *AppliedBatch) At(i int) Applied {
+	return Applied{Index: b.Index + uint64(i), Term: b.Term, Entry: b.Entries[i], Result: b.Results[i], State: b.State}
 }
 
 // BatchOf returns an event that delivers all of the given events in one step.
 func BatchOf[E Event](events []E) Event {
 	if len(events) == 1 {
 		return events[0]
-	}
-	if applied, ok := any(events).([]Applied); ok {
-		return AppliedBatch(applied)
 	}
 	b := make(Batch, len(events))
 	for i, e := range events {

@@ -60,19 +60,45 @@ type divergence struct {
 	admitted uint64
 }
 
-// onApplied records that the state has advanced from the log index before. It computes a checksum whenever the
-// index crosses a multiple of checksumIndexInterval.
+// isChecksumDue reports whether a multiple of checksumIndexInterval follows the log index before, up to the index after.
+func isChecksumDue(before, after uint64) bool {
+	return before/checksumIndexInterval != after/checksumIndexInterval
+}
+
+func checksumOf(s *state.State) Checksum {
+	return Checksum{Version: state.ChecksumVersion, Index: s.Index, Sum: s.Checksum()}
+}
+
+// onBatch stores the checksums that were due within a batch of entries. It must be called before onApplied.
+func (c *checksums) onBatch(due []Checksum) {
+	if c.stage == lifeCatchUp {
+		return
+	}
+	for _, sum := range due {
+		c.store(sum)
+	}
+}
+
+// onApplied records that the state has advanced from the log index before. It computes a checksum if one is due, unless a
+// batch has supplied it.
 func (c *checksums) onApplied(before uint64) {
 	c.changedAt = c.now
-	if c.stage != lifeCatchUp && before/checksumIndexInterval != c.st.Index/checksumIndexInterval {
+	if n := len(c.recent); n > 0 {
+		before = max(before, c.recent[n-1].Index)
+	}
+	if c.stage != lifeCatchUp && isChecksumDue(before, c.st.Index) {
 		c.current()
 	}
+}
+
+func (c *checksums) store(sum Checksum) {
+	c.recent = append(c.recent[max(0, len(c.recent)+1-maxRecentChecksums):], sum)
 }
 
 // current returns the checksum of the current state, computing and storing it if necessary.
 func (c *checksums) current() Checksum {
 	if n := len(c.recent); n == 0 || c.recent[n-1].Index != c.st.Index {
-		c.recent = append(c.recent[max(0, n+1-maxRecentChecksums):], Checksum{Version: state.ChecksumVersion, Index: c.st.Index, Sum: c.st.Checksum()})
+		c.store(checksumOf(&c.st))
 	}
 	return c.recent[len(c.recent)-1]
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -44,6 +45,45 @@ func TestChecksumsCostNothingWhenIdle(t *testing.T) {
 	b.advance(20*time.Second, "n2", "n3")
 	if sent := b.checksumsSent("n2"); len(sent) > 0 || computed != &b.c.checksums.recent[0] {
 		t.Errorf("an idle leader computed or sent checksums: %+v", sent)
+	}
+}
+
+// TestChecksumsDoNotDependOnBatches checks that a node computes the same checksums however it divides the log, because
+// the nodes could otherwise not compare them while the log keeps growing.
+func TestChecksumsDoNotDependOnBatches(t *testing.T) {
+	const groups = checksumIndexInterval + 44
+	w := newTestCluster(t)
+	w.apply(manyGroups(groups, 1))
+	var entries []state.Entry
+	for _, g := range w.s.Groups {
+		entries = append(entries, state.Entry{Cmd: state.Revoke{Group: g.Name, Epoch: g.Epoch, For: time.Minute}})
+	}
+	multiple := (w.s.Index/checksumIndexInterval + 2) * checksumIndexInterval
+	// Raft's own entries leave gaps, so the multiple itself may not be the index of a command.
+	for _, first := range []uint64{multiple - 30, multiple - 1, multiple, multiple + 1} {
+		var want []Checksum
+		for s, i := w.s, 0; i < groups; i++ {
+			before := s.Index
+			if s, _ = state.Apply(s, first+uint64(i), entries[i]); before/checksumIndexInterval != s.Index/checksumIndexInterval {
+				want = append(want, Checksum{Version: state.ChecksumVersion, Index: s.Index, Sum: s.Checksum()})
+			}
+		}
+		for _, size := range []int{1, 7, 30, 31, groups} {
+			c := New(Options{Self: "n3"})
+			c.st, c.stage = w.s, lifeUp
+			index := first
+			for list := range slices.Chunk(entries, size) {
+				batch := ApplyEntries(c.st, index, 1, list)
+				if len(batch.Entries) != len(list) {
+					t.Fatalf("%d of %d entries formed a batch", len(batch.Entries), len(list))
+				}
+				c.handleEvent(batch)
+				index += uint64(len(list))
+			}
+			if got := c.checksums.recent; !slices.Equal(got, want) {
+				t.Errorf("batches of %d from index %d: got the checksums %v, want %v", size, first, got, want)
+			}
+		}
 	}
 }
 

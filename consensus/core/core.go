@@ -164,8 +164,9 @@ func (c *Core) handleEvent(ev Event) {
 			c.handleEvent(x)
 		}
 	case AppliedBatch:
-		for i := range e {
-			c.handleApplied(e[i])
+		c.checksums.onBatch(e.checksums)
+		for i := range e.Entries {
+			c.handleApplied(e.At(i))
 		}
 	case Applied:
 		c.handleApplied(e)

@@ -17,7 +17,7 @@ type Event interface{ event() }
 
 // Applied delivers a committed log entry after it has been applied to the replicated state. Entries arrive in
 // order, each exactly once. State is the state after the entry, and Term is the term of the leader that created
-// it. In a Batch, State may already include the later entries of that batch (see ApplyEntries).
+// it. In an AppliedBatch, State already includes the later entries of that batch.
 type Applied struct {
 	Index  uint64
 	Term   uint64

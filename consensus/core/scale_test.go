@@ -228,7 +228,7 @@ func (w *testCluster) commit(cmds ...state.Command) {
 	for len(entries) > 0 {
 		begin, old, cmd := threadCPUTime(), w.s, entries[0].Cmd
 		applied := ApplyEntries(old, old.Index+1, 0, entries)
-		w.s, entries = applied[0].State, entries[len(applied):]
+		w.s, entries = applied.State, entries[len(applied.Entries):]
 		w.spent["apply"] += threadCPUTime() - begin
 		begin = threadCPUTime()
 		if _, tick := cmd.(state.LeaseTick); !tick {
@@ -236,11 +236,11 @@ func (w *testCluster) commit(cmds ...state.Command) {
 				w.t.Errorf("%s: %s", v.Rule, v.Text)
 			}
 			w.count["checks"]++
-			w.count["entries"] += len(applied)
+			w.count["entries"] += len(applied.Entries)
 		}
 		w.spent["check"] += threadCPUTime() - begin
 		for _, n := range w.nodes {
-			w.step(n, BatchOf(applied))
+			w.step(n, applied)
 		}
 	}
 }

@@ -18,8 +18,8 @@ func (d *Driver) trace(dir string, x any) {
 	}
 	switch batch := x.(type) {
 	case core.AppliedBatch:
-		for _, ev := range batch {
-			d.trace(dir, ev)
+		for i := range batch.Entries {
+			d.trace(dir, batch.At(i))
 		}
 	case core.Batch:
 		for _, ev := range batch {

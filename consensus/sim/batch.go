@@ -29,17 +29,17 @@ func (s *raftServer) applyBatch() bool {
 		return false
 	}
 	applied := core.ApplyEntries(s.st, committed[0].index, committed[0].term, entries)
-	committed = committed[:len(applied)]
+	committed = committed[:len(applied.Entries)]
 	for _, e := range committed {
 		w.ledger.commit(w, e)
 	}
-	for _, v := range state.CheckStep(s.st, applied[0].State, entries[0].Cmd) {
-		w.violationf("the batch at %d violates %s: %s", applied[0].Index, v.Rule, v.Text)
+	for _, v := range state.CheckStep(s.st, applied.State, entries[0].Cmd) {
+		w.violationf("the batch at %d violates %s: %s", applied.Index, v.Rule, v.Text)
 	}
-	s.st, s.applied = applied[0].State, applied[0].State.Index
-	w.batchedEntries += len(applied) - 1
+	s.st, s.applied = applied.State, applied.State.Index
+	w.batchedEntries += len(committed) - 1
 	w.ledger.checkState(w, s.p.m.name, s.st)
-	if s.p.step(core.BatchOf(applied)); !s.p.dead {
+	if s.p.step(applied); !s.p.dead {
 		s.p.keeper.wake()
 	}
 	for _, e := range committed {

@@ -68,7 +68,7 @@ func (w *World) auditEvent(p *process, ev core.Event) {
 			w.auditEvent(p, x)
 		}
 	case core.AppliedBatch:
-		w.recordAnnouncementAndGrants(p, e[0].State)
+		w.recordAnnouncementAndGrants(p, e.State)
 	case core.Applied:
 		w.recordAnnouncementAndGrants(p, e.State)
 	case core.Restored:

@@ -78,20 +78,26 @@ func (d *Draft) adopt(s *State) {
 // It applies more than one entry only as long as they have the same kind of command, each names a different group,
 // and each changes nothing but that group. No entry can then hide the effect of another, so one call of Check and of
 // CheckStep, with any of the commands, covers all of them.
-func ApplyBatch(s State, index uint64, entries []Entry) (State, []Result) {
+//
+// visit, if not nil, is called with the state after each applied entry, which it must neither modify nor keep.
+func ApplyBatch(s State, index uint64, entries []Entry, visit func(*State)) (State, []Result) {
+	if visit == nil {
+		visit = func(*State) {}
+	}
 	var results []Result
 	if n := countBatchable(&s, entries); n > 1 {
-		s, results = applyInPlace(s, index, entries[:n])
+		s, results = applyInPlace(s, index, entries[:n], visit)
 	}
 	if len(results) > 0 {
 		return s, results
 	}
 	s, r := Apply(s, index, entries[0])
+	visit(&s)
 	return s, []Result{r}
 }
 
 // applyInPlace applies entries to one copy of the groups. It stops before an entry that changes more than its group.
-func applyInPlace(s State, index uint64, entries []Entry) (_ State, results []Result) {
+func applyInPlace(s State, index uint64, entries []Entry, visit func(*State)) (_ State, results []Result) {
 	var d Draft
 	d.adopt(&s)
 	results = make([]Result, 0, len(entries))
@@ -105,6 +111,7 @@ func applyInPlace(s State, index uint64, entries []Entry) (_ State, results []Re
 			break
 		}
 		s, results = next, append(results, r)
+		visit(&s)
 	}
 	return s, results
 }
@@ -112,7 +119,7 @@ func applyInPlace(s State, index uint64, entries []Entry) (_ State, results []Re
 // countBatchable returns how many of the first entries have the same kind of command and name different groups. A
 // group that holds a replicated resource is left out, because CheckStep examines the command itself for it.
 func countBatchable(s *State, entries []Entry) int {
-	seen := map[ids.Group]bool{}
+	seen := make(map[ids.Group]bool, len(entries))
 	replicated := func(r ResourceConfig) bool { return r.Copies != "" }
 	for i, e := range entries {
 		g := s.Group(batchableGroup(e))

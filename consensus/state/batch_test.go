@@ -43,7 +43,7 @@ func TestBatchEqualsSingleEntries(t *testing.T) {
 			}
 			for entries := slices.Concat(g.moveEntries(), g.moveEntries(), []state.Entry{{Cmd: other}}); len(entries) > 0; {
 				before, want, cmd := s.Digest(), s, entries[0].Cmd
-				next, results := state.ApplyBatch(s, s.Index+1, entries)
+				next, results := state.ApplyBatch(s, s.Index+1, entries, nil)
 				for i, got := range results {
 					var r state.Result
 					if want, r = state.Apply(want, want.Index+1, entries[i]); r.Refused.String() != got.Refused.String() {
@@ -121,7 +121,7 @@ func TestBatchKeepsEffectsOnOtherGroups(t *testing.T) {
 			}
 			for len(releases) > 0 {
 				var results []state.Result
-				s, results = state.ApplyBatch(s, s.Index+1, releases)
+				s, results = state.ApplyBatch(s, s.Index+1, releases, nil)
 				releases = releases[len(results):]
 			}
 			if s.Digest() != want.Digest() {
@@ -145,7 +145,7 @@ func TestMovesCopyTheGroupsOnce(t *testing.T) {
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		s, _ = state.ApplyBatch(s, 2, grants)
+		s, _ = state.ApplyBatch(s, 2, grants, nil)
 		granted := len(s.OwnedGroups("n1", "a"))
 		s.Fences = []state.Fence{{ID: 1, Target: inc}}
 		s, r := state.Apply(s, s.Index+1, state.Entry{Cmd: state.FenceConfirm{Fence: 1, Evidence: state.Evidence{Kind: state.Human, Operator: "op", Why: "off"}}})

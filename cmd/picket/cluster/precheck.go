@@ -93,7 +93,7 @@ func (r *StateMachine) precheckAll(data [][]byte) bool {
 
 // dryRunBatch applies the first n entries to s as one batch. n is 0 if one of them must not be written to the log.
 func (r *StateMachine) dryRunBatch(s state.State, entries []state.Entry) (next state.State, n int) {
-	next, results := state.ApplyBatch(s, s.Index+1, entries)
+	next, results := state.ApplyBatch(s, s.Index+1, entries, nil)
 	if slices.ContainsFunc(results, needsNewerFormat) || len(r.violations(s, next, entries[0].Cmd)) > 0 {
 		return s, 0
 	}

@@ -57,11 +57,11 @@ func TestPrecheck(t *testing.T) {
 	}
 }
 
-// TestEntriesAreCheckedInBatches checks that the entries of many groups share their invariant checks, that those checks
-// still refuse a bad entry among them, and that every node stops at the index at which checksums are compared.
+// TestEntriesAreCheckedInBatches checks that the entries of many groups share their invariant checks, and that those checks
+// still refuse a bad entry among them.
 func TestEntriesAreCheckedInBatches(t *testing.T) {
 	m := &StateMachine{state: statustest.LeaderView(100).State}
-	m.state.Index = 10*256 - 30
+	m.state.Index = 10*256 - 30 // A checksum is due within the batch.
 	var data [][]byte
 	for _, g := range m.state.Groups {
 		data = append(data, encodeEntry(t, state.Revoke{Group: g.Name, Epoch: g.Epoch, For: time.Second}))
@@ -80,8 +80,8 @@ func TestEntriesAreCheckedInBatches(t *testing.T) {
 		t.Fatal("a valid batch was refused or does not count as in flight")
 	}
 	var sizes []int
-	m.AppliedBatch = func(a []core.Applied) { sizes = append(sizes, len(a)) }
-	if results := m.ApplyAll(m.state.Index+1, 1, data); len(results) != len(data) || checks != 3 || !slices.Equal(sizes, []int{30, len(data) - 30}) {
-		t.Errorf("got %d results, %d checks and batches of %v; want 3 checks and two batches, the first of 30", len(results), checks, sizes)
+	m.AppliedBatch = func(a core.AppliedBatch) { sizes = append(sizes, len(a.Entries)) }
+	if results := m.ApplyAll(m.state.Index+1, 1, data); len(results) != len(data) || checks != 2 || !slices.Equal(sizes, []int{len(data)}) {
+		t.Errorf("got %d results, %d checks and batches of %v; want 2 checks and one batch", len(results), checks, sizes)
 	}
 }

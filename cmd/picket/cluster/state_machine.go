@@ -19,7 +19,7 @@ type StateMachine struct {
 	Applied func(core.Applied)
 	// AppliedBatch, if not nil, is called instead of Applied, and allows several entries to be applied together (see
 	// core.ApplyEntries).
-	AppliedBatch func([]core.Applied)
+	AppliedBatch func(core.AppliedBatch)
 	// Restored is called with the new state after a snapshot has been restored, in order with Applied.
 	Restored func(state.State)
 	// Changed is called when the set of nodes, the configuration or the heartbeat keys may have changed.
@@ -57,24 +57,24 @@ func (r *StateMachine) ApplyAll(index, term uint64, data [][]byte) []any {
 	}
 	results := make([]any, 0, len(entries))
 	for len(results) < len(entries) {
-		for _, a := range r.applyBatch(index+uint64(len(results)), term, entries[len(results):]) {
-			results = append(results, a.Result)
+		for _, res := range r.applyBatch(index+uint64(len(results)), term, entries[len(results):]) {
+			results = append(results, res)
 		}
 	}
 	return results
 }
 
-// applyBatch applies, checks and reports as many of the first entries as form a batch.
-func (r *StateMachine) applyBatch(index, term uint64, entries []state.Entry) []core.Applied {
+// applyBatch applies, checks and reports as many of the first entries as form a batch, and returns their results.
+func (r *StateMachine) applyBatch(index, term uint64, entries []state.Entry) []state.Result {
 	if r.AppliedBatch == nil {
 		entries = entries[:1]
 	}
 	old, e := r.State(), entries[0]
 	applied := core.ApplyEntries(old, index, term, entries)
-	next := applied[0].State
+	next := applied.State
 	if v := r.violations(old, next, e.Cmd); len(v) > 0 {
 		which := fmt.Sprintf("entry %d", index)
-		if len(applied) > 1 {
+		if len(applied.Entries) > 1 {
 			which = fmt.Sprintf("entries %d to %d", index, next.Index)
 		}
 		panic(fmt.Sprintf("committed %s (%T) violated invariant %s: %s", which, e.Cmd, v[0].Rule, v[0].Text))
@@ -85,14 +85,14 @@ func (r *StateMachine) applyBatch(index, term uint64, entries []state.Entry) []c
 	if r.AppliedBatch != nil {
 		r.AppliedBatch(applied)
 	} else {
-		r.Applied(applied[0])
+		r.Applied(applied.At(0))
 	}
 	switch e.Cmd.(type) {
 	case state.NodeAdmit, state.NodeRemove, state.NodeLinks, state.Renumber, state.ConfigSet, state.ConfigRollback, state.KeyRotate,
 		state.CARotate, state.NodeUp: // this node's own NodeUp shows that it has caught up
 		r.Changed()
 	}
-	return applied
+	return applied.Results
 }
 
 // Snapshot returns the encoding of the current state.

@@ -136,7 +136,7 @@ func (n *Node) openRaftLog() error {
 	n.missedEvents = status.NewMissedEvents(n.events, n.handlers)
 	n.cluster = &cluster.Member{Caller: n.caller, Name: n.self, Replica: n.replica, Now: n.opt.Now}
 	n.createReplicaManager()
-	n.replica.AppliedBatch = func(a []core.Applied) { n.driver.Post(core.BatchOf(a)); n.resourceReplicas.NotifyClusterChanged() }
+	n.replica.AppliedBatch = func(a core.AppliedBatch) { n.driver.Post(a); n.resourceReplicas.NotifyClusterChanged() }
 	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.resourceReplicas.NotifyClusterChanged() }
 	n.replica.Refused = n.driver.ReportRefusedEntry
 	n.replica.Changed = func() { cluster.Wake(n.stateChanged) }

@@ -335,9 +335,16 @@ func (d *Driver) Do(ctx context.Context, f func(*core.Core)) error {
 
 // View returns the core's current view of the cluster.
 func (d *Driver) View(ctx context.Context) (core.View, error) {
+	v, err := d.ViewWithCachedPlan(ctx)
+	return v.WithCurrentPlan(), err
+}
+
+// ViewWithCachedPlan is like View, but does not run the planner, which takes milliseconds for hundreds of groups. The ages in
+// the plan may be outdated.
+func (d *Driver) ViewWithCachedPlan(ctx context.Context) (core.View, error) {
 	got := make(chan core.View, 1) // Buffered, because the loop runs the function even if ctx ends first.
 	if err := d.Do(ctx, func(c *core.Core) { got <- c.ViewWithCachedPlan() }); err != nil {
 		return core.View{}, err
 	}
-	return (<-got).WithCurrentPlan(), nil
+	return <-got, nil
 }

@@ -413,6 +413,7 @@ func (n *Node) createOperationHandlers() {
 		Shadow:       n.ca.Shadow,
 		CA:           n.trust.Authority.CA,
 		View:         n.observer.View,
+		QuickView:    n.driver.ViewWithCachedPlan,
 		Founded:      n.admission.WaitBootstrapped,
 		StepDown:     stepDown,
 		Examine:      n.examiner.ExamineConfig,

@@ -34,6 +34,8 @@ type Options struct {
 	CA func() pki.CA
 	// View returns this node's current view of the cluster.
 	View func(context.Context) (core.View, error)
+	// QuickView, if not nil, is a cheaper substitute for View whose plan may be outdated.
+	QuickView func(context.Context) (core.View, error)
 	// Founded waits briefly until the Raft log of a new cluster has its initial entries, and reports whether it
 	// has.
 	Founded func(context.Context) bool
@@ -90,6 +92,9 @@ type Operations struct {
 
 // New returns an Operations and registers its RPC handlers with calls.
 func New(o Options, calls cluster.CallMux) *Operations {
+	if o.QuickView == nil {
+		o.QuickView = o.View
+	}
 	r := &Operations{Options: o, verbs: map[string]Verb{}, proposing: make(chan struct{}, 1)}
 	calls.Handle(callCheckWitnessStore, r.handleCheckWitnessStore)
 	for _, v := range verbs {
@@ -167,7 +172,7 @@ func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (co
 
 // handleForwarded runs an operation that another node has forwarded. It fails unless this node is the leader.
 func (r *Operations) handleForwarded(ctx context.Context, c cluster.Call) ([]byte, error) {
-	if v, err := r.View(ctx); err != nil || !v.Leading {
+	if v, err := r.QuickView(ctx); err != nil || !v.Leading {
 		return nil, cluster.EncodeRemoteError(cluster.NoLeaderError())
 	}
 	var op control.Operation

@@ -82,7 +82,7 @@ const (
 func New(o Options, calls cluster.CallMux) *Status {
 	r := &Status{Options: o}
 	r.Files = newFiles(r.node(), func(ctx context.Context) (core.View, bool) {
-		v, isConfirmed, _ := r.confirmedView(ctx)
+		v, isConfirmed, _ := viewWithLeaderConfirmation(ctx, r.Raft, r.viewWithoutPlan)
 		return v, isConfirmed
 	}, calls)
 	handle := func(method string, f func(ctx context.Context, v core.View, isConfirmed bool, body []byte) (any, error)) {
@@ -121,7 +121,18 @@ func New(o Options, calls cluster.CallMux) *Status {
 // localView returns this node's current view for display. If there has been no leader since this process
 // started, the view has the state that the previous process applied.
 func (r *Status) localView(ctx context.Context) (core.View, error) {
-	v, err := r.node().View(ctx)
+	return r.withKnownState(r.node().View(ctx))
+}
+
+// viewWithoutPlan is like localView for a caller that does not use the plan.
+func (r *Status) viewWithoutPlan(ctx context.Context) (core.View, error) {
+	if r.Source != nil {
+		return r.localView(ctx)
+	}
+	return r.withKnownState(r.Observer.Driver.ViewWithCachedPlan(ctx))
+}
+
+func (r *Status) withKnownState(v core.View, err error) (core.View, error) {
 	if s, at := r.node().Known(); !at.IsZero() && !v.Leading {
 		v.State = s
 	}

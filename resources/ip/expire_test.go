@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources/deadline"
 	"github.com/picket-ha/picket/resources/internal/proctest"
@@ -97,4 +99,46 @@ func TestExpiresOnceAdopted(t *testing.T) {
 	l.n1.must(l.n1.newAddress(grants.options(Options{Prefix: p, DAD: DADOff})).Start(t.Context(), 1, true))
 	grants.expire()
 	wait.Until(t, 20*time.Second, "it ends", func() bool { return !l.n1.hasAddr("eth0", p.String()) })
+}
+
+// TestExpiringAddressFailsKernelDAD checks that a conflict names the other machine, although the kernel deletes an address
+// with a lifetime instead of marking it.
+func TestExpiringAddressFailsKernelDAD(t *testing.T) {
+	t.Parallel()
+	l, grants := newLab6(t), &fakeLease{}
+	l.n2.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
+	grants.grant()
+	a := l.n1.newAddress6(grants.options(Options{DAD: DADKernel}))
+	wantErr(t, a.Start(t.Context(), 1, false), "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0"+a.expiredHint())
+}
+
+// TestKernelDADOutlastsLifetime checks that an address is extended while the kernel examines it, but only under a grant.
+func TestKernelDADOutlastsLifetime(t *testing.T) {
+	t.Parallel()
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name, renewed := range map[string]bool{"lease is renewed": true, "lease ends": false} {
+		g.Run(name, func(t *testing.T) {
+			l, grants := newLab6(t), &fakeLease{}
+			l.n1.sysctl("ipv6/conf/eth0/dad_transmits", "6") // one per second
+			o := l.client.observeNDP("eth0", l.n1.mac("eth0"))
+			grants.grant()
+			a := l.n1.newAddress6(grants.options(Options{DAD: DADKernel}))
+			started := make(chan error, 1)
+			go func() { started <- a.Start(t.Context(), 1, false) }()
+			wait.Until(t, time.Minute, "the address is added", func() bool { return len(l.n1.addrs6("eth0")) == 1 })
+			if !renewed {
+				grants.expire()
+			}
+			wait.Until(t, time.Minute, "Start returns", func() bool { a.Extend(); return len(started) > 0 })
+			if !renewed {
+				if err := <-started; err == nil || len(l.n1.addrs6("eth0")) > 0 {
+					t.Errorf("Start returned %v with the addresses %q, want an error and no address", err, l.n1.addrs6("eth0"))
+				}
+				return
+			}
+			l.n1.must(<-started)
+			wait.Until(t, time.Minute, "the extensions have not cut the detection short", func() bool { return len(o.messages(135)) >= 6 })
+		})
+	}
 }

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -22,10 +19,6 @@ const (
 	maxLocalRoutePoll = 50 * time.Millisecond
 	localRouteTimeout = time.Second
 )
-
-// dadPollInterval is the time between checks on an address whose duplicate address detection the kernel has not
-// finished.
-const dadPollInterval = 10 * time.Millisecond
 
 // Start adds the address to its interface and announces it. The first announcements are sent before Start
 // returns.
@@ -139,7 +132,7 @@ func (a *Address) addAndWait(ctx context.Context, v *announcer, l link) error {
 	}
 	v.extendedAt = time.Now()
 	if config.kernelDAD {
-		if err := a.waitForKernelDAD(ctx, v, l); err != nil {
+		if err := a.waitForKernelDAD(ctx, v, l, config); err != nil {
 			return errors.Join(err, a.remove(l.index, a.opt.Prefix.Bits()))
 		}
 	}
@@ -162,37 +155,6 @@ func (a *Address) waitForLocalRoute(ctx context.Context, l link) {
 		case <-ctx.Done():
 			return
 		case <-time.After(poll):
-		}
-	}
-}
-
-// waitForKernelDAD waits until the kernel has finished duplicate address detection for the new address. If the
-// kernel found a duplicate, picket sends its own probe to identify the other machine.
-func (a *Address) waitForKernelDAD(ctx context.Context, v *announcer, l link) error {
-	t := time.NewTicker(dadPollInterval)
-	defer t.Stop()
-	for {
-		found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(found, func(f ifAddr) bool { return f.index == l.index })
-		switch {
-		case i < 0:
-			return fmt.Errorf("%s was removed from %s by another program during duplicate address detection", a.opt.Prefix, l.name)
-		case found[i].isUsable():
-			return nil
-		case found[i].flags&unix.IFA_F_DADFAILED != 0:
-			if err := v.probeForConflict(ctx, DefaultProbeWait); err != nil {
-				return err
-			}
-			return fmt.Errorf("%s is already in use by another machine on %s (reported by the kernel's duplicate address detection)",
-				a.opt.Prefix.Addr(), l.name)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("duplicate address detection for %s on %s did not finish in time: %w", a.opt.Prefix.Addr(), l.name, ctx.Err())
-		case <-t.C:
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -84,6 +85,9 @@ func (e examineResults) findExternallyStartedGroups(c config.Cluster, s state.St
 		if node != "" && owner == "" {
 			out[gc.Name] = node
 		}
+		if conflict == nil {
+			conflict = e.findDuplicateAddresses(gc, owner, list)
+		}
 		if conflict != nil {
 			d := c.DiagAtResource(list[0].ID)
 			d.Text, d.Fix = conflict.text, conflict.fix
@@ -138,8 +142,7 @@ type placementConflict struct{ text, fix string }
 
 // chooseRunningNode returns the node on which group g is considered to be running, or "" if there is none, and
 // a conflict if the cluster cannot adopt the group there. If only virtual IPs are running, they decide only
-// when they are all on one of the group's nodes, and they never cause a conflict, because starting an address
-// that another machine has reports that problem itself.
+// when they are all on one of the group's nodes, and their conflicts are left to findDuplicateAddresses.
 func chooseRunningNode(g ids.Group, owner ids.Node, instances []runningInstance) (ids.Node, *placementConflict) {
 	serves := func(x runningInstance) bool { return x.hasServices }
 	if !slices.ContainsFunc(instances, serves) {
@@ -157,15 +160,13 @@ func chooseRunningNode(g ids.Group, owner ids.Node, instances []runningInstance)
 		// service of the same name.
 		instances = slices.DeleteFunc(instances, func(x runningInstance) bool { return x.hasServices && !x.inGroupNodes })
 	}
-	var locations []string
 	other := ids.Node("")
 	for _, x := range instances {
-		locations = append(locations, fmt.Sprintf("%s on %s", strings.Join(x.resources, ", "), x.node))
 		if x.node != chosen {
 			other = x.node
 		}
 	}
-	what := strings.Join(locations, "; ")
+	what := describeInstances(instances)
 	switch {
 	case other == "":
 		return chosen, nil
@@ -178,6 +179,36 @@ func chooseRunningNode(g ids.Group, owner ids.Node, instances []runningInstance)
 	}
 	return chosen, &placementConflict{fmt.Sprintf("group %s is already running on more than one node: %s", g, what),
 		"leave it running on the node that has the correct data, and stop it on the others"}
+}
+
+// findDuplicateAddresses returns a conflict if a virtual IP from list is on one of the group's nodes and on another node. A
+// start probes for an address that it has to add, but adopts one that is present, so both nodes would keep answering. An address
+// that is routed instead of being announced with ARP or NDP is often configured on every node, and does not count.
+func (e examineResults) findDuplicateAddresses(gc state.GroupConfig, owner ids.Node, list []state.ResourceConfig) *placementConflict {
+	var duplicates []state.ResourceConfig
+	for i, r := range list {
+		if r.IP == nil || !r.AnnouncedWithARP() {
+			continue
+		}
+		if on := e.runningInstances(gc, list[i:i+1]); len(on) > 1 && on[0].inGroupNodes {
+			duplicates = append(duplicates, r)
+		}
+	}
+	if len(duplicates) == 0 {
+		return nil
+	}
+	instances := e.runningInstances(gc, duplicates)
+	return &placementConflict{fmt.Sprintf("group %s has a virtual IP that is already on more than one node: %s", gc.Name, describeInstances(instances)),
+		fmt.Sprintf("on every node except %s, remove the group's addresses with 'ip address del', and disable whatever added them",
+			cmp.Or(owner, instances[0].node))}
+}
+
+func describeInstances(instances []runningInstance) string {
+	var locations []string
+	for _, x := range instances {
+		locations = append(locations, fmt.Sprintf("%s on %s", strings.Join(x.resources, ", "), x.node))
+	}
+	return strings.Join(locations, "; ")
 }
 
 // noteUnknownRunState adds a note to v for each resource of which a node could not tell whether it is running.

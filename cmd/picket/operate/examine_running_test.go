@@ -36,17 +36,19 @@ func TestFindRunningGroups(t *testing.T) {
 		at    ids.Node
 		wrong string
 	}{
-		"nowhere":                       {},
-		"on the second node":            {runs: runs{"node2": {db}}, at: "node2"},
-		"with its address":              {runs: runs{"node2": {ip, db}}, at: "node2"},
-		"the address alone":             {runs: runs{"node2": {ip}}, at: "node2"},
-		"the address on both":           {runs: runs{"node1": {ip}, "node2": {ip}}},
-		"its address elsewhere":         {runs: runs{"node1": {ip}, "node2": {db}}, at: "node2", wrong: "on more than one node: ip:10.9.9.9 on node1; systemd:db.service on node2"},
-		"twice":                         {runs: runs{"node1": {db}, "node2": {db}}, at: "node1", wrong: "on more than one node"},
-		"on a node that is none of its": {runs: runs{"node3": {db}}, wrong: "add node3 to its nodes"},
-		"there, and on one of its":      {runs: runs{"node2": {db}, "node3": {db}}, at: "node2"},
-		"new where the group is":        {runs: runs{"node1": {db}}, owner: "node1"},
-		"new, and elsewhere":            {runs: runs{"node2": {db}}, owner: "node1", wrong: "picket group move db --to node2"},
+		"nowhere":                        {},
+		"on the second node":             {runs: runs{"node2": {db}}, at: "node2"},
+		"with its address":               {runs: runs{"node2": {ip, db}}, at: "node2"},
+		"the address alone":              {runs: runs{"node2": {ip}}, at: "node2"},
+		"the address on both":            {runs: runs{"node1": {ip}, "node2": {ip}}, wrong: "ip:10.9.9.9 on node1; ip:10.9.9.9 on node2"},
+		"the address inside and outside": {runs: runs{"node2": {ip}, "node3": {ip}}, wrong: "on every node except node2"},
+		"the address only outside":       {runs: runs{"node3": {ip}}},
+		"its address elsewhere":          {runs: runs{"node1": {ip}, "node2": {db}}, at: "node2", wrong: "on more than one node: ip:10.9.9.9 on node1; systemd:db.service on node2"},
+		"twice":                          {runs: runs{"node1": {db}, "node2": {db}}, at: "node1", wrong: "on more than one node"},
+		"on a node that is none of its":  {runs: runs{"node3": {db}}, wrong: "add node3 to its nodes"},
+		"there, and on one of its":       {runs: runs{"node2": {db}, "node3": {db}}, at: "node2"},
+		"new where the group is":         {runs: runs{"node1": {db}}, owner: "node1"},
+		"new, and elsewhere":             {runs: runs{"node2": {db}}, owner: "node1", wrong: "picket group move db --to node2"},
 	} {
 		s := state.State{}
 		if x.owner != "" {
@@ -114,5 +116,23 @@ func TestNoteUnknownRunState(t *testing.T) {
 	e.findExternallyStartedGroups(c, state.State{}, map[ids.Group][]state.ResourceConfig{"db": c.Config.Groups[0].Resources[1:2]}, &v)
 	if got := strings.Join(v.notes, "\n"); !strings.Contains(got, "c.yaml:8:9: on node1: picket cannot tell whether the resource is already running") {
 		t.Errorf("notes %q", got)
+	}
+}
+
+func TestDuplicateAddresses(t *testing.T) {
+	present := examineResponse{Running: map[ids.Resource]bool{"ip:10.9.9.9": true}}
+	e := examineResults{responses: map[ids.Node]examineResponse{"node1": present, "node2": present}}
+	for options, want := range map[string]bool{"/24": true, "/32, announce: none": false, "/32, announce: bgp": false} {
+		c, err := config.ParseCluster("c.yaml", []byte(strings.Replace(runningTestConfig, "/24", options, 1)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := c.Config.Groups[0]
+		conflict := e.findDuplicateAddresses(g, "node2", g.Resources)
+		if (conflict != nil) != want {
+			t.Errorf("%s: got the conflict %v, want one: %t", options, conflict, want)
+		} else if want && !strings.Contains(conflict.fix, "except node2") {
+			t.Errorf("the advice %q does not keep the address on the active node", conflict.fix)
+		}
 	}
 }

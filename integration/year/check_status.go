@@ -140,6 +140,7 @@ func (f *weekFacts) outages(group string) (list []span) {
 func (f *weekFacts) checkReportedDowntime(report reportFunc) {
 	for _, g := range scriptGroups {
 		for _, s := range f.outages(g.name) {
+			s.from = f.endOfUnseenService(g.name, s)
 			whole := span{s.from - statusLag, s.to + statusLag}
 			if !f.wasClearlyDown(g.name, span{s.from + requestInterval, s.to - 2*requestInterval}) || f.hadImpact(nodePublicDown|nodeClockWrong, "", "", whole) {
 				continue
@@ -151,6 +152,20 @@ func (f *weekFacts) checkReportedDowntime(report reportFunc) {
 			}
 		}
 	}
+}
+
+// endOfUnseenService returns when the last part of an outage began. A group can start and lose its node's power between two
+// requests. The client then sees one outage, whereas picket correctly reports two.
+func (f *weekFacts) endOfUnseenService(group string, outage span) time.Duration {
+	for _, inst := range f.instances {
+		for _, off := range f.powerOutages {
+			cutAtOnce := off.node == inst.node && off.from > inst.begin && off.from < inst.begin+2*requestInterval
+			if cutAtOnce && inst.group == group && !inst.manual && inst.begin > outage.from && off.from < outage.to {
+				outage.from = off.from
+			}
+		}
+	}
+	return outage.from
 }
 
 // checkIncident compares an outage with the matching incident in one status sample, if there is one.

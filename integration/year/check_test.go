@@ -321,3 +321,28 @@ func TestParseRemedyMatchesCatalogue(t *testing.T) {
 		}
 	}
 }
+
+// TestDowntimeAfterUnseenService checks that only an instance that the client had no time to reach divides an outage, and
+// that the rest of the outage must still be reported.
+func TestDowntimeAfterUnseenService(t *testing.T) {
+	for name, c := range map[string]struct {
+		began, reported time.Duration
+		violation       bool
+	}{
+		"the rest is reported":            {40*sec - requestInterval, 7 * sec, false},
+		"too little of it is reported":    {40*sec - requestInterval, 3 * sec, true},
+		"the instance had time to answer": {39 * sec, 7 * sec, true},
+	} {
+		s := factsBuilder{weekFacts: weekFacts{
+			responses:    map[string][]logEntry{"web": {{T: int64(30 * sec)}, {T: int64(47 * sec)}}},
+			instances:    []*instance{{group: "web", node: "node3", begin: c.began, end: 40 * sec}},
+			powerOutages: []powerOutage{{node: "node3", from: 40 * sec, to: never}},
+		}}
+		s.addStatus(48*sec, "ok", "").Lately = []incident{{Time: time.Time{}.Add(47 * sec), Group: "web", DownMS: c.reported.Milliseconds()}}
+		violation := false
+		s.checkReportedDowntime(func(time.Duration, string, ...any) { violation = true })
+		if violation != c.violation {
+			t.Errorf("%s: got a violation: %t, want %t", name, violation, c.violation)
+		}
+	}
+}

@@ -31,9 +31,9 @@ func (s *raftServer) heartbeatIfDue() {
 }
 
 // replicate sends each follower the entries that it lacks, as far as the leader knows. It sends nothing if the
-// process is too stalled to lead.
+// server no longer leads or the process is too stalled to lead, as in package raftnode.
 func (s *raftServer) replicate() {
-	if s.p.isTooStalledToLead() {
+	if s.role != leaderRole || s.p.isTooStalledToLead() {
 		return
 	}
 	for _, c := range s.conf {

@@ -242,7 +242,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		if n := old.Node(cmd.Target.Node); cmd.Operator == "" && n != nil && n.Maintenance {
 			w.violationf("[%d] %s is to be fenced in maintenance", index, cmd.Target.Node)
 		}
-		if w.gentle && cmd.Operator == "" {
+		if w.gentle && cmd.Operator == "" && !slices.Contains(w.machine(cmd.Target.Node).crashedBoots, cmd.Target.Boot) {
 			w.violationf("[%d] needless fence of %s: %s", index, cmd.Target.Node, cmd.Reason)
 		}
 	case state.FenceConfirm:

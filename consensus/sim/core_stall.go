@@ -37,11 +37,25 @@ func (p *process) stallCore(d time.Duration, supervised bool) {
 			}
 			w.tracef("%s: the service manager kills picket, because its core hangs", p.m.name)
 			p.m.killDaemon()
+			if w.countStoppedDaemons() > 1 {
+				w.forbidLeaseLoss = false // The stalled daemon could still vote, but now no quorum is left to grant a lease.
+			}
 			p.m.afterInBoot(w.randomDuration(100*time.Millisecond, maxRestartDelay), p.m.startDaemon)
 		})
 		return
 	}
 	w.after(d, p.resumeCore)
+}
+
+// countStoppedDaemons returns the number of machines on which no daemon runs.
+func (w *World) countStoppedDaemons() int {
+	n := 0
+	for _, m := range w.machines {
+		if m.proc == nil {
+			n++
+		}
+	}
+	return n
 }
 
 // resumeCore ends a stall. The core first learns how long it was delayed, and then receives all queued events.

@@ -34,6 +34,7 @@ func (w *World) injectDatabaseFault() {
 		}
 	case 6:
 		w.tracef("fault: %s reboots, and mounts its data disk %v late", m.name, d)
+		m.recordCrash()
 		m.reset("it reboots")
 		m.stopDatabase()
 		m.db.unmounted = true

@@ -151,6 +151,7 @@ func (w *World) runUnpromptedCommand() {
 	case 5:
 		w.tracef("fault: %s breaks down, until somebody repairs it", m.name)
 		m.keptOff, m.pluggedIn = true, false
+		m.recordCrash()
 		m.powerOff("it is broken")
 		w.after(w.randomFaultDuration(), func() { m.keptOff, m.pluggedIn = false, true; m.powerOn(time.Second) })
 	case 6:
@@ -214,6 +215,7 @@ func (w *World) reinstall(m *machine) {
 	}
 	w.tracef("operator: reinstalls %s", m.name)
 	m.reinstalling, m.forked = true, false
+	m.recordCrash()
 	m.powerOff("it is being reinstalled")
 	index := w.ledger.head.Index
 	// A join is refused if the node has recently sent heartbeats.

@@ -55,6 +55,7 @@ func (w *World) runMachineLossScenario() {
 	quorum := w.hasQuorumWithout(dead)
 	died := w.now
 	dead.keptOff = true
+	dead.recordCrash()
 	dead.powerOff("it is destroyed")
 	w.run(10 * time.Second)
 	for w.now < died+survivalTimeout && !w.isDatabaseServed() && !w.shouldStop() && quorum && slices.ContainsFunc(w.machines, w.hasUsableData) {

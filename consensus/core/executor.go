@@ -23,6 +23,7 @@ type attempt struct {
 	// deadline on this node's clock, counted from the first permission request; 0 until that is answered
 	expiresAt    time.Duration
 	done         bool
+	hadNoEffect  bool // ended without a command, or confirmed a machine that was already off
 	target       targetState
 	heartbeatAge time.Duration // age of the target's newest heartbeat when the attempt began
 }
@@ -242,6 +243,7 @@ func (x *executor) handlePowerDone(e PowerDone) {
 	if a.targetWasResetting(e.Report) {
 		e.Report.AlreadyOff = false
 	}
+	a.hadNoEffect = e.Report.Sent == 0 || e.Report.Outcome == fencing.OutcomeOff && e.Report.AlreadyOff
 	x.reportEnd(k, e.Report)
 }
 

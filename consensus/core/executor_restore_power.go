@@ -1,10 +1,12 @@
 package core
 
 import (
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 )
 
@@ -37,12 +39,13 @@ func (x *executor) powerOnPeersIfLeaderless() {
 		return
 	}
 	var off []Power
+	known := x.withoutIneffectivePowerOffs()
 	for i := range x.st.Nodes {
 		n := &x.st.Nodes[i]
 		if n.Name == x.opt.Self || n.Left || n.Maintenance || x.peers.isReachable(n.Name) || !x.isVoter(n.Name) {
 			continue
 		}
-		if fe, dev := plan.PowerToRestore(&x.st, n.Name); fe != nil {
+		if fe, dev := plan.PowerToRestore(&known, n.Name); fe != nil {
 			off = append(off, Power{
 				Fence:    fe.ID,
 				Node:     n.Name,
@@ -61,6 +64,28 @@ func (x *executor) powerOnPeersIfLeaderless() {
 	g.tries++
 	x.journalWithLine("fence", 0, reason.New(reason.PowerGivenBack, "node", string(p.Node), "device", p.Device.ID), string(p.Node), "", "")
 	x.emit(p)
+}
+
+// withoutIneffectivePowerOffs returns the state without the open power-off attempts that this process knows not to have
+// switched anything off. The log cannot record their end without a leader, and they must not wake a hibernating peer.
+func (x *executor) withoutIneffectivePowerOffs() state.State {
+	s := x.st
+	for i := range x.st.Fences {
+		f := &x.st.Fences[i]
+		isIneffective := func(a state.Attempt) bool {
+			if a.Op != fencing.OpOff || a.End != 0 || a.Executor != x.opt.Self || a.Begin < x.inc.Gen {
+				return false
+			}
+			// An attempt has sent nothing if it has not begun, or if no leader has answered a request for permission.
+			own := x.attempts[attemptKey{f.ID, a.N}]
+			return own == nil || own.hadNoEffect || !own.done && own.expiresAt == 0
+		}
+		if slices.ContainsFunc(f.Attempts, isIneffective) {
+			s.Fences = slices.Clone(s.Fences)
+			s.Fences[i].Attempts = slices.DeleteFunc(slices.Clone(f.Attempts), isIneffective)
+		}
+	}
+	return s
 }
 
 // logFailedPowerOn logs a failed attempt of powerOnPeersIfLeaderless. Without quorum, no Raft log entry can report it.

@@ -69,3 +69,31 @@ func TestLatePowerOff(t *testing.T) {
 		})
 	}
 }
+
+// TestOffReadingDuringReset checks rule 16 for a machine that was read as off while it reset itself, before the device had
+// executed the command.
+func TestOffReadingDuringReset(t *testing.T) {
+	outlet := "outlet " + outlets[1][0] + " of n2"
+	for _, trustReading := range []bool{false, true} {
+		w, err := Scenario{Steps: slices.Concat(grantAndStartSteps("n2", "db"), []string{
+			"log: n2 is marked for fencing",
+			"log: " + outlet + " is to be switched off",
+			"the fence device reports " + outlet + " as off, but it is on",
+			"log: " + outlet + " was read off",
+			"n2 boots",
+			"n2 announces itself",
+		})}.buildWorld()
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.attempts[0].pending = true
+		if trustReading {
+			w.log.Fences[0].Attempts[0].PowerReturned = false
+		}
+		f, s := canonicalizer{layouts: map[reflect.Type]*layout{}}, stepFilter{opt: Options{Apply: state.Apply}}
+		graph := search.Graph[*world, step]{Next: s.successors, Hash: f.fingerprint, Bad: (*world).exposesData}
+		if _, path := graph.Search([]*world{w}, 4); (path != nil) != trustReading {
+			t.Errorf("found a violation: %v, want %v", path != nil, trustReading)
+		}
+	}
+}

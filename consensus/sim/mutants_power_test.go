@@ -19,6 +19,10 @@ var powerMutants = []mutant{
 		{"state/power_last_resort.go", "f.Target.Node == n && f.IsOpen()", "false"}}, 0, caughtByState},
 	{"pending power-off: data is added to a running group", []sourceEdit{
 		{"state/held.go", "c.s.exposesDataToPowerOff(g, now)", "false"}}, 0, caughtByState},
+	{"pending power-off: an off reading during a reset ends the wait", []sourceEdit{
+		{"state/power_return.go", "PowerReturned = true", "PowerReturned = false"}}, 1, ""},
+	{"the last node wakes a peer that its own attempt did not power off", []sourceEdit{
+		{"core/executor_restore_power.go", "known := x.withoutIneffectivePowerOffs()", "known := x.st"}}, 0, caughtByCore},
 	{"a hypervisor's off reading is trusted before any command was sent", []sourceEdit{
 		{"sim/power.go", "at.offBeforeCommand && at.b.virtual", "false"}}, 60, caughtByPower},
 	{"the off reading of a recently restarted fence device is trusted", []sourceEdit{

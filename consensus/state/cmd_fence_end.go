@@ -49,6 +49,9 @@ func (cmd FenceEnd) apply(c applyContext) Result {
 	rep.Detail = clip(rep.Detail)
 	f.Attempts[i].End, f.Attempts[i].Report, f.Attempts[i].DoneAt = c.index, &rep, c.at
 	c.recordPowerCuts(f.ID)
+	if rep.Outcome == fencing.OutcomeOn && !c.s.NewBootOwnsGroups(f) {
+		c.recordPowerReturn(f.Target.Node)
+	}
 	return Result{}
 }
 

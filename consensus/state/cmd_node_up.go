@@ -70,6 +70,9 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	if prev.Up.Boot != "" && prev.Up.Boot != cmd.Boot && !prev.Left && !slices.Contains(prev.Condemned, prev.Up.Boot) {
 		c.recordCrash(cmd.Node, c.s.Fence(c.index) != nil)
 	}
+	if prev.Up.Boot != cmd.Boot {
+		c.recordPowerReturn(cmd.Node)
+	}
 	c.recordBootAfterDrill(cmd)
 	c.recordReturnFromDrain(&prev, cmd.Boot)
 	declared := cmd.Watchdog.clone()

@@ -48,6 +48,7 @@ import (
 // Format 9 made these changes:
 //
 //   - Replicas report to the leader in the same way as owners do, and report their position.
+//   - A power-off is pending again if its machine comes back on without a power-on command.
 //   - An owner can return to the in-sync set.
 //   - A synchronous primary can be fenced by a standby that detaches from it.
 //   - The log remembers when a node that joins again left that set.
@@ -283,6 +284,11 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 		if !s.FormatEnabled(9) && (slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
 			slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() || c.Detached != 0 })) {
 			violate("format", "the replicas of %s have fields that require format 9", x.Resource)
+		}
+	}
+	for i := range s.Fences {
+		if f := &s.Fences[i]; !s.FormatEnabled(9) && slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.PowerReturned }) {
+			violate("format", "fence %d has fields that require format 9", f.ID)
 		}
 	}
 	if s.FormatEnabled(7) {

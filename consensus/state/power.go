@@ -45,10 +45,13 @@ func (f *Fence) HasOtherDevicesInLevel(device string) bool {
 
 // mayTakeEffect reports whether the attempt's power command may still take effect. That is the case until the
 // attempt ends. If it sent a command but did not read back the requested state, it remains the case until the
-// attempt is settled.
+// attempt is settled. The same applies if the machine did not stay off.
 func (a Attempt) mayTakeEffect() bool {
 	if a.End == 0 || a.Report == nil {
 		return true
+	}
+	if a.PowerReturned {
+		return a.Settled == 0
 	}
 	done := fencing.OutcomeOff
 	if a.Op == fencing.OpOn {

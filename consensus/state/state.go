@@ -370,6 +370,9 @@ type Attempt struct {
 	// command may take effect until the BMC's session has expired. Settled is the log index at which the leader
 	// finished waiting for that, or 0.
 	Settled uint64 `json:"settled,omitempty"`
+	// PowerReturned is set if the machine was read as off, but then came on without a power-on command (format 9).
+	// The command may not have been executed yet, so the attempt must be settled like one without that reading.
+	PowerReturned bool `json:"power_returned,omitempty"`
 	// EndedBy is a time by which the attempt had ended, on the clock of the machine that waits for the command
 	// to expire (format 8).
 	EndedBy Uptime `json:"ended_by,omitzero"`

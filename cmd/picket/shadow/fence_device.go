@@ -58,6 +58,7 @@ func (p dryRunDevice) Power(ctx context.Context, op fencing.Op, gate fencing.Gat
 		r.Detail = fencing.ClipDetail(err.Error())
 	case op == fencing.OpOn:
 		r.Outcome, r.Detail = fencing.OutcomeOn, detailWouldPowerOn
+		r.Sent = 1 // Otherwise the machine would appear to have come back by itself (rule 16).
 	default:
 		r.Outcome, r.Detail = fencing.OutcomeOff, detailWouldPowerOff
 		r.OffReadings, r.AlreadyOff, r.Sent = fencing.NeedOffReadings, !st.On, 1 // as a real device would report

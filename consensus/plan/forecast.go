@@ -68,7 +68,8 @@ type Step struct {
 }
 
 // Forecast is a prediction of what the planner and the state machine would do. It assumes that starts and stops
-// on surviving nodes succeed, except where a StartBlocker applies. It does not predict how long anything takes.
+// on surviving nodes succeed, except where a StartBlocker applies or the node does not store the Raft log.
+// It does not predict how long anything takes.
 type Forecast struct {
 	// Voters is the number of voters in the cluster. Reachable of them are reachable now, Left remain after the
 	// failure, and Needed are required for quorum.

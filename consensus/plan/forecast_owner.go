@@ -18,6 +18,8 @@ func (w *world) stepOwner(g state.Group) bool {
 	case w.s.IsUnmanaged(&g) && g.Phase != state.PhaseRevoked:
 		w.recordDeferredUpdate(g)
 		return false
+	case !w.storesLog(n): // The owner never learns what is required of it.
+		return false
 	}
 	runs := w.running[g.Name]
 	switch g.Phase {

@@ -127,17 +127,36 @@ func (w *world) isAlive(n ids.Node) bool {
 	return n == w.f.Self || (ok && x.Ever && !x.Silent)
 }
 
-// servedGroups returns the owner of each group that is running or starting on a node that sends heartbeats and
-// is not marked for fencing.
+// servedGroups returns the owner of each group that is running or starting on a node that sends heartbeats, is
+// not marked for fencing, and is not kept from running the group by a lack of the Raft log.
 func (w *world) servedGroups() map[ids.Group]ids.Node {
 	out := map[ids.Group]ids.Node{}
 	for i := range w.s.Groups {
 		g := &w.s.Groups[i]
-		if (g.Phase == state.PhaseStarted || g.Phase == state.PhaseGranted) && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) && w.isHeard(g.Owner.Node) {
+		if (g.Phase == state.PhaseStarted || g.Phase == state.PhaseGranted) && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) && w.isHeard(g.Owner.Node) &&
+			!w.isDownWithoutLog(g) {
 			out[g.Name] = g.Owner.Node
 		}
 	}
 	return out
+}
+
+// storesLog reports whether node n receives and stores the Raft log.
+func (w *world) storesLog(n ids.Node) bool {
+	x, _ := w.f.node(n)
+	return n == w.f.Self || x.IsReplicating(timingOf(w.s))
+}
+
+// isDownWithoutLog reports whether the group's owner does not store the Raft log, and therefore either cannot
+// complete the start or has lost its lease.
+func (w *world) isDownWithoutLog(g *state.Group) bool {
+	n := g.Owner.Node
+	if w.storesLog(n) {
+		return false
+	}
+	x, _ := w.f.node(n)
+	leaseLost, _ := detectLeaseLoss(w.s, w.f, w.s.Node(n), x, timingOf(w.s))
+	return g.Phase == state.PhaseGranted || leaseLost && !w.s.IsUnmanaged(g)
 }
 
 // isHeard reports whether, according to the current facts, node n is the leader or is sending heartbeats.

@@ -206,7 +206,7 @@ func (o outcome) diff(actual outcome) string {
 			open[x.Group] = x.Text
 		}
 	}
-	same := maps.EqualFunc(o.groups, actual.groups, func(a, b groupOutcome) bool {
+	same := maps.EqualFunc(o.groupsAllowingLateGrants(actual), actual.groups, func(a, b groupOutcome) bool {
 		return a == b ||
 			// The reason depends on which other nodes were eligible at that moment.
 			(stops > 1 && a.state == "running" && a.state == b.state && a.owner == b.owner)
@@ -229,6 +229,28 @@ func (o outcome) diff(actual outcome) string {
 		text += fmt.Sprintf("  %d %s: %s\n", i+1, x.Kind, x.Text)
 	}
 	return text + o.String() + "truth:\n" + actual.String()
+}
+
+// groupsAllowingLateGrants returns the predicted groups, adjusted for a grant that a concurrent stop has
+// overtaken. A grant may wait for a heartbeat, and a forecast does not predict durations. If the stop makes another
+// node eligible in that time, the same owner is chosen as the preferred node instead of as the only one.
+func (o outcome) groupsAllowingLateGrants(actual outcome) map[ids.Group]groupOutcome {
+	out, stopping := maps.Clone(o.groups), map[ids.Group]bool{}
+	for _, x := range o.steps {
+		switch x.Kind {
+		case plan.StepRevoke:
+			stopping[x.Group] = true
+		case plan.StepStop, plan.StepProof:
+			delete(stopping, x.Group)
+		case plan.StepGrant:
+			if g := out[x.Group]; len(stopping) > 0 && x.Reason.Code == reason.OnlyCandidate &&
+				g.why == reason.Eligible && actual.groups[x.Group].why == reason.PreferredNode {
+				g.why = reason.PreferredNode
+				out[x.Group] = g
+			}
+		}
+	}
+	return out
 }
 
 // withoutTransientActions removes a start that is directly followed by a stop on the same node, and the

@@ -45,16 +45,21 @@ func newForecastCase(seed uint64, pair bool) *forecastCase {
 	return s
 }
 
-// clearUnknownStartFaults removes the start faults that the log has not recorded, because a forecast assumes
-// that a start succeeds unless it has already failed. If newConfig is set, it removes all start faults, because
-// a forecast also assumes that a new configuration corrects them.
-func (s *forecastCase) clearUnknownStartFaults(newConfig bool) {
+// clearUnknownStartFaults removes the start faults that the log has not recorded or whose retry delay has ended,
+// because a forecast assumes that a start on an eligible node succeeds. If newConfig is set, it removes all start
+// faults, because a forecast also assumes that a new configuration corrects them.
+func (s *forecastCase) clearUnknownStartFaults(facts plan.Facts, newConfig bool) {
+	mayRetry := func(f state.Failure) bool {
+		return slices.ContainsFunc(facts.Failures, func(x plan.FailureFact) bool {
+			return x.Entry == f.Index && x.Age >= plan.StartRetryDelay(f.Count)
+		})
+	}
 	for _, m := range s.w.machines {
 		maps.DeleteFunc(m.opFaults, func(what, _ string) bool {
 			name, start := strings.CutPrefix(what, "start ")
 			g := s.w.ledger.head.Group(ids.Group(name))
 			return start && (newConfig || g == nil || !slices.ContainsFunc(g.Failures, func(f state.Failure) bool {
-				return f.Node == m.name && f.ExcludesNode()
+				return f.Node == m.name && f.ExcludesNode() && !mayRetry(f)
 			}))
 		})
 	}

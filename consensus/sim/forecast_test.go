@@ -76,6 +76,8 @@ func TestForecastRegressions(t *testing.T) {
 		pair bool
 	}{
 		{28, false}, // One node receives nothing on a NIC, and the third node, which showed whose fault that is, dies.
+		{41, true},  // A stop makes a second node eligible while a grant waits for a heartbeat.
+		{86, true},  // A start has failed on the only surviving node, and its retry delay has ended.
 	} {
 		s := newForecastCase(c.seed, c.pair)
 		if diff := s.run(); diff != "" {
@@ -130,8 +132,8 @@ func (s *forecastCase) run() string {
 		if p == nil || len(s.w.violations) > 0 {
 			break
 		}
-		s.clearUnknownStartFaults(s.event == eventNewConfig)
 		v := p.core.View()
+		s.clearUnknownStartFaults(v.Facts, s.event == eventNewConfig)
 		s.before, s.traceStart, s.logStart = v.State, len(s.w.trace), len(s.w.ledger.entries)
 		predicted := s.predict(v.State, v.Facts)
 		s.triggerEvent()

@@ -5,6 +5,7 @@ package netlab
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -249,5 +250,14 @@ func TestInvalidOptions(t *testing.T) {
 	}
 	if err := Remove(dir); err == nil {
 		t.Error("Remove accepted a directory that does not belong to a lab")
+	}
+}
+
+// TestCanceledStart checks that Start returns if the supervisor is killed before it has replied.
+func TestCanceledStart(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if l, err := Start(ctx, Options{Dir: t.TempDir() + "/lab"}); err == nil {
+		t.Errorf("Start succeeded with a canceled context; Close returned %v", l.Close())
 	}
 }

@@ -141,6 +141,7 @@ func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error)
 		ours.Close()
 		return nil, namespaceError(err)
 	}
+	theirs.Close() // Otherwise the handshake would not notice that the supervisor has exited.
 	ended := make(chan struct{})
 	go func() {
 		_ = cmd.Wait() // the cause of the exit is in the log

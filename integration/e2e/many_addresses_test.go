@@ -168,7 +168,7 @@ func TestManyAddresses(t *testing.T) {
 			s.awaitServedWithout()
 			s.applyGroups(all)
 		}},
-		{"addresses-change-groups", onAllNodes, func(s *addressScenario) {
+		{"addresses-change-groups", withHostPrefixes(onAllNodes), func(s *addressScenario) {
 			groups, half := slices.Clone(s.groups), len(s.groups)/2
 			s.spared = s.groups[half:]
 			for i := range half {

@@ -76,9 +76,9 @@ const Format = 9
 // release supports. If Format exceeds ReleasedFormat, new commands and fields belong to Format. If the two are
 // equal, raise Format first.
 //
-// The released commits are ad1f0a1 (format 1), c1918b1 (format 7) and 31651f6 (format 8). Their formats are
-// frozen.
-const ReleasedFormat, ReleasedKind = 8, 48
+// The released commits are ad1f0a1 (format 1), c1918b1 (format 7), 31651f6 (format 8) and d52cf06a (format 9).
+// Their formats are frozen.
+const ReleasedFormat, ReleasedKind = 9, 59
 
 // firstVersionByFormat maps each format to the first version of picket that supports it.
 var firstVersionByFormat = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0"}

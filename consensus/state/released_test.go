@@ -8,8 +8,10 @@ func TestFormatsOfCommands(t *testing.T) {
 	if Format < ReleasedFormat {
 		t.Errorf("format %d is older than that of the newest release", Format)
 	}
-	if kind := RequiredLogKinds(8) - 1; kind != 48 {
-		t.Errorf("format 8 ends with command %d, but was released with 48 commands; raise Format for a new command", kind)
+	for format, want := range map[int]int{8: 49, 9: 61} {
+		if got := RequiredLogKinds(format); got != want {
+			t.Errorf("RequiredLogKinds(%d) = %d, but it was released as %d; raise Format for a new command", format, got, want)
+		}
 	}
 	for i, k := range commands {
 		switch {

@@ -3,22 +3,22 @@
 package e2e
 
 import (
-	"errors"
 	"testing"
 
-	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TestPostgreSQLFromRelease upgrades picket node by node under a database that the latest release has set up. Each version
+// The releases with these log formats introduced PostgreSQL resources and their key "parameters".
+const postgresqlFormat, parametersFormat = 8, 9
+
+// TestPostgreSQLFromRelease upgrades picket node by node under a database that a release has set up. Each version
 // serves as the primary for the other, and neither an upgrade nor a downgrade may restart a server.
 func TestPostgreSQLFromRelease(t *testing.T) {
-	old, err := history.Build(t.Context(), history.Releases[len(history.Releases)-1], t.TempDir())
-	if errors.Is(err, history.ErrCommitNotFound) {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
+	forEachReleaseSince(t, postgresqlFormat, testPostgreSQLFromRelease)
+}
+
+func testPostgreSQLFromRelease(t *testing.T, r release) {
+	old := r.program
 	var current string
 	db := newDBClusterWith(t, func(o *cluster.Options) { current, o.Lab.Picket = o.Lab.Picket, old }, "node1", "node2")
 	install := func(program string, nodes ...string) func(*dbScenario) {
@@ -39,9 +39,11 @@ func TestPostgreSQLFromRelease(t *testing.T) {
 	db.runDBScenario("move-to-new", testDBSwitchover)
 	db.runDBScenario("move-to-old", testDBSwitchover)
 	db.runDBScenario("upgrade-others", install(current, "node3", "node1"))
-	db.runDBScenario("new-keys-are-refused", func(s *dbScenario) {
-		s.assertOutput(4, "picket upgrade finalize", db.configFile(", parameters: {work_mem: 8MB}"), "apply", "-")
-	})
+	if r.format < parametersFormat {
+		db.runDBScenario("new-keys-are-refused", func(s *dbScenario) {
+			s.assertOutput(4, "picket upgrade finalize", db.configFile(", parameters: {work_mem: 8MB}"), "apply", "-")
+		})
+	}
 	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 	db.runDBScenario("downgrade", install(old, db.Nodes...))
 	db.runDBScenario("crash-after-downgrade", func(s *dbScenario) { s.crashPrimary() })

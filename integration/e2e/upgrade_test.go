@@ -35,8 +35,13 @@ func (r release) hasCurrentFormat() bool { return r.format == state.Format }
 
 // forEachRelease runs test with the latest release or, in the slow tier, with every release.
 func forEachRelease(t *testing.T, test func(t *testing.T, old release)) {
+	forEachReleaseSince(t, 1, test)
+}
+
+// forEachReleaseSince is like forEachRelease, but omits the releases that precede a log format.
+func forEachReleaseSince(t *testing.T, format int, test func(t *testing.T, old release)) {
 	t.Parallel()
-	commits := history.Releases
+	commits := slices.DeleteFunc(slices.Clone(history.Releases), func(c string) bool { return history.Formats[c] < format })
 	if !tier.Slow {
 		commits = commits[len(commits)-1:]
 	}

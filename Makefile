@@ -88,8 +88,8 @@ test: go ## static checks, unit tests and the most valuable integration tests (a
 	@$(WITH) test packaging/test.sh checks unit integration cluster
 
 .PHONY: test-all
-test-all: go ## every test: adds the race detector, the slow tests and the virtual machines (hours)
-	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/test.sh checks race slow vm
+test-all: go ## every test: adds the race detector, the slow tests and the virtual machines (hours; resumes after an interruption)
+	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/test.sh --resume checks race slow vm
 
 .PHONY: quick
 quick: go ## gofmt, and the unit tests that your changes affect; Go reuses the results of the others
@@ -115,15 +115,15 @@ stories: cluster
 
 .PHONY: race
 race: go ## only the tests under the race detector
-	@OUT=$${OUT:-out/race} $(WITH) test packaging/test.sh race
+	@OUT=$${OUT:-out/race} $(WITH) test packaging/test.sh --resume race
 
 .PHONY: slow
 slow: go ## the unit and integration tests, including the slow ones
-	@OUT=$${OUT:-out/slow} $(WITH) all packaging/test.sh slow
+	@OUT=$${OUT:-out/slow} $(WITH) all packaging/test.sh --resume slow
 
 .PHONY: vm
 vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks
-	@OUT=$${OUT:-out/vm} $(WITH) vm packaging/test.sh vm
+	@OUT=$${OUT:-out/vm} $(WITH) vm packaging/test.sh --resume vm
 
 .PHONY: sim
 sim: go ## the simulator with more seeds (SEEDS=2000)

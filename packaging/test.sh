@@ -1,23 +1,50 @@
 #!/bin/bash
-# Usage: test.sh TIER...
+# Usage: test.sh [--resume] TIER...
 #
 # Runs tiers of tests one after another and prints a summary. The exit status is not 0 if a test failed or a tier ran no
 # test. CONTRIBUTING.md describes the tiers. The output of go test -json is kept in $OUT, by default out/test.
-set -u
+#
+# With --resume, the results in $OUT are kept if they are from the same source files and the same version of Go, and
+# only the remaining tests run.
+set -u -o pipefail
 cd "$(dirname "$0")/.." || exit 2
 OUT=${OUT:-out/test}
-rm -rf "$OUT" && mkdir -p "$OUT" && go build -o "$OUT/report" ./integration/report || exit 2
 
-go_test() { "$OUT/report" run -out "$OUT/$tier.json" -tier "$tier" -- go test -json -count=1 "$@" || exit; }
+# fingerprint identifies the files that Git does not ignore. It fails outside a Git repository.
+fingerprint() {
+	local file
+	git ls-files -z --cached --others --exclude-standard | sort -z | while IFS= read -r -d '' file; do
+		[[ ! -f $file || $PWD/$file == "$records"/* ]] || printf '%s\0' "$file"
+	done | xargs -0 sha256sum | cat - <(go version) | sha256sum
+}
+
+records=$(realpath -ms "$OUT")
+tree=
+if [ "${1:-}" = --resume ]; then
+	shift
+	tree=$(fingerprint 2>/dev/null) || { tree= && echo "This run cannot be resumed, because Git cannot list the source files."; }
+fi
+if [ -n "$tree" ] && [ "$tree" = "$(cat "$OUT/tree" 2>/dev/null)" ]; then
+	echo "Continuing the run in $OUT, because no source file has changed. To start again, remove that directory."
+else
+	rm -rf "$OUT" && mkdir -p "$OUT" && echo "$tree" >"$OUT/tree" || exit 2
+fi
+go build -o "$OUT/report" ./integration/report || exit 2
+
+# go_test TAGS PACKAGES FLAG... runs one tier. PACKAGES is a list of patterns, separated by white space.
+go_test() {
+	local packages
+	packages=$(go list -e -tags "$1" $2) &&
+		"$OUT/report" run -out "$OUT/$tier.json" -tier "$tier" -packages "$packages" -- go test -json -count=1 ${1:+-tags "$1"} "${@:3}" || exit
+}
 
 # with_integration_tests lists those of the given packages that have tests which the unit tier has not run already.
 with_integration_tests() {
-	local files='{{.Dir}} {{.TestGoFiles}} {{.XTestGoFiles}}'
-	go list -e -tags integration -f "$files" "$@" | grep -vxFf <(go list -e -f "$files" "$@") | sed 's| \[.*||' |
-		while read -r dir; do echo ".${dir#"$PWD"}"; done
+	local files='{{.ImportPath}} {{.TestGoFiles}} {{.XTestGoFiles}}'
+	go list -e -tags integration -f "$files" "$@" | grep -vxFf <(go list -e -f "$files" "$@") | cut -d ' ' -f 1
 }
 
-product=(./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/...)
+product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
 files=()
 for tier; do
 	case $tier in
@@ -26,15 +53,25 @@ for tier; do
 			"$OUT/report" step -out "$OUT/$tier.json" -tier "$tier" -name "$check" -- packaging/verify.sh "$check" || exit
 		done
 		;;
-	unit) go_test ./... ;;
-	integration) go_test -tags integration -p 3 -parallel 4 $(with_integration_tests "${product[@]}" ./packaging/...) ;;
+	unit) go_test "" ./... ;;
+	integration) go_test integration "$(with_integration_tests $product ./packaging/...)" -p 3 -parallel 4 ;;
 	# The package integration/e2e takes longest, and go test starts packages in the order given.
-	cluster) go_test -tags integration -p 2 -parallel 4 -timeout 20m ./integration/e2e $(with_integration_tests ./integration/... ./cmd/picket-lab) ;;
-	race) CGO_ENABLED=1 go_test -race -tags integration -timeout 1h "${product[@]}" ;;
-	slow) go_test -tags integration,slow -p 1 -parallel 3 -timeout 3h ./... ;;
-	vm) go_test -tags vm -timeout 2h ./integration/vmlab ;;
-	*) echo "usage: test.sh checks|unit|integration|cluster|race|slow|vm..." >&2; exit 2 ;;
+	cluster) go_test integration "./integration/e2e $(with_integration_tests ./integration/... ./cmd/picket-lab)" -p 2 -parallel 4 -timeout 20m ;;
+	race) CGO_ENABLED=1 go_test integration "$product" -race -timeout 1h ;;
+	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 3h ;;
+	vm) go_test vm ./integration/vmlab -timeout 2h ;;
+	*) echo "usage: test.sh [--resume] checks|unit|integration|cluster|race|slow|vm..." >&2; exit 2 ;;
 	esac
 	files+=("$OUT/$tier.json")
 done </dev/null
+
+if [ -n "$tree" ]; then
+	if [ "$tree" != "$(fingerprint)" ]; then
+		rm "$OUT/tree"
+		"$OUT/report" sum "${files[@]}"
+		echo "The source files changed while the tests ran, so these results describe no single version. Run the command again." >&2
+		exit 1
+	fi
+	printf '\nTested %s with %s.\n' "$(git describe --always --dirty)" "$(go env GOVERSION)"
+fi
 "$OUT/report" sum "${files[@]}"

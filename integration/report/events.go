@@ -1,7 +1,8 @@
 package main
 
 import (
-	"bufio"
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -11,8 +12,8 @@ import (
 )
 
 // An event is one line of `go test -json` (see go doc test2json) or of build output (see go help buildjson).
-// The Tier and CPU fields are additions of this program: the first line of an event file names its tier, and
-// the last line records how the tier ended.
+// The Tier and CPU fields are additions of this program: the events of each command begin with one that names
+// the tier, and end with one that records how the command ended.
 type event struct {
 	Time        time.Time `json:",omitzero"`
 	Action      string
@@ -30,6 +31,8 @@ type event struct {
 const (
 	tierBegin = "tier"
 	tierEnd   = "tier-end"
+	// tierResumed replaces the missing tierEnd of a command that was interrupted.
+	tierResumed = "tier-resumed"
 )
 
 // maxLine limits the size of one event. go test emits one event for each line of output, and a test may print a
@@ -64,9 +67,8 @@ type tier struct {
 	packagesWithoutTests []string
 	elapsed              float64
 	cpu                  float64
-	from                 time.Time // when the tier began and ended
-	to                   time.Time
 	ended                bool
+	interruptions        int
 	commandError         string // set if the command could not run, or failed although no test did
 }
 
@@ -88,13 +90,13 @@ func (t *tier) getOrAddTest(pkg, name string) *test {
 func (t *tier) handleEvent(e event) *test {
 	switch e.Action {
 	case tierBegin:
-		t.name = e.Tier
-		if t.from.IsZero() {
-			t.from = e.Time
-		}
+		t.name, t.ended = e.Tier, false
 		return nil
-	case tierEnd:
-		t.ended, t.commandError, t.to = true, e.Output, e.Time
+	case tierEnd, tierResumed:
+		t.ended, t.commandError = true, cmp.Or(t.commandError, e.Output)
+		if e.Action == tierResumed {
+			t.interruptions++
+		}
 		t.elapsed += e.Elapsed
 		t.cpu += e.CPU
 		return nil
@@ -195,23 +197,27 @@ func (t *tier) result() (c counts, failed, skipped []*test) {
 
 // readTier reads an event file.
 func readTier(path string) (*tier, error) {
-	f, err := os.Open(path)
+	events, err := readEvents(path)
+	t := newTier(path)
+	for _, e := range events {
+		t.handleEvent(e)
+	}
+	return t, err
+}
+
+// readEvents returns the events in a file. It ignores an incomplete last line, which a killed run can leave behind.
+func readEvents(path string) ([]event, error) {
+	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the events: %w", err)
 	}
-	defer f.Close()
-	t := newTier(path)
-	sc := bufio.NewScanner(f)
-	sc.Buffer(make([]byte, 64<<10), maxLine)
-	for sc.Scan() {
+	var events []event
+	for line := range bytes.Lines(b[:bytes.LastIndexByte(b, '\n')+1]) {
 		var e event
-		if err := json.Unmarshal(sc.Bytes(), &e); err != nil {
-			return nil, fmt.Errorf("read the events: %s contains an invalid line: %w", path, err)
+		if err := json.Unmarshal(line, &e); err != nil {
+			return nil, fmt.Errorf("read the events: %s contains an invalid line, so remove it to run the tier again: %w", path, err)
 		}
-		t.handleEvent(e)
+		events = append(events, e)
 	}
-	if err := sc.Err(); err != nil {
-		return nil, fmt.Errorf("read the events of %s: %w", path, err)
-	}
-	return t, nil
+	return events, nil
 }

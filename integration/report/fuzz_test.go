@@ -14,6 +14,6 @@ func FuzzEvents(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var out bytes.Buffer
 		r := newRecorder(&out, "tier", io.Discard)
-		_ = r.recordEvents(bytes.NewReader(b)) // An error is an acceptable result.
+		_ = r.recordEvents(t.Context(), bytes.NewReader(b)) // An error is an acceptable result.
 	})
 }

@@ -1,9 +1,12 @@
 // Command report runs the tiers of `make test` and summarizes them at the end. The summary shows how many tests
 // passed, failed and were skipped in each tier, and the reason for each skip.
 //
-//	report run  -out FILE -tier NAME -- go test -json ...   run a tier and save its events in FILE
-//	report step -out FILE -tier NAME -name CHECK -- CMD ... run a plain command as one test of a tier
-//	report sum  FILE...                                     print the final summary
+//	report run  -out FILE -tier NAME -packages LIST -- go test -json ...  run a tier and save its events in FILE
+//	report step -out FILE -tier NAME -name CHECK -- CMD ...               run a plain command as one test of a tier
+//	report sum  FILE...                                                   print the final summary
+//
+// LIST holds import paths, separated by white space. If FILE exists, run and step keep the results that it records,
+// including failures, and run only the remaining tests.
 //
 // The run and step commands exit with 0 even if tests fail, so that every tier gets to run. The sum command
 // exits with 1 if anything failed or a tier ran no test. All commands exit with 2 if they cannot do their work,
@@ -21,6 +24,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -85,37 +89,49 @@ func summarizeFiles(files []string, w io.Writer) (bool, error) {
 	return printSummary(w, tiers), nil
 }
 
-// runTier implements the run and step commands. It runs one command of a tier and saves its events.
+// runTier implements the run and step commands. It runs the tests that have no result yet, and saves their events.
 func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.Writer) error {
 	fs := flag.NewFlagSet(verb, flag.ContinueOnError)
 	fs.SetOutput(stderr)
-	out := fs.String("out", "", "file of events (step appends)")
+	out := fs.String("out", "", "file of events")
 	name := fs.String("tier", "", "name of the tier")
 	check := fs.String("name", "", "name of the check (step)")
+	packages := fs.String("packages", "", "import paths of the packages to test (run)")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	if *out == "" || *name == "" || fs.NArg() == 0 || (verb == "step") != (*check != "") {
-		return fmt.Errorf("%s requires -out FILE, -tier NAME and -- COMMAND; step also requires -name CHECK", verb)
+	if *out == "" || *name == "" || fs.NArg() == 0 || (verb == "step") != (*check != "") || (verb == "run") != (*packages != "") {
+		return fmt.Errorf("%s requires -out FILE, -tier NAME and -- COMMAND; run also requires -packages LIST, and step -name CHECK", verb)
 	}
 	if err := os.MkdirAll(filepath.Dir(*out), 0o755); err != nil {
 		return fmt.Errorf("save the events: %w", err)
 	}
-	mode := os.O_CREATE | os.O_WRONLY | os.O_APPEND
-	if verb == "run" {
-		mode |= os.O_TRUNC
+	done, err := resume(*out)
+	if err != nil {
+		return err
 	}
-	f, err := os.OpenFile(*out, mode, 0o644)
+	f, err := os.OpenFile(*out, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		return fmt.Errorf("save the events: %w", err)
 	}
 	defer f.Close()
-	rec := newRecorder(f, *name, stdout)
-	begin := time.Now()
+
 	if verb == "step" {
-		return runStep(ctx, rec, *check, newCommand(ctx, fs.Args()), begin)
+		if done.includes(*name, *check) {
+			return nil
+		}
+		return runStep(ctx, newRecorder(f, *name, stdout), *check, newCommand(ctx, fs.Args()))
 	}
-	return runGoTest(ctx, rec, newCommand(ctx, fs.Args()), begin)
+	fmt.Fprintf(stdout, "\n== tier %s\n   %s\n", *name, strings.Join(fs.Args(), " "))
+	if len(done) > 0 {
+		fmt.Fprintf(stdout, "   keeping the results in %s\n", *out)
+	}
+	for _, rest := range done.remaining(strings.Fields(*packages)) {
+		if err := runGoTest(ctx, newRecorder(f, *name, stdout), newCommand(ctx, slices.Concat(fs.Args(), rest))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // newCommand returns a command that receives SIGTERM when ctx is done and is killed 20 s later. The delay lets
@@ -136,8 +152,8 @@ func cpuTime(c *exec.Cmd) time.Duration {
 }
 
 // runGoTest runs `go test -json`. It prints each package as it ends, and the whole log of each failure.
-func runGoTest(ctx context.Context, rec *recorder, c *exec.Cmd, begin time.Time) error {
-	fmt.Fprintf(rec.console, "\n== tier %s\n   %s\n", rec.tier.name, strings.Join(c.Args, " "))
+func runGoTest(ctx context.Context, rec *recorder, c *exec.Cmd) error {
+	begin := time.Now()
 	r, w := io.Pipe()
 	c.Stdout, c.Stderr = w, w // The go command's own errors are recorded too, as lines that are not JSON.
 	done := make(chan error, 1)
@@ -146,14 +162,15 @@ func runGoTest(ctx context.Context, rec *recorder, c *exec.Cmd, begin time.Time)
 		w.Close()
 		done <- err
 	}()
-	readErr := rec.recordEvents(r)
+	readErr := rec.recordEvents(ctx, r)
 	r.CloseWithError(readErr)
 	err := <-done
 	return errors.Join(readErr, rec.recordEnd(ctx, err, time.Since(begin), cpuTime(c)))
 }
 
 // runStep runs a plain command as one test.
-func runStep(ctx context.Context, rec *recorder, check string, c *exec.Cmd, begin time.Time) error {
+func runStep(ctx context.Context, rec *recorder, check string, c *exec.Cmd) error {
+	begin := time.Now()
 	var out bytes.Buffer
 	c.Stdout, c.Stderr = &out, &out
 	err := c.Run()

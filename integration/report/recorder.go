@@ -24,14 +24,17 @@ func newRecorder(w io.Writer, name string, console io.Writer) *recorder {
 }
 
 // recordEvents records the events of one `go test -json` command. Lines that are not events are kept as output
-// of the command itself.
-func (r *recorder) recordEvents(in io.Reader) error {
+// of the command itself. Events that arrive after ctx is done are discarded, because the interruption makes tests fail.
+func (r *recorder) recordEvents(ctx context.Context, in io.Reader) error {
 	if err := r.enc.Encode(event{Time: time.Now(), Action: tierBegin, Tier: r.tier.name}); err != nil {
 		return err
 	}
 	sc := bufio.NewScanner(in)
 	sc.Buffer(make([]byte, 64<<10), maxLine)
 	for sc.Scan() {
+		if ctx.Err() != nil {
+			continue
+		}
 		var e event
 		if json.Unmarshal(sc.Bytes(), &e) != nil || e.Action == "" {
 			if strings.HasPrefix(sc.Text(), "go: downloading ") {

@@ -19,7 +19,7 @@ func recordTier(t *testing.T, script string) (shown, file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "tier.json")
 	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"run", "-out", file, "-tier", "x", "--", "sh", "-c", script}, &out, &errs); code != 0 {
+	if code := run(t.Context(), []string{"run", "-out", file, "-tier", "x", "-packages", "p", "--", "sh", "-c", script}, &out, &errs); code != 0 {
 		t.Fatalf("run exited with %d: %s", code, errs.String())
 	}
 	return out.String(), file
@@ -205,7 +205,7 @@ func TestInterrupted(t *testing.T) {
 	done := make(chan int, 1)
 	go func() {
 		var out, errs bytes.Buffer
-		done <- run(ctx, []string{"run", "-out", filepath.Join(dir, "t.json"), "-tier", "x", "--",
+		done <- run(ctx, []string{"run", "-out", filepath.Join(dir, "t.json"), "-tier", "x", "-packages", "p", "--",
 			"sh", "-c", "trap 'echo down > " + mark + ".term; exit 0' TERM; echo up > " + mark + "; while :; do sleep 0.05; done"}, &out, &errs)
 	}()
 	wait.Until(t, 10*time.Second, "the command begins", func() bool {

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"sort"
 	"strings"
-	"time"
 )
 
 // modulePrefix is removed from package names in human-readable output.
@@ -70,8 +69,7 @@ func (t *test) failureExcerpt() (out []string) {
 func printSummary(w io.Writer, tiers []*tier) bool {
 	ok := true
 	var total counts
-	var cpu float64
-	var from, to time.Time      // the start and end of the whole run
+	var elapsed, cpu float64
 	passed := map[string]bool{} // Tiers overlap, but the total counts each test once.
 	var failed, skipped, notes []string
 	fmt.Fprintf(w, "\n== summary\n\n%-28s %7s %7s %7s %8s %8s\n", "tier", "passed", "failed", "skipped", "time", "CPU")
@@ -91,7 +89,7 @@ func printSummary(w io.Writer, tiers []*tier) bool {
 			skipped = append(skipped, fmt.Sprintf("%s: %s", x.label(), x.skipReason()))
 		}
 		switch {
-		case t.commandError != "" && len(bad) == 0:
+		case t.commandError != "":
 			c.failed++
 			failed = append(failed, fmt.Sprintf("tier %s: %s", t.name, t.commandError))
 		case !t.ended:
@@ -108,6 +106,9 @@ func printSummary(w io.Writer, tiers []*tier) bool {
 			}
 			notes = append(notes, fmt.Sprintf("no test files (tier %s): %s", t.name, strings.Join(t.packagesWithoutTests, ", ")))
 		}
+		if t.interruptions > 0 {
+			notes = append(notes, fmt.Sprintf("tier %s was resumed (interruptions: %d), so its CPU time is incomplete", t.name, t.interruptions))
+		}
 		ok = ok && c.failed == 0
 		total.add(c)
 		for key, x := range t.tests {
@@ -120,16 +121,10 @@ func printSummary(w io.Writer, tiers []*tier) bool {
 			passed[key] = true
 		}
 		cpu += t.cpu
-		if from.IsZero() || t.from.Before(from) {
-			from = t.from
-		}
-		if t.to.After(to) {
-			to = t.to
-		}
+		elapsed += t.elapsed
 		fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", t.name, c.passed, c.failed, c.skipped, t.elapsed, t.cpu)
 	}
-	fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", "total", total.passed, total.failed, total.skipped,
-		max(0, to.Sub(from).Seconds()), cpu)
+	fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", "total", total.passed, total.failed, total.skipped, elapsed, cpu)
 	printList(w, "skipped tests, by reason", skipped)
 	printList(w, "noted", notes)
 	printList(w, "failed", failed)

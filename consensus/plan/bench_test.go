@@ -28,7 +28,7 @@ func clusterWithAddresses(t testing.TB, n, perGroup int) state.State {
 		fmt.Fprintf(&conf, "group g%03d n1,n2,n3 ip%d\n", i, i)
 		lines = append(lines, fmt.Sprintf("grant g%03d n%d", i, 1+i%3), fmt.Sprintf("started g%03d", i))
 	}
-	var s state.State
+	s := scenario.NewState()
 	for _, l := range lines {
 		var cmd state.Command
 		var err error
@@ -69,7 +69,6 @@ func setAddresses(g *state.GroupConfig, first, n int) {
 // leader's decision, and applying and checking the grant on each node.
 func BenchmarkThousandAddresses(b *testing.B) {
 	s := clusterWithAddresses(b, 20, 50)
-	s.Format = state.Format
 	f, err := parseFacts(s, "self n3")
 	if err != nil {
 		b.Fatal(err)

@@ -91,7 +91,7 @@ func TestStandbyStopsGroupAtMostOnce(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		var s state.State
+		s := scenario.NewState()
 		do := func(line string) {
 			cmd, err := scenario.ParseCommand(s, line)
 			if err != nil {

@@ -141,7 +141,12 @@ func TestForecastProperties(t *testing.T) {
 // healthyCluster returns the state and facts of a three-node cluster in which the given number of groups are
 // running and all fence devices have passed their checks.
 func healthyCluster(tb testing.TB, groups int) (state.State, plan.Facts) {
-	var s state.State
+	return healthyClusterInFormat(tb, state.Format, groups)
+}
+
+// healthyClusterInFormat is like healthyCluster, for nodes whose newest log format is the given one.
+func healthyClusterInFormat(tb testing.TB, format, groups int) (state.State, plan.Facts) {
+	s := scenario.NewStateInFormat(format)
 	apply := func(cmd state.Command) {
 		var r state.Result
 		if s, r = state.Apply(s, s.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
@@ -155,8 +160,11 @@ func healthyCluster(tb testing.TB, groups int) (state.State, plan.Facts) {
 		}
 		apply(cmd)
 	}
-	for _, l := range strings.Split("admit n1 member eth0=10.0.0.1|mint a|mint b|admit n2 member eth0=10.0.0.2 tok=a|admit n3 member eth0=10.0.0.3 tok=b|up n1 boot=a uuid=1|up n2 boot=a uuid=2|up n3 boot=a uuid=3", "|") {
+	for _, l := range strings.Split("admit n1 member eth0=10.0.0.1|mint a|mint b|admit n2 member eth0=10.0.0.2 tok=a|admit n3 member eth0=10.0.0.3 tok=b", "|") {
 		line(l)
+	}
+	for n := 1; n <= 3; n++ {
+		line(fmt.Sprintf("up n%d boot=a uuid=%d supports=%d", n, n, format))
 	}
 	var text, devices strings.Builder
 	text.WriteString("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\n")

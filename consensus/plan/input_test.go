@@ -34,9 +34,9 @@ func checkReplay(t *testing.T, path string) {
 }
 
 // sampleInput returns a saved decision whose original state included a join token, a note and configuration
-// text, which must not be saved.
+// text, which must not be saved. Its log format is fixed, because its encoding is compared with a golden file.
 func sampleInput(t *testing.T) plan.Input {
-	s, f := healthyCluster(t, 3)
+	s, f := healthyClusterInFormat(t, 1, 3)
 	for _, c := range []state.Command{state.TokenMint{Hash: strings.Repeat("ab", 32), Expires: 1, By: "canary-by"}, state.NoteCmd{Operator: "ann", Text: "canary-note"}} {
 		var r state.Result
 		if s, r = state.Apply(s, s.Index+1, state.Entry{Cmd: c}); !r.OK() {

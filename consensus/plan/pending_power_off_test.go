@@ -17,7 +17,7 @@ func TestPowerOffThroughAgentIsAwaited(t *testing.T) {
 			Attempts: []state.Attempt{{Device: "d", Op: fencing.OpOff, End: 9, Report: &fencing.Report{Outcome: fencing.OutcomeFailed, Sent: 1}}},
 		}
 		fe.Target.Node = "n1"
-		if got := isPowerOffWorthRisking(&state.State{Fences: []state.Fence{fe}}, Facts{}, "n1"); got != want {
+		if got := isPowerOffWorthRisking(&state.State{Format: state.Format, Fences: []state.Fence{fe}}, Facts{}, "n1"); got != want {
 			t.Errorf("%s: got %v, want %v", kind, got, want)
 		}
 	}
@@ -37,7 +37,7 @@ func TestPowerOnAfterLatePowerOff(t *testing.T) {
 		true:  {ID: 15, Target: boot},
 		false: {ID: 15, Target: boot, Confirmed: 16, Evidence: &state.Evidence{Kind: state.Human}},
 	} {
-		s := &state.State{Format: 9, Nodes: []state.Node{{Name: "n1", Up: boot}}, Fences: []state.Fence{first, second}}
+		s := &state.State{Format: state.Format, Nodes: []state.Node{{Name: "n1", Up: boot}}, Fences: []state.Fence{first, second}}
 		pending, _ := PendingPowerOn(s, &s.Fences[0])
 		if _, alone := PowerToRestore(s, "n1"); (pending != "") != want || (alone != nil) != want {
 			t.Errorf("the leader uses %q and a node without quorum uses %v, want a power-on: %t", pending, alone, want)

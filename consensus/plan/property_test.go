@@ -124,8 +124,13 @@ func checkUntilCovered(t *testing.T, check func(*rapid.T), seen map[string]int, 
 	}
 }
 
+// randomState returns a reachable state. Most are in the newest log format, and the others in a released format
+// from which a cluster may be upgrading.
 func randomState(t *rapid.T) state.State {
-	var s state.State
+	s := scenario.NewState()
+	if rapid.IntRange(0, 3).Draw(t, "older") == 3 {
+		s = scenario.NewStateInFormat(rapid.SampledFrom([]int{1, 7, 8, state.ReleasedFormat}).Draw(t, "format"))
+	}
 	try := func(line string) {
 		if n, ok := strings.CutPrefix(line, "config "); ok {
 			c, err := scenario.ParseConfig(configTemplates[n[0]-'0'])

@@ -17,8 +17,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestScenarios runs the golden scenarios in testdata/scenarios. The commands are:
+// TestScenarios runs the golden scenarios in testdata/scenarios. Each begins with an empty cluster in the newest
+// log format. The commands are:
 //
+//	new [format=N]                          begin again with an empty cluster, by default in the newest format
 //	config [running=(GROUP,NODE)]           apply the input as a ConfigSet (scenario.ParseConfig)
 //	apply                                   apply one command per input line (scenario.ParseCommand)
 //	decide                                  print the plan for the facts in the input (parseFacts)
@@ -41,9 +43,12 @@ func TestScenarios(t *testing.T) {
 			checkReplay(t, path)
 			return
 		}
-		var s state.State
+		s := scenario.NewState()
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
+			case "new":
+				s = newState(t, d)
+				return ""
 			case "config":
 				c, err := scenario.ParseConfig(d.Input)
 				if err != nil {
@@ -103,6 +108,13 @@ func TestScenarios(t *testing.T) {
 			return ""
 		})
 	})
+}
+
+// newState returns the empty cluster that the command "new" asks for.
+func newState(t *testing.T, d *datadriven.TestData) state.State {
+	format := state.Format
+	d.MaybeScanArgs(t, "format", &format)
+	return scenario.NewStateInFormat(format)
 }
 
 type failer interface {

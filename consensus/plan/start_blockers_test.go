@@ -43,7 +43,6 @@ func TestStartBlockersPutGroupAtRisk(t *testing.T) {
 func TestStartBlockerAllowsLastResort(t *testing.T) {
 	s, f := healthyCluster(t, 1)
 	s = mustApply(t, s, state.Released{Group: s.Groups[0].Name, Inc: s.Groups[0].Owner, Epoch: s.Groups[0].Epoch})
-	s.Format = 8
 	g, conf := &s.Groups[0], s.Config.Groups[0]
 	for _, n := range conf.Nodes {
 		g.Failures = append(g.Failures, state.Failure{Node: n, Index: 1, Count: 4, Recent: []uint64{1, 1, 1, 1}, Barred: true, Why: "it crashed"})

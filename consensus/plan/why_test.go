@@ -59,7 +59,7 @@ func checkWhyAnswers(t failer, s state.State, f plan.Facts, p plan.Plan) int {
 func TestWhyInStateScenarios(t *testing.T) {
 	answers := 0
 	datadriven.Walk(t, "../state/testdata/scenarios", func(t *testing.T, path string) {
-		var s state.State
+		s := scenario.NewState()
 		apply := func(cmd state.Command) {
 			s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
 			for _, text := range []string{"", "node n1 silent=10s agreed", "node n1 silent=1m agreed\nnode n2 silent=1m agreed\nself n3 settled=0s uptime=0s"} {
@@ -82,7 +82,7 @@ func TestWhyInStateScenarios(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "new":
-				s = state.State{}
+				s = newState(t, d)
 			case "config":
 				c, err := scenario.ParseConfig(d.Input)
 				if err != nil {

@@ -53,7 +53,7 @@ func newAlertCluster(t *testing.T) *alertCluster {
 	t.Helper()
 	x := &alertCluster{t: t}
 	x.applyLine("admit n1 member eth0=10.0.0.1")
-	x.applyLine("up n1 boot=a uuid=1 newest")
+	x.applyLine("up n1 boot=a uuid=1")
 	var err error
 	if x.c, err = scenario.ParseConfig("node n1 ipmi-1\ngroup db n1 disk1\ngroup web n1 ip1\n"); err != nil {
 		t.Fatal(err)

@@ -122,7 +122,7 @@ func sampleCommands(t testing.TB) []state.Command {
 // history.
 func sampleState(t testing.TB) state.State {
 	var s state.State
-	lines := "admit n1 member eth0=10.0.0.1 eth1=10.1.0.1|mint a ttl=1800000000000|admit n2 member eth0=10.0.0.2 tok=a key=b|up n1 boot=a uuid=1|up n2 boot=b uuid=2|CONFIG|grant web n1 why=PREFERRED_NODE|started web|tick n1 k=4|revoke web why=NODE_STANDBY|standby n1|released web|grant web n2|monitor web ip1 cause=gone|move db n2|grant db n2|startfailed db cause=no_disk|want db stopped|intent n2 why=LOST_SILENT|begin n2 exec=n1 dev=ipmi-1|end n2 1 off guid=2|confirm n2 off=1|standby n1 off|grant web n1|up n1 boot=a2 uuid=1|leave n1|key offer sealed=x|note hello|CONFIG"
+	lines := "admit n1 member eth0=10.0.0.1 eth1=10.1.0.1|mint a ttl=1800000000000|admit n2 member eth0=10.0.0.2 tok=a key=b|up n1 boot=a uuid=1 supports=1|up n2 boot=b uuid=2 supports=1|CONFIG|grant web n1 why=PREFERRED_NODE|started web|tick n1 k=4|revoke web why=NODE_STANDBY|standby n1|released web|grant web n2|monitor web ip1 cause=gone|move db n2|grant db n2|startfailed db cause=no_disk|want db stopped|intent n2 why=LOST_SILENT|begin n2 exec=n1 dev=ipmi-1|end n2 1 off guid=2|confirm n2 off=1|standby n1 off|grant web n1|up n1 boot=a2 uuid=1 supports=1|leave n1|key offer sealed=x|note hello|CONFIG"
 	for _, line := range strings.Split(lines, "|") {
 		var cmd state.Command
 		if line == "CONFIG" {

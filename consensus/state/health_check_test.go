@@ -22,7 +22,7 @@ func TestChangedCheckLeavesServicesRunning(t *testing.T) {
 		onTrial bool
 	}{{testCheck("b"), true}, {tuned, false}} {
 		g, now := &Group{Phase: PhaseStarted, Held: old}, []ResourceConfig{tc.check, service}
-		applyContext{s: &State{Format: 9}}.recordAddedResources(g, now)
+		applyContext{s: &State{Format: Format}}.recordAddedResources(g, now)
 		if restarted := ResourcesToRestart(old, now, false); restarted != nil || (g.FindAdded(tc.check.ID) != nil) != tc.onTrial {
 			t.Errorf("restarted %v and added %v, want no restart and onTrial=%v", restarted, g.Added, tc.onTrial)
 		}

@@ -42,7 +42,7 @@ func summaryOf(s state.State, c state.Config) []string {
 // refused one is not, that the history survives a snapshot, and that Apply does not modify the history of an
 // older state.
 func TestHistory(t *testing.T) {
-	var s state.State
+	s := scenario.NewState()
 	var texts []string
 	for i := range state.MaxHistory + 3 {
 		texts = append(texts, fmt.Sprintf("# file %d\n", i))
@@ -86,7 +86,7 @@ func TestHistory(t *testing.T) {
 // TestHistoryBytes checks that files of the maximum size keep the snapshot within its limit, and that the
 // previous revision is always available for a rollback.
 func TestHistoryBytes(t *testing.T) {
-	var s state.State
+	s := scenario.NewState()
 	for i := range state.MaxHistory + 2 {
 		s = applyFile(t, s, "node n1\ngroup web n1 ip1\n", strings.Repeat(string(rune('a'+i)), state.MaxConfigSource))
 		if n := len(s.History); i > 0 {
@@ -111,7 +111,7 @@ func TestHistoryBytes(t *testing.T) {
 // TestHistoryOfOldSnapshot checks that a state that predates the history still returns the current revision,
 // and records it when the next one is applied.
 func TestHistoryOfOldSnapshot(t *testing.T) {
-	s := applyFile(t, state.State{}, "node n1\ngroup web n1 ip1\n", "# first\n")
+	s := applyFile(t, scenario.NewState(), "node n1\ngroup web n1 ip1\n", "# first\n")
 	first := s.Revision
 	s.History = nil
 	if r, ok := s.FindRevision(first); !ok || r.Source != "# first\n" {
@@ -183,7 +183,7 @@ func TestChangesOfRunningGroup(t *testing.T) {
 		{state.Group{Phase: state.PhaseStarted, Stopped: true}, idle},
 	} {
 		x.is.Name = "app"
-		s := state.State{Revision: 1, Config: old, Groups: []state.Group{x.is}}
+		s := state.State{Format: state.Format, Revision: 1, Config: old, Groups: []state.Group{x.is}}
 		if got := strings.Join(s.DescribeChanges(&c), "; "); got != x.want {
 			t.Errorf("%+v: %q", x.is, got)
 		}

@@ -28,7 +28,7 @@ func initialState(t *rapid.T) state.State {
 	// There are three cases: the newest format is enabled, every node supports it but it is not enabled yet, or
 	// n3 has never been up and blocks it.
 	if newest := rapid.SampledFrom([]string{"", "known", "in force", "in force", "in force"}).Draw(t, "newest"); newest != "" {
-		lines = strings.ReplaceAll(lines, " uuid", " newest uuid") + "\nup n3 boot=d newest uuid=4"
+		lines += "\nup n3 boot=d uuid=4"
 		if newest == "in force" {
 			lines += "\nraise"
 		}

@@ -87,7 +87,7 @@ func (w *replicationModel) step() bool {
 	case kind == 10:
 		w.applyLine("intent %s why=LOST_SILENT", owner)
 	case w.applyLine("confirm %s human=op reason=seen", owner):
-		w.applyLine("up %s boot=b%d newest", owner, w.s.Index)
+		w.applyLine("up %s boot=b%d", owner, w.s.Index)
 	default:
 		w.applyLine("released db")
 	}
@@ -100,9 +100,9 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	for _, fault := range []string{"", "a late word counts", "the owner does not wait for the log"} {
 		lost, grants := -1, 0
 		for seed := 0; seed < 300 && lost < 0; seed++ {
-			w := &replicationModel{t: t, rng: rand.New(rand.NewSource(int64(seed))), newestWrite: map[ids.Node]int{}, fault: fault}
+			w := &replicationModel{t: t, s: scenario.NewState(), rng: rand.New(rand.NewSource(int64(seed))), newestWrite: map[ids.Node]int{}, fault: fault}
 			for line := range strings.SplitSeq("admit n1 member eth0=10.0.0.1|mint a|mint b|admit n2 member eth0=10.0.0.2 tok=a|"+
-				"admit n3 member eth0=10.0.0.3 tok=b|up n1 boot=a newest|up n2 boot=a newest|up n3 boot=a newest|raise", "|") {
+				"admit n3 member eth0=10.0.0.3 tok=b|up n1 boot=a|up n2 boot=a|up n3 boot=a", "|") {
 				w.applyLine("%s", line)
 			}
 			c, err := scenario.ParseConfig("node n1\nnode n2\nnode n3\ngroup db n1,n2,n3 data1")

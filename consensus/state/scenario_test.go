@@ -17,9 +17,9 @@ import (
 )
 
 // TestScenarios runs the data-driven scenarios in testdata/scenarios and checks every invariant after every
-// entry. The directives are:
+// entry. Each begins with an empty cluster in the newest log format. The directives are:
 //
-//	new     reset to an empty state
+//	new     [format=N] begin again with an empty cluster, by default in the newest format
 //	config  [base=N] [confirm=D] [running=(GROUP,NODE)] apply the input as a ConfigSet (see scenario.ParseConfig)
 //	apply   [at=MS] [id=ID] apply one command per line (see scenario.ParseCommand), and print its
 //	        index followed by "ok" or the reason for its refusal
@@ -28,11 +28,13 @@ import (
 //	links   print the links of every node
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
-		w := scenarioRunner{}
+		w := scenarioRunner{scenario.NewState()}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "new":
-				w = scenarioRunner{}
+				format := state.Format
+				d.MaybeScanArgs(t, "format", &format)
+				w.s = scenario.NewStateInFormat(format)
 				return ""
 			case "config":
 				c, err := scenario.ParseConfig(d.Input)

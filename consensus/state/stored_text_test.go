@@ -15,7 +15,7 @@ func TestHaltedKeepsItsWording(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var w scenarioRunner
+	w := scenarioRunner{scenario.NewState()}
 	w.applyLines(t, state.Entry{}, "admit n1 member eth0=10.0.0.1\nup n1 boot=a uuid=1")
 	w.apply(t, state.Entry{Cmd: state.ConfigSet{Config: c}})
 	out := w.applyLines(t, state.Entry{}, "grant shop n1\nstarted shop\nmonitor shop ip2 n=1 cause=crashed")

@@ -16,7 +16,7 @@ import (
 
 // ParseCommand parses one line of a scenario as a state machine command. An omitted argument defaults to the
 // value that fits s, such as the node's newest incarnation, the group's epoch, the current revision or the next
-// attempt number.
+// attempt number. A node supports the newest log format, and raise enables that format.
 //
 // In the syntax below, N is a node, G a group and D a duration. F is the index of a fence, or a node name that
 // stands for the node's newest fence. See ParseIncarnation for INC and ParseResource for RESOURCE.
@@ -25,7 +25,7 @@ import (
 //
 //	admit N ROLE [IF=ADDR]... [tok=X key=X]
 //	remove N
-//	up N boot=B [session=S] [uuid=U] [start=C] [newest] [WATCHDOG]
+//	up N boot=B [session=S] [uuid=U] [start=C] [supports=FORMAT] [WATCHDOG]
 //	watchdog N [WATCHDOG]
 //	leave N [done]
 //	links N [IF=ADDR]...
@@ -132,16 +132,12 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 	case "remove":
 		return state.NodeRemove{Name: n, Operator: "op"}
 	case "up":
-		version := "1"
-		if l.HasWord("newest") {
-			version = state.VersionWithFormat(version)
-		}
 		return state.NodeUp{
 			Node:     n,
 			Boot:     ids.Boot(l.Args["boot"]),
 			Session:  l.Uint("session", 1),
 			UUID:     ExpandUUID(l.Args["uuid"]),
-			Version:  version,
+			Version:  versionSupporting(l.Uint("supports", state.Format)),
 			Start:    l.Uint("start", 0),
 			Watchdog: parseWatchdog(l),
 		}

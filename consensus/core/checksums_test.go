@@ -29,7 +29,7 @@ func newChecksumLeader(t *testing.T, s state.State) *testNode {
 
 // upgradedState returns a cluster in which n2 and n3 have announced the newest version.
 func upgradedState(t *testing.T) state.State {
-	return clusterState(t, "up n2 boot=b newest", "up n3 boot=c newest")
+	return clusterState(t, "up n2 boot=b", "up n3 boot=c")
 }
 
 func TestChecksumsCostNothingWhenIdle(t *testing.T) {
@@ -89,7 +89,7 @@ func TestChecksumsDoNotDependOnBatches(t *testing.T) {
 
 func TestChecksumsAreNotSentToOlderVersions(t *testing.T) {
 	for to, want := range map[ids.Node]bool{"n2": true, "n3": false} {
-		b := newChecksumLeader(t, format1State(t, "up n2 boot=b newest", "up n3 boot=c"))
+		b := newChecksumLeader(t, format1State(t, "up n2 boot=b", "up n3 boot=c supports=1"))
 		if sent := b.checksumsSent(to); (len(sent) > 0) != want {
 			t.Errorf("%s was sent checksums %+v, want them sent only to nodes that support them", to, sent)
 		}

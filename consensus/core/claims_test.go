@@ -12,7 +12,7 @@ import (
 // raisedFormatState returns a cluster that began with format 1 and has been raised to the newest format.
 func raisedFormatState(t *testing.T) state.State {
 	t.Helper()
-	return format1State(t, "up n1 boot=old newest", "up n2 boot=b newest", "up n3 boot=c newest", "raise")
+	return format1State(t, "up n1 boot=old", "up n2 boot=b", "up n3 boot=c", "raise")
 }
 
 // configureGroups commits a configuration with the nodes n1 and n2 and the given groups.

@@ -22,7 +22,7 @@ type fenceFixture struct {
 // newFenceFixture returns a fixture in which n2 owns web and every node runs the newest version. lines[0] holds
 // extra arguments for the announcement of n2, and the remaining lines are committed at the end.
 func newFenceFixture(t *testing.T, conf string, lines ...string) *fenceFixture {
-	begin := format1State(t, "up n1 boot=0 newest", "up n2 boot=b newest "+lines[0], "up n3 boot=c newest", "raise")
+	begin := clusterState(t, "up n1 boot=0", "up n2 boot=b "+lines[0], "up n3 boot=c")
 	s := &fenceFixture{testNode: newTestNode(t, "n1", begin, Options{HasRecord: true}), boot: "b"}
 	s.bmc = func(p Power) fencing.Report { return offReport(fencing.IdentityUnproven) }
 	s.configure(conf)
@@ -166,7 +166,7 @@ func TestDeviceCorrectedDuringAttempt(t *testing.T) {
 // the machine is then powered on again.
 func TestRebootWithoutUUID(t *testing.T) {
 	const head, tail = "node n1\nnode n2 ", "\ngroup web n2,n1 ip1\n"
-	s := newFenceFixture(t, head+"ipmi-1"+tail, "", "up n2 boot=b2 newest")
+	s := newFenceFixture(t, head+"ipmi-1"+tail, "", "up n2 boot=b2")
 	s.boot = "b2"
 	s.becomeLeader()
 	if owner := s.runUntilFailover(3 * time.Minute); owner != "n2" || len(s.powerCommands) > 0 {
@@ -194,7 +194,7 @@ func TestRebootWithoutUUID(t *testing.T) {
 // TestHeartbeatAfterPowerOffBlocksFence checks that a fence is not confirmed if the device powers off another
 // machine and the new boot of n2 keeps sending heartbeats.
 func TestHeartbeatAfterPowerOffBlocksFence(t *testing.T) {
-	s := newFenceFixture(t, "node n1\nnode n2 ipmi-1 trusted\ngroup web n2,n1 ip1\n", "", "up n2 boot=b2 newest")
+	s := newFenceFixture(t, "node n1\nnode n2 ipmi-1 trusted\ngroup web n2,n1 ip1\n", "", "up n2 boot=b2")
 	s.boot = "b2"
 	s.bmc = func(Power) fencing.Report {
 		s.powerCommands = append(s.powerCommands, "another machine")

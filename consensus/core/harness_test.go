@@ -67,12 +67,12 @@ func clusterState(t *testing.T, lines ...string) state.State {
 // format1State is like clusterState, but uses log format 1.
 func format1State(t *testing.T, lines ...string) state.State {
 	t.Helper()
-	return buildState(t, 0, lines)
+	return buildState(t, 1, lines)
 }
 
 func buildState(t *testing.T, format int, lines []string) state.State {
 	t.Helper()
-	s := state.State{Format: format}
+	s := scenario.NewStateInFormat(format)
 	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
 	if err != nil {
 		t.Fatal(err)

@@ -58,7 +58,7 @@ func TestAddedInPlace(t *testing.T) {
 // TestAddedIsRestartedToo checks that an added resource becomes a regular part of its group once it has run, so
 // that a restart starts it too.
 func TestAddedIsRestartedToo(t *testing.T) {
-	s := format1State(t, "up n1 boot=old newest", "up n2 boot=b newest", "up n3 boot=c newest", "raise")
+	s := clusterState(t, "up n1 boot=old", "up n2 boot=b", "up n3 boot=c")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
 	b.becomeOwner()
 	b.takeActions()
@@ -106,10 +106,17 @@ func (b *testNode) commitSettled() (n int) {
 // the removed resources with their old parameters and starts the new ones. Settled is reported only after the
 // stops are verified (rule 4).
 func TestChangedInPlace(t *testing.T) {
-	b := newTestNode(t, "n1", format1State(t, "up n3 boot=c"), Options{HasRecord: true})
+	t.Run("newest format", func(t *testing.T) { checkChangedInPlace(t, clusterState(t, "up n3 boot=c")) })
+	t.Run("format 1", func(t *testing.T) { checkChangedInPlace(t, format1State(t, "up n3 boot=c")) })
+}
+
+func checkChangedInPlace(t *testing.T, s state.State) {
+	b := newTestNode(t, "n1", s, Options{HasRecord: true})
 	b.becomeOwner()
 	epoch := b.s.Group("web").Epoch
 	b.configureWeb("ip1,ip2")
+	b.advance(100*time.Millisecond, "n3")
+	b.commitReports() // ip2 has run, so it becomes a regular part of the group.
 	b.advance(100*time.Millisecond, "n3")
 	b.takeActions()
 	b.holdRuns = true

@@ -67,7 +67,7 @@ const boot = ids.Boot("11111111-1111-4111-8111-111111111111")
 
 func newFakeEnv(t *testing.T) *fakeEnv {
 	t.Helper()
-	w := &fakeEnv{t: t, sent: map[ids.Node]int{}}
+	w := &fakeEnv{t: t, st: state.State{Format: state.Format}, sent: map[ids.Node]int{}}
 	w.clockRuns.Store(true)
 	began := time.Now()
 	clock := func() time.Duration {

@@ -16,7 +16,6 @@ var unknownReport = state.ReplicaReport{Resource: "drbd:r0", Copy: state.Copy{No
 func TestCommitReplicaReturnsRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)
-		w.st.Format = state.Format
 		w.startSingleNode()
 		time.Sleep(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -83,6 +83,7 @@ func TestCheckAgainstCluster(t *testing.T) {
 		}
 	}
 	s := state.State{
+		Format: state.Format,
 		Nodes: []state.Node{{Name: "node1", Links: []state.LinkAddr{{Interface: "eth0", Addr: "192.168.60.11"}}},
 			{
 				Name:  "node2",
@@ -130,7 +131,7 @@ func TestApplyWithoutForecast(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, _ := state.Apply(state.State{}, 1, state.Entry{Cmd: state.NodeAdmit{
+	s, _ := state.Apply(state.State{Format: state.Format}, 1, state.Entry{Cmd: state.NodeAdmit{
 		Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}},
 	}})
 	cmd := state.ConfigSet{Config: state.Config{Cluster: "prod", Timing: p, Nodes: []state.NodeConfig{{Name: "n1"}}}}

@@ -50,7 +50,7 @@ func TestFindIncompleteNodes(t *testing.T) {
 		{"VJ-", "", 9, 0},
 		{"NVV", "", 9, 1},
 	} {
-		s, v := state.State{Witness: c.witness, Revision: c.revision}, core.View{}
+		s, v := state.State{Format: state.Format, Witness: c.witness, Revision: c.revision}, core.View{}
 		var seeds []string
 		for i, kind := range c.nodes {
 			name, addr := ids.Node(fmt.Sprint("node", i+1)), fmt.Sprint("192.0.2.", i+1)

@@ -41,7 +41,7 @@ func TestApplyProbesChecks(t *testing.T) {
 		"the check is not new":         {check, "web", "node1", 0},
 	} {
 		old, c := parseCheckedGroup(t, "web", x.oldChecks), parseCheckedGroup(t, x.unit, check)
-		s := state.State{Config: old.Config, Nodes: []state.Node{{Name: "node1", Role: state.Member}}, Groups: []state.Group{{Name: "web"}}}
+		s := state.State{Format: state.Format, Config: old.Config, Nodes: []state.Node{{Name: "node1", Role: state.Member}}, Groups: []state.Group{{Name: "web"}}}
 		if g := &s.Groups[0]; x.owner != "" {
 			g.Phase, g.Owner.Node, g.Epoch, g.LastEpoch, g.Held = state.PhaseStarted, x.owner, 1, 1, old.Config.Groups[0].Resources
 		}
@@ -95,7 +95,7 @@ func TestApplyProbesClientCheck(t *testing.T) {
 		if c.Config.Groups[0].ClientCheck = new(state.ClientCheck); x.unchanged {
 			old = c
 		}
-		s := state.State{Config: old.Config, Nodes: []state.Node{{Name: "node1", Role: state.Witness}}, Groups: []state.Group{{Name: "web"}}}
+		s := state.State{Format: state.Format, Config: old.Config, Nodes: []state.Node{{Name: "node1", Role: state.Witness}}, Groups: []state.Group{{Name: "web"}}}
 		if g := &s.Groups[0]; x.owner != "" {
 			g.Phase, g.Owner.Node, g.Epoch, g.LastEpoch, g.Held = state.PhaseStarted, x.owner, 1, 1, old.Config.Groups[0].Resources
 		}

@@ -62,7 +62,7 @@ func TestInspectionForFailback(t *testing.T) {
 			return calls.Dispatch(t.Context(), "node2", method, body)
 		}}
 		start := func(generation uint64) {
-			leader.SetState(state.State{Config: c.Config, Revision: 5, Nodes: []state.Node{
+			leader.SetState(state.State{Format: state.Format, Config: c.Config, Revision: 5, Nodes: []state.Node{
 				{Name: "node1", Role: state.Member, Up: ids.Incarnation{Node: "node1", Gen: generation}},
 				{Name: "node2", Role: state.Member, Up: ids.Incarnation{Node: "node2", Gen: 2}},
 			}})

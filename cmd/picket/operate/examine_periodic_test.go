@@ -24,6 +24,7 @@ func TestFindStartBlockers(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := state.State{
+		Format: state.Format,
 		Config: c.Config,
 		Nodes:  []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member, Up: ids.Incarnation{Node: "node2", Gen: 2}}},
 		Groups: []state.Group{{Name: "web", Epoch: 9, Phase: state.PhaseStarted, Owner: ids.Incarnation{Node: "node1"}}},

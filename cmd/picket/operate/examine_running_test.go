@@ -50,7 +50,7 @@ func TestFindRunningGroups(t *testing.T) {
 		"new where the group is":         {runs: runs{"node1": {db}}, owner: "node1"},
 		"new, and elsewhere":             {runs: runs{"node2": {db}}, owner: "node1", wrong: "picket group move db --to node2"},
 	} {
-		s := state.State{}
+		s := state.State{Format: state.Format}
 		if x.owner != "" {
 			old := *c.Config.Group("db")
 			old.Resources = old.Resources[:1]

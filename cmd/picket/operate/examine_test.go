@@ -334,7 +334,7 @@ func TestExamineConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}}
+	s := state.State{Format: state.Format, Nodes: []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}}
 	view := func(context.Context) (core.View, error) { return core.View{}, nil }
 	newExaminer := func(name ids.Node, inspector fakeInspector, answer func(ids.Node, string, []byte) ([]byte, error)) (*Examiner, cluster.CallMux) {
 		calls := cluster.CallMux{}
@@ -384,7 +384,7 @@ func TestIdentityConflictRefusesApply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}}
+	s := state.State{Format: state.Format, Nodes: []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}}
 	calls := cluster.CallMux{}
 	host := ExaminerOptions{
 		Cluster: &clustertest.Cluster{

@@ -46,6 +46,7 @@ func TestConflictingGroups(t *testing.T) {
 		return state.Group{Name: g, Epoch: 1, Owner: ids.Incarnation{Node: n}}
 	}
 	s := state.State{
+		Format: state.Format,
 		Config: state.Config{Groups: []state.GroupConfig{{Name: "a", Apart: []ids.Group{"db"}}, {Name: "b"}, {Name: "c"},
 			{Name: "db", Apart: []ids.Group{"b", "e"}}, {Name: "e"}}},
 		Groups: []state.Group{on("a", "n2"), on("b", "n2"), on("c", "n2"), on("db", "n1"), on("e", "n3")},

@@ -20,7 +20,7 @@ groups:
     resources:
       - {ocf: "heartbeat:mysql", params: {replication_passwd: hunter2-hunter2}}
 `
-	s := state.State{Config: state.Config{Source: now}, History: []state.Revision{{Source: before}, {}}}
+	s := state.State{Format: state.Format, Config: state.Config{Source: now}, History: []state.Revision{{Source: before}, {}}}
 	text := describeRemoval(s, "node3")
 	for _, want := range []string{"/var/lib/picket", "/etc/picket/node1.bmc", "/etc/picket/node3.bmc", "picket ca rotate",
 		"groups.db.resources.params.replication_passwd"} {

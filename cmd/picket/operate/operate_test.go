@@ -72,7 +72,7 @@ func TestCommandVerbs(t *testing.T) {
 // unless the first attempt failed.
 func TestDuplicateOperationRunsOnce(t *testing.T) {
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
-	c.SetState(state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
+	c.SetState(state.State{Format: state.Format, Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
 	r, _ := newTestOperations(c)
 	op := control.Operation{Kind: "node-standby", Node: "node9", ID: "a"}
 	for range 2 {
@@ -134,6 +134,7 @@ func TestOperationTargetingLeader(t *testing.T) {
 				return nil, errors.New("no")
 			}
 			c.SetState(state.State{
+				Format: state.Format,
 				Nodes: []state.Node{
 					{Name: "node3", Role: state.Member, Up: ids.Incarnation{Node: "node3", Boot: "b"}},
 				},

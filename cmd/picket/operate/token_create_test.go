@@ -13,7 +13,7 @@ import (
 // evicts an expired or used one.
 func TestEvictedTokenWarnings(t *testing.T) {
 	now := time.Now()
-	s := state.State{}
+	s := state.State{Format: state.Format}
 	for i := range state.MaxTokens - 1 {
 		s.Tokens = append(s.Tokens,
 			state.Token{Hash: fmt.Sprint(i), Expires: now.Add(time.Hour).UnixMilli(), By: "root(uid 0)"})

@@ -82,7 +82,7 @@ func TestFirstSeenTracker(t *testing.T) {
 // TestCatchingUp checks that a node that has just started reports its status as outdated until it has caught up
 // with the leader.
 func TestCatchingUp(t *testing.T) {
-	v := core.View{Leader: "node2", Inc: ids.Incarnation{Node: "node1"}, State: state.State{Index: 497}}
+	v := core.View{Leader: "node2", Inc: ids.Incarnation{Node: "node1"}, State: state.State{Format: state.Format, Index: 497}}
 	q := control.Quorum{Voters: 3, Reachable: 3, OK: true}
 	conditionText := func() string {
 		var codes []string

@@ -14,7 +14,7 @@ import (
 // group names. The revisions are an hour apart, and the last is an hour old.
 func stateWithHistory(t *testing.T, now time.Time, files ...string) *state.State {
 	t.Helper()
-	s := &state.State{}
+	s := &state.State{Format: state.Format}
 	for i, groups := range files {
 		text := "cluster: prod\nnodes: {node1: {}, node2: {}}\ngroups:\n"
 		for j, g := range strings.Fields(groups) {

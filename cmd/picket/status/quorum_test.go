@@ -16,7 +16,7 @@ func TestEntriesBehind(t *testing.T) {
 		return heartbeat.PeerView{Peer: n, Ever: ever, Beat: heartbeat.Beat{Applied: applied}}
 	}
 	v := core.View{
-		State: state.State{Index: 40},
+		State: state.State{Format: state.Format, Index: 40},
 		Inc:   ids.Incarnation{Node: "a"},
 		Peers: []heartbeat.PeerView{peer("b", 70, true), peer("c", 65, true), peer("d", 0, false)},
 	}

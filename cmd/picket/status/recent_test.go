@@ -135,7 +135,7 @@ func TestRecentFences(t *testing.T) {
 		"away":                      {[]state.Fence{fence("b3", time.Hour, state.PowerOff)}, ""},
 		"a drill":                   {[]state.Fence{drill}, ""},
 	} {
-		s := state.State{Fences: c.fences, Nodes: []state.Node{{Name: "node1", Up: ids.Incarnation{Node: "node1", Boot: "b3"}}}}
+		s := state.State{Format: state.Format, Fences: c.fences, Nodes: []state.Node{{Name: "node1", Up: ids.Incarnation{Node: "node1", Boot: "b3"}}}}
 		var got []string
 		for _, h := range recentFences(s, now) {
 			got = append(got, h.Text+" x"+strconv.Itoa(h.Count))

@@ -15,7 +15,7 @@ import (
 
 // TestSurvivalSummary checks each form of the summary's text.
 func TestSurvivalSummary(t *testing.T) {
-	s := state.State{Nodes: []state.Node{{Name: "node1"}, {Name: "node2"}, {Name: "node3"}}}
+	s := state.State{Format: state.Format, Nodes: []state.Node{{Name: "node1"}, {Name: "node2"}, {Name: "node3"}}}
 	ok := func(n ids.Node) plan.Survival { return plan.Survival{Node: n, OK: true} }
 	held := plan.Survival{
 		Node:   "node1",
@@ -95,7 +95,7 @@ func TestSurvivalTracksRetryDelay(t *testing.T) {
 	var p survivalCache
 	v := statustest.LeaderView(1)
 	v.State.Config.Groups[0].Nodes = []ids.Node{"node1", "node2"}
-	v.State.Groups[0].Failures = []state.Failure{{Node: "node2", Index: 9, Start: true, Count: 3, Why: "no disk"}}
+	v.State.Groups[0].Failures = []state.Failure{{Node: "node2", Index: 9, Start: true, Count: 3, Recent: []uint64{7, 8, 9}, Why: "no disk"}}
 	for _, c := range []struct {
 		age  time.Duration
 		want string

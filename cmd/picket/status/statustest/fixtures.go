@@ -16,7 +16,7 @@ import (
 func LeaderView(groups int) core.View {
 	v := core.View{Leading: true, Leader: "node3"}
 	s := &v.State
-	s.Revision, s.Index = 1, 10
+	s.Format, s.Revision, s.Index = state.Format, 1, 10
 	s.Config = state.Config{Cluster: "prod"}
 	s.Config.Timing, _ = state.Profile("default")
 	v.Facts = plan.Facts{Self: "node3", Settled: time.Minute, Uptime: time.Hour}
@@ -57,7 +57,7 @@ func LeaderView(groups int) core.View {
 // and a witness node n3. Every node is configured to have a watchdog.
 func StateWithWatchdogs(w1, w2 *state.Watchdog) state.State {
 	t, _ := state.Profile("default")
-	s := state.State{Revision: 1, Config: state.Config{Timing: t}}
+	s := state.State{Format: state.Format, Revision: 1, Config: state.Config{Timing: t}}
 	for i, w := range []*state.Watchdog{w1, w2, nil} {
 		n := ids.Node(fmt.Sprintf("n%d", i+1))
 		x := state.Node{Name: n, Role: state.Member, Up: ids.Incarnation{Node: n, Boot: "b", Gen: 1}, Watchdog: w}

@@ -34,7 +34,6 @@ func ReplicatedGroup(g ids.Group, r ids.Resource, mode state.ReplicationMode) st
 // replicas yet.
 func NewScene(t testing.TB, groups ...state.GroupConfig) *Scene {
 	s := &Scene{View: LeaderView(0), t: t}
-	s.State.Format = state.Format
 	c := s.State.Config
 	c.Groups = groups
 	return s.Apply(state.ConfigSet{Base: s.State.Revision, Config: c})

@@ -44,7 +44,18 @@ with_integration_tests() {
 	go list -e -tags integration -f "$files" "$@" | grep -vxFf <(go list -e -f "$files" "$@") | cut -d ' ' -f 1
 }
 
+# except PACKAGES EXCLUDED lists the packages that match the first list of patterns but not the second.
+except() { go list -e $1 | grep -vxFf <([ -z "$2" ] || go list -e $2); }
+
 product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
+# go test starts packages in the order given, so each tier begins with those that take longest.
+integration=$(with_integration_tests ./cmd/picket/node ./packaging ./resources/{script,ocf,process} $product ./packaging/...)
+cluster=$(with_integration_tests ./integration/e2e ./integration/... ./cmd/picket-lab)
+# Those tiers also run the unit tests of their packages, so the unit tier can leave them out.
+covered=
+[[ " $* " != *" integration "* ]] || covered+=" $integration"
+[[ " $* " != *" cluster "* ]] || covered+=" $cluster"
+
 files=()
 for tier; do
 	case $tier in
@@ -53,10 +64,9 @@ for tier; do
 			"$OUT/report" step -out "$OUT/$tier.json" -tier "$tier" -name "$check" -- packaging/verify.sh "$check" || exit
 		done
 		;;
-	unit) go_test "" ./... ;;
-	integration) go_test integration "$(with_integration_tests $product ./packaging/...)" -p 3 -parallel 4 ;;
-	# The package integration/e2e takes longest, and go test starts packages in the order given.
-	cluster) go_test integration "./integration/e2e $(with_integration_tests ./integration/... ./cmd/picket-lab)" -p 2 -parallel 4 -timeout 20m ;;
+	unit) go_test "" "$(except "./consensus/sim ./..." "$covered")" ;;
+	integration) go_test integration "$integration" -p 3 -parallel 4 ;;
+	cluster) go_test integration "$cluster" -p 2 -parallel 4 -timeout 20m ;;
 	race) CGO_ENABLED=1 go_test integration "$product" -race -timeout 1h ;;
 	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 3h ;;
 	vm) go_test vm ./integration/vmlab -timeout 2h ;;

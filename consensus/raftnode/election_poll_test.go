@@ -106,6 +106,9 @@ func TestLeaderlessTime(t *testing.T) {
 	for _, profile := range profiles {
 		for _, loss := range leaderLosses {
 			for _, nodes := range loss.nodes {
+				if !tier.Slow && nodes != 3 {
+					continue
+				}
 				t.Run(fmt.Sprintf("%s/%s/%d nodes", profile, loss.name, nodes), func(t *testing.T) {
 					var gaps []time.Duration
 					var timing *state.Timing

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	seedCount     = flag.Int("seeds", byTier(50, 1000), "how many seeds TestSeeds runs; PICKET_SIM_SEEDS overrides the default")
+	seedCount     = flag.Int("seeds", byTier(24, 1000), "how many seeds TestSeeds runs; PICKET_SIM_SEEDS overrides the default")
 	firstSeed     = flag.Uint64("from", 1, "the first seed of TestSeeds")
 	maxFailures   = flag.Int("stop", 5, "stop after this many failed seeds")
 	faultDuration = flag.Duration("span", 0, "simulated time during which TestSeeds injects faults; 0 selects the default of Run")

@@ -141,7 +141,7 @@ func (s *scenario) awaitConditionCleared(code string) {
 func TestAddressConflict(t *testing.T) {
 	tc := newCluster(t)
 	const foreignMAC = "02:00:00:00:77:77"
-	tc.runScenario("addresses-and-mac-of-the-owner", func(s *scenario) {
+	tc.runSlowScenario("addresses-and-mac-of-the-owner", func(s *scenario) {
 		s.withLinkAddressConflict(s.owner, func() {
 			s.withAddressClaimed(cluster.VIP, foreignMAC, func() {
 				s.assertConflictReported("LINK_ADDRESS_CONFLICT", s.owner+":eth0/"+cluster.VIP, foreignMAC, cluster.VIP)

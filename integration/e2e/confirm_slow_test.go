@@ -12,10 +12,7 @@ import (
 // TestConfirmNeedsFinalizedUpgrade checks that --confirm is refused, and not ignored, by an older leader and by a
 // cluster that can still be downgraded.
 func TestConfirmNeedsFinalizedUpgrade(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old release) {
-		if old.format >= 9 {
-			t.Skip("this release supports --confirm")
-		}
+	forReleasesWithFormats(t, 1, 8, func(t *testing.T, old release) {
 		newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program }).runScenario("upgraded", func(s *scenario) {
 			s.setFileOnAllNodes("trial.yaml", clusterFile(s.Nodes, "", "")+trialGroup)
 			assertRefused := func(node string, code reason.Code) {
@@ -36,5 +33,28 @@ func TestConfirmNeedsFinalizedUpgrade(t *testing.T) {
 			s.runPicket(leader, "upgrade", "finalize")
 			s.applyTrial("1h")
 		})
+	})
+}
+
+// TestConfirmLeaderKilled checks that the next leader rolls an unconfirmed configuration back.
+func TestConfirmLeaderKilled(t *testing.T) {
+	newCluster(t).runScenario("killed", func(s *scenario) {
+		revision, leader := s.applyTrial("10s"), s.awaitHealthy().Leader
+		s.must(s.Lab.Kill(s.ctx, leader))
+		s.awaitRollback(s.Nodes[(s.NodeIndex(leader)+1)%len(s.Nodes)], revision)
+	})
+}
+
+// TestConfirmAllRestarted checks that a configuration is rolled back although no daemon that saw it applied is left.
+func TestConfirmAllRestarted(t *testing.T) {
+	newCluster(t).runScenario("restarted", func(s *scenario) {
+		revision := s.applyTrial("10s")
+		for _, n := range s.Nodes {
+			s.must(s.Lab.Kill(s.ctx, n))
+		}
+		for _, n := range s.Nodes {
+			s.must(s.Lab.StartDaemon(s.ctx, n))
+		}
+		s.awaitRollback(s.owner, revision)
 	})
 }

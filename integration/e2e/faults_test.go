@@ -74,7 +74,7 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 // proof for a failover.
 func TestLyingBMC(t *testing.T) {
 	tc := newCluster(t)
-	tc.runScenario("says-ok-and-stays-on", func(s *scenario) {
+	tc.runSlowScenario("says-ok-and-stays-on", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOK: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatusWithin(lyingBMCTimeout, "the group is held", func(st cluster.Status) bool {
@@ -104,7 +104,7 @@ func TestLyingBMC(t *testing.T) {
 			s.Errorf("%s should still be on its old boot: %+v, %v", s.owner, boot, err)
 		}
 	})
-	tc.runScenario("operator-fence-against-a-lie", func(s *scenario) {
+	tc.runSlowScenario("operator-fence-against-a-lie", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
 		s.runPicket(s.otherMembers()[0], "fence", s.owner, "--reason", "a test")
 		// A lab machine reboots in half a second, so the rebooted node may get the group before another node

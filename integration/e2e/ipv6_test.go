@@ -46,7 +46,7 @@ func TestIPv6(t *testing.T) {
 		}
 	})
 	runFailoverScenarios(tc)
-	tc.runScenario("duplicate-link-address", func(s *scenario) {
+	tc.runSlowScenario("duplicate-link-address", func(s *scenario) {
 		// Another machine has the address of a link. The kernel rejects the address, the daemon reports that,
 		// and the other link keeps working.
 		idle := s.otherMembers()[0]
@@ -66,7 +66,7 @@ func TestIPv6(t *testing.T) {
 			s.runOn(n, "ip", "-6", "neigh", "flush", "dev", "eth0")
 		}
 	})
-	tc.runScenario("address-in-use", func(s *scenario) {
+	tc.runSlowScenario("address-in-use", func(s *scenario) {
 		// Another machine gets the virtual IP while the group is stopped. Every node must then refuse to start
 		// it and identify that machine. First wait until all links are up, because a node that receives no
 		// heartbeats would not be tried.

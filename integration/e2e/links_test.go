@@ -70,13 +70,12 @@ var linkFaults = []linkFault{
 // owner is cut off from the clients. The status must identify the fault's direction and protocol layer.
 func TestOneFaultyLink(t *testing.T) {
 	tc := newCluster(t)
-	tc.runScenario("every-path-narrow", func(s *scenario) { s.testSmallMTUOnAllLinks() })
-	tc.runScenario("others-do-not-reach-each-other", func(s *scenario) { s.testFollowersDisconnected() })
+	tc.runSlowScenario("every-path-narrow", func(s *scenario) { s.testSmallMTUOnAllLinks() })
+	tc.runSlowScenario("others-do-not-reach-each-other", func(s *scenario) { s.testFollowersDisconnected() })
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 		for _, f := range linkFaults {
 			for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
-				// Most cases run only in the slow tier. The demo already cuts a link in both directions, and
-				// every-path-narrow covers the loss of full-size frames.
+				// Most cases run only in the slow tier. The demo already cuts a link in both directions.
 				run, name := tc.runSlowScenario, fmt.Sprintf("%s-%s-%s", role, link, f.name)
 				if name == "other-eth0-in" {
 					run = tc.runScenario

@@ -41,7 +41,7 @@ func TestPolicies(t *testing.T) {
 		t.Fatal(err)
 	}
 	tc.runScenario("with, after and apart", func(s *scenario) { s.testConstraints() })
-	tc.runScenario("ban", func(s *scenario) { s.testBan() })
+	tc.runSlowScenario("ban", func(s *scenario) { s.testBan() })
 	tc.runScenario("maintenance", func(s *scenario) { s.testMaintenance() })
 	tc.runScenario("an operator fences the leader", func(s *scenario) {
 		n := s.before.Leader
@@ -56,7 +56,7 @@ func TestPolicies(t *testing.T) {
 			s.Errorf("%d fences, want one: %s", len(list), fmt.Sprint(list))
 		}
 	})
-	tc.runScenario("quarantine", func(s *scenario) {
+	tc.runSlowScenario("quarantine", func(s *scenario) {
 		s.must(s.Apply(s.ctx, strings.Replace(file, "quarantine: off", "quarantine: 1 in 10m", 1)))
 		s.testQuarantine()
 	})

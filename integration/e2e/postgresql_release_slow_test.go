@@ -5,6 +5,7 @@ package e2e
 import (
 	"testing"
 
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
@@ -14,7 +15,7 @@ const postgresqlFormat, parametersFormat = 8, 9
 // TestPostgreSQLFromRelease upgrades picket node by node under a database that a release has set up. Each version
 // serves as the primary for the other, and neither an upgrade nor a downgrade may restart a server.
 func TestPostgreSQLFromRelease(t *testing.T) {
-	forEachReleaseSince(t, postgresqlFormat, testPostgreSQLFromRelease)
+	forReleasesWithFormats(t, postgresqlFormat, state.Format, testPostgreSQLFromRelease)
 }
 
 func testPostgreSQLFromRelease(t *testing.T, r release) {

@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // dbCluster is a cluster with a PostgreSQL group named db, and a client that writes to it.
@@ -293,8 +294,10 @@ func TestPostgreSQL(t *testing.T) {
 	db := newDBCluster(t, "node1", "node2", "node3")
 	db.runDBScenario("set-up", testDBSetup)
 	db.runDBScenario("move", testDBSwitchover)
-	db.runDBScenario("behind-haproxy", testDBBehindHAProxy)
-	db.runDBScenario("lower-a-limit", testDBLowerLimit)
+	if tier.Slow {
+		db.runDBScenario("behind-haproxy", testDBBehindHAProxy)
+		db.runDBScenario("lower-a-limit", testDBLowerLimit)
+	}
 	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 	db.runDBScenario("read-address", testDBReadAddress)
 }

@@ -57,7 +57,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		}
 		s.changeWitness(m.Address, witnessServerStore)
 	})
-	tc.runScenario("witness-hangs", func(s *scenario) {
+	tc.runSlowScenario("witness-hangs", func(s *scenario) {
 		defer m.Hang()()
 		st := s.awaitStatus("status says so", func(st cluster.Status) bool {
 			_, reported := st.FindCondition("WITNESS_FAILS", "")

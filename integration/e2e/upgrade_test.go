@@ -35,13 +35,15 @@ func (r release) hasCurrentFormat() bool { return r.format == state.Format }
 
 // forEachRelease runs test with the latest release or, in the slow tier, with every release.
 func forEachRelease(t *testing.T, test func(t *testing.T, old release)) {
-	forEachReleaseSince(t, 1, test)
+	forReleasesWithFormats(t, 1, state.Format, test)
 }
 
-// forEachReleaseSince is like forEachRelease, but omits the releases that precede a log format.
-func forEachReleaseSince(t *testing.T, format int, test func(t *testing.T, old release)) {
+// forReleasesWithFormats is like forEachRelease, but only for the releases with a log format from oldest to newest.
+func forReleasesWithFormats(t *testing.T, oldest, newest int, test func(t *testing.T, old release)) {
 	t.Parallel()
-	commits := slices.DeleteFunc(slices.Clone(history.Releases), func(c string) bool { return history.Formats[c] < format })
+	commits := slices.DeleteFunc(slices.Clone(history.Releases), func(c string) bool {
+		return history.Formats[c] < oldest || history.Formats[c] > newest
+	})
 	if !tier.Slow {
 		commits = commits[len(commits)-1:]
 	}

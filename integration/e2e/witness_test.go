@@ -45,7 +45,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	tc.testWitnessNeverOwns()
-	tc.runScenario("witness-lost", func(s *scenario) {
+	tc.runSlowScenario("witness-lost", func(s *scenario) {
 		s.must(s.Lab.SetPower(s.ctx, "node3", false))
 		s.awaitStatus("the witness is lost", func(st cluster.Status) bool { return st.NodeNamed("node3").State == "lost" })
 		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
@@ -91,7 +91,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	tc.runScenario("witness-lost-then-owner-dies", func(s *scenario) {
+	tc.runSlowScenario("witness-lost-then-owner-dies", func(s *scenario) {
 		s.must(s.Lab.SetPower(s.ctx, "node3", false))
 		s.awaitStatus("the witness is lost", func(st cluster.Status) bool { return st.NodeNamed("node3").State == "lost" })
 		s.must(s.Lab.SetPower(s.ctx, s.owner, false))

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/cmd/picket/cli"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // The outcomes of a sample other than a refusal.
@@ -93,10 +94,11 @@ func (s sample) checkOutcome(t testing.TB, code int, stderr string) {
 }
 
 // checkSamples checks the outcome of the selected samples, and that none allocates more than limit bytes in total.
+// Outside the slow tier, it checks only every fourth of them for each reader.
 func checkSamples(t *testing.T, limit uint64, selects func(sample) bool) {
 	for _, r := range readers {
-		for _, s := range r.samples {
-			if !selects(s) {
+		for i, s := range slices.DeleteFunc(slices.Clone(r.samples), func(s sample) bool { return !selects(s) }) {
+			if !tier.Slow && i%4 != 0 {
 				continue
 			}
 			t.Run(r.name+"/"+s.name, func(t *testing.T) {

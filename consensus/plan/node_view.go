@@ -41,7 +41,8 @@ type nodeView struct {
 	// applies. For a node that is not lost, it may tell what the planner is waiting for.
 	lost       bool
 	lostReason reason.Reason
-	// markedForFencing is true if the current plan opens a fence for the node's latest boot.
+	// markedForFencing is true if the current plan opens a fence for the node's latest boot, or hands over
+	// leadership so that the next leader can open one.
 	markedForFencing bool
 	// goingDown is true if the node's latest boot is being fenced, its machine has been read as off, or a
 	// power-off may be on its way to it, because of this plan or an earlier one.

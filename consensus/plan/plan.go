@@ -125,7 +125,9 @@ func decideOpsFor(s state.State, f Facts, groups []*state.Group) (Plan, nodeView
 	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, fenceOps(s, f, v))...)
 	v.markForFencing(p.Ops)
 	if x := v.get(f.Self); x != nil {
-		p.Yield = len(fenceIntentOps(s, f, v, *x)) > 0 || mustYieldLeadershipForPowerOff(s, v, x)
+		ownIntents := fenceIntentOps(s, f, v, *x)
+		p.Yield = len(ownIntents) > 0 || mustYieldLeadershipForPowerOff(s, v, x)
+		v.markForFencing(dropOpsIfDiverged(&s, f, ownIntents)) // The next leader will propose them.
 	}
 	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, lapseOps(s, f, v))...)
 	placements := computePlacements(s, f, v, groups)

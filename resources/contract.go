@@ -113,6 +113,13 @@ type MonitorAdvisor interface {
 	Checks(ctx context.Context) (interval, timeout time.Duration)
 }
 
+// IntervalSetter is implemented by a Resource that uses its monitor interval. A change of the interval restarts
+// nothing, so a new Resource would lack what the running one has learned since its start.
+type IntervalSetter interface {
+	// SetMonitorInterval sets the time between two health checks. It may be called during any other call.
+	SetMonitorInterval(time.Duration)
+}
+
 // Settler is implemented by a Resource whose Start may return before it is certain that the service stays up.
 type Settler interface {
 	// Settles is called after a successful Start and returns the delay before the first health check. The

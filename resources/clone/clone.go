@@ -45,6 +45,13 @@ func New(service resources.Resource, running func(context.Context) (bool, error)
 	return &Clone{service: service, running: running, wake: wake}
 }
 
+// SetMonitorInterval implements resources.IntervalSetter by passing the interval to a service that uses it.
+func (c *Clone) SetMonitorInterval(d time.Duration) {
+	if s, ok := c.service.(resources.IntervalSetter); ok {
+		s.SetMonitorInterval(d)
+	}
+}
+
 // Tend starts, checks or restarts the service. It reports a failure before it tries to recover, so that groups
 // that depend on the clone can leave the node at once.
 func (c *Clone) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {

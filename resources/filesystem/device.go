@@ -114,7 +114,7 @@ func (f *Filesystem) deviceClaims(d devno, head deviceHead) []state.Claim {
 func DeviceClaims(ctx context.Context, device string) ([]state.Claim, error) {
 	done := make(chan []state.Claim, 1)
 	go func() {
-		f := &Filesystem{sys: &kernel{}}
+		f := &Filesystem{sys: &kernel{}, mountState: &mountState{}}
 		dev, node, err := f.sys.Device(devicePath(device))
 		if err != nil {
 			done <- nil

@@ -76,18 +76,25 @@ type Filesystem struct {
 	// checks does the same for health checks. It is separate so that a hung health check cannot delay a stop.
 	checks *opRunner
 
+	// Everything that an operation learns or acquires belongs in mountState, so that it survives WithOptions.
+	*mountState
+}
+
+// mountState is what this process knows about one device on one mount point.
+type mountState struct {
 	mu sync.Mutex
 	// refused is a mount that was found on the mount point and does not belong to the group. It applies for as
-	// long as that mount exists. It is guarded by mu.
-	refused mount
+	// long as that mount exists, and only to refusedType, the type that was configured then. Both are guarded by mu.
+	refused     mount
+	refusedType string
 	// current is the device that this process mounted or adopted. It is zero if nothing is mounted, or if an
 	// earlier process mounted the device and it has not been adopted. It is guarded by mu.
 	current mountedDevice
 	// claimWarningLogged is set while the cluster has not accepted the claim for the mounted device, so that
 	// the warning is logged only once. It is guarded by mu.
 	claimWarningLogged bool
-	// hold is the reservation that keeps other machines from writing to the disk. It is nil unless
-	// Options.Reserve is set and the file system is mounted. It is guarded by mu.
+	// hold is the reservation that keeps other machines from writing to the disk. It is nil unless the file
+	// system was started with Options.Reserve. It is guarded by mu.
 	hold *reservation.Hold
 	// renamedDisks holds the disks that a stop found on the mount point under a name other than the configured
 	// one, with the path through which to check each. These disks must be released before that stop, or a retry
@@ -109,10 +116,13 @@ func New(opt Options) (*Filesystem, error) {
 
 // WithOptions returns a replacement for f that has the same ID but different options. An operation of f that
 // hangs in the kernel also blocks the replacement.
+//
+// If the device and the mount point are unchanged, the replacement also shares the state of the mount with f. In
+// particular, its health checks keep verifying the reservation. A change of Options.Reserve takes effect at the next Start.
 func (f *Filesystem) WithOptions(opt Options) (*Filesystem, error) {
 	next, err := newFilesystem(opt, f.sys, f.ops, f.checks)
 	if err == nil && opt.Device == f.opt.Device && opt.Mount == f.opt.Mount {
-		next.current = f.getMountedDevice()
+		next.mountState = f.mountState
 	}
 	return next, err
 }
@@ -129,7 +139,7 @@ func newFilesystem(opt Options, sys system, ops, checks *opRunner) (*Filesystem,
 		return nil, err
 	}
 	log := opt.Logger.With("resource", string(opt.ID), "mount", opt.Mount, "device", opt.Device)
-	return &Filesystem{opt: opt, flags: flags, data: data, log: log, sys: sys, ops: ops, checks: checks}, nil
+	return &Filesystem{opt: opt, flags: flags, data: data, log: log, sys: sys, ops: ops, checks: checks, mountState: &mountState{}}, nil
 }
 
 // Describe returns a description such as "file system /webdata (/dev/vdb, ext4)".

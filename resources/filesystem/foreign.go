@@ -142,7 +142,7 @@ func (f *Filesystem) Others(_ context.Context, listed bool) string {
 func (f *Filesystem) setRefusedMount(m mount) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.refused = m
+	f.refused, f.refusedType = m, f.opt.Type
 }
 
 // isRefusedMount reports whether m is the mount recorded in f.refused. It also compares the device number, because
@@ -150,5 +150,5 @@ func (f *Filesystem) setRefusedMount(m mount) {
 func (f *Filesystem) isRefusedMount(m mount) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.refused.id != 0 && f.refused.id == m.id && f.refused.deviceNumber() == m.deviceNumber()
+	return f.refused.id != 0 && f.refusedType == f.opt.Type && f.refused.id == m.id && f.refused.deviceNumber() == m.deviceNumber()
 }

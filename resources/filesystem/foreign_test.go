@@ -143,3 +143,27 @@ func TestFstabObstacle(t *testing.T) {
 		}
 	}
 }
+
+// TestWithOptionsKeepsRefusal checks that a replacement leaves a foreign mount alone, and that a mount which was
+// refused because of a wrong type is adopted once the type has been corrected.
+func TestWithOptionsKeepsRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeSystem()
+		f.devices["/dev/vdc"] = vdc
+		f.addMount("/dev/vdc", "/webdata")
+		r := newTestFilesystem(t, f, nil)
+		checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "is already mounted on /webdata")
+		r = replaceOptions(t, r, func(o *Options) { o.Flags = "noatime" })
+		checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+		if len(f.table) != 2 {
+			t.Errorf("the replacement unmounted a foreign file system; the mounts are %v", mountPoints(f.table))
+		}
+
+		f = newFakeSystem()
+		f.addMount("/dev/vdb", "/webdata")
+		r = newTestFilesystem(t, f, func(o *Options) { o.Type = "xfs" })
+		checkError(t, r.StopOwn(timeoutContext(t, testTimeout), true), "")
+		r = replaceOptions(t, r, func(o *Options) { o.Type = "ext4" })
+		checkError(t, r.Start(timeoutContext(t, testTimeout), 1, true), "")
+	})
+}

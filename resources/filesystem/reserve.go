@@ -36,6 +36,7 @@ func checkReserveOption(opt Options) error {
 func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mounted bool) error {
 	f.ops.setStep("reserving the disk")
 	if !f.opt.Reserve {
+		f.replaceReservation(nil)
 		if disks, err := f.sys.Disks(d.dev); err == nil && !mounted {
 			return reservation.CheckWritable(disks)
 		}

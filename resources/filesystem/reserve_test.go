@@ -108,3 +108,38 @@ func TestReserveRefused(t *testing.T) {
 		t.Error("New accepted Reserve for an NFS file system, want an error")
 	}
 }
+
+// TestWithOptionsKeepsReservation checks that a replacement detects the loss of the reservation, even if the
+// start that took it ended after the replacement was created.
+func TestWithOptionsKeepsReservation(t *testing.T) {
+	for _, replacedFirst := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeSystem()
+			f.reservations = &fakeReservations{f: f}
+			old := newTestFilesystem(t, f, enableReserve)
+			var next *Filesystem
+			if replacedFirst {
+				next = replaceOptions(t, old, func(o *Options) { o.Flags = "noatime" })
+			}
+			checkError(t, old.Start(timeoutContext(t, testTimeout), 9, false), "")
+			if !replacedFirst {
+				next = replaceOptions(t, old, func(o *Options) { o.Flags = "noatime" })
+			}
+			checkError(t, next.Monitor(timeoutContext(t, testTimeout)), "")
+			f.reservations.mine, f.reservations.others = 0, reservation.KeyOf(15)
+			checkError(t, next.Monitor(timeoutContext(t, testTimeout)), "a later active node has reserved the disk")
+		})
+	}
+}
+
+// replaceOptions returns the replacement for r that has the changed options.
+func replaceOptions(t *testing.T, r *Filesystem, change func(*Options)) *Filesystem {
+	t.Helper()
+	opt := r.opt
+	change(&opt)
+	next, err := r.WithOptions(opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return next
+}

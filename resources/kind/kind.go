@@ -59,7 +59,7 @@ type Kind struct {
 	// deep health checks is rejected.
 	Deep bool
 	// Paced is set if the resource uses its monitor interval, so that New must be called again when the
-	// interval changes. It is unrelated to resources.MonitorAdvisor.
+	// interval changes, unless the resource is a resources.IntervalSetter. It is unrelated to resources.MonitorAdvisor.
 	Paced bool
 	// Adjusts is set if a running replica can take over changed parameters. Otherwise the replica is halted
 	// before New is called with the new parameters.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/drbd"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/follow"
@@ -65,6 +66,16 @@ func HasAdvisedTimeouts(c state.ResourceConfig) bool {
 func IsSingleInstance(c state.ResourceConfig) bool {
 	k, ok := Lookup(c.Kind())
 	return ok && !c.RunsEverywhere() && (k.Shared == nil || !k.Shared(c))
+}
+
+// Reuse adapts r, which was created for configuration a, to configuration b. It returns false, and leaves r unchanged, if
+// r must be replaced instead.
+func Reuse(r resources.Resource, a, b state.ResourceConfig) bool {
+	if s, ok := r.(resources.IntervalSetter); ok && !a.IsCheck() && state.SameParameters(a, b) {
+		s.SetMonitorInterval(b.Monitor)
+		return true
+	}
+	return CanReuse(a, b)
 }
 
 // CanReuse reports whether a resource that was created for configuration a can also serve configuration b.

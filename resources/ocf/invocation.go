@@ -85,7 +85,7 @@ func (a *Agent) environment(ctx context.Context, c invocation) []string {
 	}
 	interval := int64(0)
 	if c.action == "monitor" && !c.probe {
-		interval = max(a.opt.Interval.Milliseconds(), 1)
+		interval = max(a.monitorInterval().Milliseconds(), 1)
 	}
 	meta := map[string]string{"interval": strconv.FormatInt(interval, 10), "name": c.action, "on_node": string(a.opt.Node), "on_node_uuid": string(a.opt.Node)}
 	if interval > 0 && a.opt.Copies == state.Promoted {

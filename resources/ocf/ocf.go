@@ -66,6 +66,8 @@ type Agent struct {
 	dir   string
 	path  string
 	epoch atomic.Uint64 // epoch of the last start
+	// interval is the current time between two monitors. Options.Interval is only its initial value.
+	interval atomic.Int64
 
 	mu           sync.Mutex
 	meta         Metadata // cached metadata of the agent's file as of metaStamp
@@ -96,8 +98,15 @@ func New(opt Options) (*Agent, error) {
 		return nil, err
 	}
 	dir := filepath.Join(opt.Places.Root, "resource.d", opt.Provider)
-	return &Agent{opt: opt, log: opt.Logger.With("resource", string(opt.ID)), dir: dir, path: filepath.Join(dir, opt.Agent)}, nil
+	a := &Agent{opt: opt, log: opt.Logger.With("resource", string(opt.ID)), dir: dir, path: filepath.Join(dir, opt.Agent)}
+	a.SetMonitorInterval(opt.Interval)
+	return a, nil
 }
+
+// SetMonitorInterval implements [resources.IntervalSetter].
+func (a *Agent) SetMonitorInterval(d time.Duration) { a.interval.Store(int64(d)) }
+
+func (a *Agent) monitorInterval() time.Duration { return time.Duration(a.interval.Load()) }
 
 // Describe returns a description such as "agent ocf:heartbeat:apache". It appends the instance name if that
 // differs from the agent's name.

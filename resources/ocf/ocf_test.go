@@ -313,3 +313,16 @@ func FuzzNamesAndExitReasons(f *testing.F) {
 		}
 	})
 }
+
+// TestSetMonitorInterval checks that an agent receives a changed interval together with the epoch of its start.
+func TestSetMonitorInterval(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	a := s.installAgent("start) ;;\nmonitor) echo $PICKET_EPOCH $OCF_RESKEY_CRM_meta_interval >>$D/seen ;;\n", portParam)
+	checkError(t, "Start", a.Start(t.Context(), 7, false), "")
+	a.SetMonitorInterval(3 * time.Second)
+	checkError(t, "Monitor", a.Monitor(t.Context()), "")
+	if got := s.readFile("seen"); !strings.Contains(got, "7 3000") {
+		t.Errorf("the agent received the epoch and interval %q, want 7 and 3000", got)
+	}
+}

@@ -59,9 +59,10 @@ type replica struct {
 }
 
 var (
-	_ resources.Replica  = (*replica)(nil)
-	_ resources.Answerer = (*replica)(nil)
-	_ resources.Cleaner  = (*replica)(nil)
+	_ resources.Replica        = (*replica)(nil)
+	_ resources.Answerer       = (*replica)(nil)
+	_ resources.Cleaner        = (*replica)(nil)
+	_ resources.IntervalSetter = (*replica)(nil)
 )
 
 func newReplica(a *Agent, c resources.Cluster) *replica {
@@ -92,7 +93,7 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 			return p.Name != v.Self && p.Complete != (r.exclusionReason(r.clusterView(), p.Name) == "")
 		}
 		isOutOfSync := func(p resources.Peer) bool { return p.Up && !p.Complete }
-		if slices.ContainsFunc(v.Nodes, needsSetChange) || !r.lastMonitorFailed && (slices.ContainsFunc(v.Nodes, isOutOfSync) || time.Since(r.lastMonitorAt) > r.opt.Interval) {
+		if slices.ContainsFunc(v.Nodes, needsSetChange) || !r.lastMonitorFailed && (slices.ContainsFunc(v.Nodes, isOutOfSync) || time.Since(r.lastMonitorAt) > r.monitorInterval()) {
 			_, _ = r.monitorAndRecordRole(ctx)
 		}
 		return primary

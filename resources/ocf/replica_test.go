@@ -107,7 +107,8 @@ func newPairFixture(t *testing.T, cases string) *pairFixture {
 	p := &pairFixture{fixture: newFixture(t), log: &fakeCluster{view: resources.View{Self: "node1", Founded: true, Version: 5,
 		Nodes: []resources.Peer{{Name: "node1", Up: true, Complete: true}, {Name: "node2", Up: true, Complete: true}}}}}
 	a := p.installAgent(cases + "\n" + promotableAgentCases)
-	a.opt.Copies, a.opt.Cluster, a.opt.Interval = state.Promoted, p.log, time.Nanosecond
+	a.opt.Copies, a.opt.Cluster = state.Promoted, p.log
+	a.SetMonitorInterval(time.Nanosecond)
 	p.replica = newReplica(a, p.log)
 	p.setTestAttribute("node2", rolePrefix, unpromotedRole)
 	p.reconcileOnce()

@@ -106,8 +106,27 @@ func (l *atomicString) Store(s string) { l.v.Store(&s) }
 func (r *Resources) acquireInstance(c state.ResourceConfig) (*instance, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.acquireInstanceLocked(c)
+}
+
+// errInstanceInUse means that a resource with the same ID and other parameters may be running on this node.
+var errInstanceInUse = errors.New("the resource is in use with other parameters")
+
+// acquireInstanceToPrepare is like acquireInstance, but it never replaces an instance that may be running, whose
+// health checks and stop depend on its state.
+func (r *Resources) acquireInstanceToPrepare(c state.ResourceConfig) (*instance, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if old := r.instances[c.ID]; old != nil && (old.activeOps > 0 || old.mayBeRunning.Load()) && !kinds.CanReuse(old.config, c) {
+		return nil, errInstanceInUse
+	}
+	return r.acquireInstanceLocked(c)
+}
+
+// acquireInstanceLocked implements acquireInstance. The caller must hold r.mu.
+func (r *Resources) acquireInstanceLocked(c state.ResourceConfig) (*instance, error) {
 	old := r.instances[c.ID]
-	if old != nil && kinds.CanReuse(old.config, c) {
+	if old != nil && kinds.Reuse(old.resource, old.config, c) {
 		old.activeOps++
 		return old, nil
 	}

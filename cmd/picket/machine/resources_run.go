@@ -186,9 +186,9 @@ func (r *Resources) report(req resources.Request, event bool, why reason.Reason)
 // Prepare performs the part of a start that claims nothing. former is the node that still runs the resource, or
 // "" if there is none.
 func (r *Resources) Prepare(ctx context.Context, c state.ResourceConfig, former ids.Node) {
-	x, err := r.acquireInstance(c)
+	x, err := r.acquireInstanceToPrepare(c)
 	if err != nil {
-		return // The start will report the error.
+		return // A start does not depend on the preparation, and reports its own errors.
 	}
 	defer r.releaseInstance(x)
 	if p, ok := x.resource.(resources.Preparer); ok {

@@ -235,3 +235,42 @@ func TestIsStillOwned(t *testing.T) {
 		}
 	}
 }
+
+// fakeAgent is a resource that uses its monitor interval.
+type fakeAgent struct {
+	fakeResource
+	interval time.Duration
+}
+
+func (a *fakeAgent) SetMonitorInterval(d time.Duration) { a.interval = d }
+
+// TestChangedIntervalKeepsInstance checks that a running agent takes over a new monitor interval, and the old one again.
+func TestChangedIntervalKeepsInstance(t *testing.T) {
+	s, agent := newResourcesTest(t), &fakeAgent{}
+	c := state.ResourceConfig{ID: "ocf:test:data", Monitor: time.Second, OCF: &state.OCFResource{Provider: "test", Agent: "data"}}
+	s.node.instances[c.ID] = &instance{config: c, resource: agent}
+	for _, c.Monitor = range []time.Duration{2 * time.Second, time.Second} {
+		x, err := s.node.acquireInstance(c)
+		if err != nil || x.resource != agent || agent.interval != c.Monitor {
+			t.Fatalf("for the interval %v: got %+v, %v; want the running agent with that interval", c.Monitor, x, err)
+		}
+	}
+}
+
+// TestPrepareKeepsRunningInstance checks that preparing a resource does not replace a running one with the same
+// ID, as it could when a change of the configuration moves the resource to another group.
+func TestPrepareKeepsRunningInstance(t *testing.T) {
+	s := newResourcesTest(t)
+	s.runRequests(s.runner.Start(0, 1, false))
+	c := s.conf["filesystem:/webdata"]
+	c.Filesystem = &state.FilesystemResource{Mount: "/webdata", Device: "/dev/sdb6", Type: "ext3"}
+	s.node.Prepare(t.Context(), c, "node2")
+	if s.node.instances[c.ID].resource != s.disk {
+		t.Error("Prepare replaced the running resource")
+	}
+	s.runRequests(s.runner.Stop(0))
+	s.node.Prepare(t.Context(), c, "node2")
+	if s.node.instances[c.ID].resource == s.disk {
+		t.Error("Prepare did not replace the stopped resource")
+	}
+}

@@ -246,7 +246,7 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan, stop bool) 
 // stopped first if its kind cannot apply the new parameters while running. The caller must hold callLock.
 func (rec *reconciler) ensureReplica(ctx context.Context, conf state.ResourceConfig) (resources.Replica, error) {
 	old := rec.snapshot()
-	if old.Replica != nil && kinds.CanReuse(old.conf, conf) {
+	if old.Replica != nil && kinds.Reuse(old.Replica, old.conf, conf) {
 		rec.update(func(m *localReplica) { m.conf = conf })
 		return old.Replica, nil
 	}

@@ -32,7 +32,11 @@ type fakeReplica struct {
 	// hangs makes Tend block until its context is done.
 	hangs bool
 	lag   int64
+	// interval is the latest argument of SetMonitorInterval.
+	interval time.Duration
 }
+
+func (c *fakeReplica) SetMonitorInterval(d time.Duration) { c.locked(func() { c.interval = d }) }
 
 func (c *fakeReplica) locked(do func()) {
 	c.mu.Lock()
@@ -435,5 +439,26 @@ func TestUnlistedPrimaryBlocksNothing(t *testing.T) {
 		if p := w.state().UnexpectedPrimaries(); len(p) > 0 {
 			w.t.Errorf("unexpected primaries are still reported: %+v", p)
 		}
+	})
+}
+
+// TestChangedIntervalKeepsReplica checks that a new monitor interval reaches the running replica. A new replica
+// would not know that it was promoted, because no start follows such a change.
+func TestChangedIntervalKeepsReplica(t *testing.T) {
+	runScenario(t, func(w *testEnv) {
+		w.grant("n2")
+		w.replicas.opts.Make = func(state.ResourceConfig, resources.Cluster) (resources.Replica, error) {
+			w.t.Error("the replica was replaced")
+			return w.replica, nil
+		}
+		changed := slices.Clone(w.conf.Groups[0].Resources)
+		changed[0].Monitor, w.conf.Groups[0].Resources = 2*time.Second, changed
+		w.applyConfig()
+		w.expectCalls("")
+		w.replica.locked(func() {
+			if w.replica.interval != 2*time.Second {
+				w.t.Errorf("the replica has the interval %v, want 2s", w.replica.interval)
+			}
+		})
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -155,10 +156,13 @@ func TestRoutes(t *testing.T) {
 		t.Errorf("config %v %v", s, err)
 	}
 	a, err := c.Operate(ctx, Operation{Kind: "fence", Node: "node2", Operator: "forged"})
-	if err != nil || a.Text != "fence by root(uid 0)" {
+	if err != nil || !fenceByRoot.MatchString(a.Text) || strings.Contains(a.Text, "forged") {
 		t.Errorf("operate %+v %v", a, err)
 	}
 }
+
+// fenceByRoot matches the answer to root, even if the tests run under sudo.
+var fenceByRoot = regexp.MustCompile(`^fence by (\S+ as )*root\(uid 0\)$`)
 
 // TestErrorsReachClient checks that a backend's error reaches the client with its text and the right exit code.
 func TestErrorsReachClient(t *testing.T) {
@@ -199,7 +203,7 @@ func TestOnlyRootMayOperate(t *testing.T) {
 	}
 	c := NewClient(startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{}))
 	a, err := c.Operate(ctx, Operation{Kind: "fence", Node: "n"})
-	if os.Geteuid() == 0 && (err != nil || a.Text != "fence by root(uid 0)") {
+	if os.Geteuid() == 0 && (err != nil || !fenceByRoot.MatchString(a.Text)) {
 		t.Errorf("as root: %+v %v", a, err)
 	}
 	if os.Geteuid() != 0 && ExitCode(err) != ExitRefused {

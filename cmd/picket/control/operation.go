@@ -17,8 +17,8 @@ type Operation struct {
 	// new random ID for each command, and reuse it when you retry. It consists of 1 to 64 lowercase letters,
 	// digits and hyphens. README.md lists the few kinds for which deduplication is limited.
 	ID string `json:"id,omitempty"`
-	// Operator identifies the caller, for example "root(uid 0)". The server sets it from the socket's peer
-	// credentials (SO_PEERCRED in unix(7)) and ignores the client's value.
+	// Operator identifies the caller, for example "alice(uid 1000)", "root(uid 0)" or, after sudo,
+	// "alice as root(uid 0)". The server derives it from the socket's peer and ignores the client's value.
 	Operator string `json:"operator,omitempty"`
 	// Node is the node to act on.
 	Node string `json:"node,omitempty"`

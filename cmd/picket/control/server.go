@@ -260,7 +260,7 @@ func (s *Server) handleOperate(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	op.Operator = peer.String()
+	op.Operator = auditName(peer, invokersFromContext(r.Context()))
 	ctx, cancel := context.WithTimeout(r.Context(), s.opt.RequestTimeout)
 	defer cancel()
 	a, err := s.backend.Operate(ctx, op)

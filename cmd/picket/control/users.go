@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,10 @@ import (
 const getentTimeout = 2 * time.Second
 
 // userName returns the name of the user with the given ID, or "user" if the ID is unknown.
-func userName(uid uint32) string {
+func userName(uid uint32) string { return cmp.Or(lookUpUserName(uid), "user") }
+
+// lookUpUserName returns the name of the user with the given ID, or "" if the ID is unknown.
+func lookUpUserName(uid uint32) string {
 	id := strconv.FormatUint(uint64(uid), 10)
 	if u, err := user.LookupId(id); err == nil {
 		return u.Username
@@ -28,7 +32,7 @@ func userName(uid uint32) string {
 	if f := getent("passwd", id); len(f) > 2 && f[2] == id && !hasControlChars(f[0]) {
 		return f[0]
 	}
-	return "user"
+	return ""
 }
 
 // groupID returns the ID of the named Unix group.

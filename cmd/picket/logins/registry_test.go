@@ -127,6 +127,23 @@ func TestRevoke(t *testing.T) {
 	}
 }
 
+// TestLoginCreatedWithSudo checks that a login which names the person behind root still belongs to root.
+func TestLoginCreatedWithSudo(t *testing.T) {
+	c, n1, _, _ := newTestCluster(t)
+	const sudo = "alice as " + root
+	g := c.login(n1, sudo, 2*time.Hour)
+	n1.endLoginsOfFormerOperators(t.Context())
+	if list := n1.List(t.Context()).Tokens; len(list) != 1 || list[0].By != sudo+" on n1" || list[0].Expires.Sub(n1.Now()) <= maxUnwatchedTTL {
+		t.Errorf("got the logins %v, want one of %s with its full lifetime", list, sudo)
+	}
+	if _, err := n1.Revoke(t.Context(), alice, g.ID); control.ExitCode(err) != control.ExitRefused {
+		t.Errorf("operator revoking root's login: got error %v, want ExitRefused", err)
+	}
+	if _, err := n1.Revoke(t.Context(), "bob as "+root, g.ID); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestUnlistedLogin checks that a login from version 0.1.0 is accepted and is listed after its first use.
 // Revoking it must also end all logins that a web UI of that version derived from the same token.
 func TestUnlistedLogin(t *testing.T) {

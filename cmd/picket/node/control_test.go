@@ -145,7 +145,7 @@ func testForwardedOperations(t *testing.T, tc *testCluster) {
 	a := f.mustOperate(control.Operation{Kind: "token-create", For: 2 * time.Hour, Operator: "somebody else"})
 	s := tc.waitForSameState()
 	tok := s.Tokens[len(s.Tokens)-1]
-	if want := "root(uid 0) at " + f.name; tok.By != want {
+	if want := "root(uid 0) at " + f.name; withoutInvokers(tok.By) != want {
 		t.Errorf("the token was made by %q, wanted %q", tok.By, want)
 	}
 	if left := time.Until(a.Expires); left < 119*time.Minute || left > 120*time.Minute || tok.Expires != a.Expires.UnixMilli() {
@@ -512,7 +512,7 @@ func testEventStream(t *testing.T, tc *testCluster) {
 			}
 			got = append(got, e)
 			if e.Group == "web" && e.Kind == "group" && e.Text == "group web runs on "+at.name && slices.ContainsFunc(got, func(x control.Event) bool {
-				return strings.Contains(x.Text, "by root(uid 0)") && x.Group == "web" && strings.Contains(x.Text, at.name)
+				return strings.Contains(withoutInvokers(x.Text), "by root(uid 0)") && x.Group == "web" && strings.Contains(x.Text, at.name)
 			}) {
 				return enough
 			}

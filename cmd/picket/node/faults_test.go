@@ -267,7 +267,7 @@ func TestOperatorFence(t *testing.T) {
 	})
 	h, err := f.client.FenceHistory(t.Context())
 	if err != nil || len(h) != 1 || h[0].Code != "OPERATOR_FENCE" || h[0].BootID != string(boot) || h[0].Evidence != "power-off" || !strings.Contains(h[0].Text, "it smells") ||
-		!strings.HasPrefix(h[0].Operator, "root(uid 0)") {
+		!strings.HasPrefix(withoutInvokers(h[0].Operator), "root(uid 0)") {
 		t.Errorf("fence history %+v, %v", h, err)
 	}
 	for _, m := range tc.machines {
@@ -381,7 +381,7 @@ func TestFenceConfirm(t *testing.T) {
 		t.Error("the group is still running on the crashed node")
 	}
 	h, err := tc.follower().client.FenceHistory(t.Context())
-	if err != nil || len(h) != 1 || h[0].Evidence != "human" || h[0].Reason != "its power cable is unplugged" || !strings.HasPrefix(h[0].Operator, "root(uid 0)") {
+	if err != nil || len(h) != 1 || h[0].Evidence != "human" || h[0].Reason != "its power cable is unplugged" || !strings.HasPrefix(withoutInvokers(h[0].Operator), "root(uid 0)") {
 		t.Errorf("fence history %+v, %v", h, err)
 	}
 	if p := owner.bmc.PowerCommands(); len(p) > 0 {

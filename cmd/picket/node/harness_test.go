@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -360,6 +361,11 @@ func removeAddress(t testing.TB, p netip.Prefix) {
 		}
 	}
 }
+
+var invokers = regexp.MustCompile(`(\S+ as )+root\(uid 0\)`)
+
+// withoutInvokers removes from text the name of the person who runs the tests with sudo.
+func withoutInvokers(text string) string { return invokers.ReplaceAllString(text, "root(uid 0)") }
 
 // eventually polls until f returns true, and fails the test if that takes longer than d.
 func eventually(t testing.TB, d time.Duration, what string, f func() bool) {

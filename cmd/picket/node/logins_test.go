@@ -45,7 +45,7 @@ func TestLoginRevocation(t *testing.T) {
 		eventually(t, waitTimeout, m.name+" tells: "+want, func() bool {
 			told := false
 			err := m.client.Events(t.Context(), 0, false, func(e control.Event) error {
-				told = told || strings.Contains(e.Text, want)
+				told = told || strings.Contains(withoutInvokers(e.Text), want)
 				return nil
 			})
 			return err == nil && told

@@ -4,6 +4,7 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -371,7 +372,7 @@ func TestRefusedJoins(t *testing.T) {
 				tokens = n.replica.State().Tokens
 				_, err = members.Join(t.Context(), o)
 			}
-			clustertest.RequireError(t, err, c.want)
+			clustertest.RequireError(t, errors.New(withoutInvokers(fmt.Sprint(err))), c.want)
 			if c.token == spent { // The key is kept, so that the same command can be repeated.
 				key := filepath.Join(third.paths.StateDir, "joining.json")
 				if err := os.Remove(key); err != nil {

@@ -115,3 +115,20 @@ func FuzzRaftStream(f *testing.F) {
 		_ = ours.Close()
 	})
 }
+
+// FuzzSnapshotFiles checks that arbitrary snapshot files are either accepted or reported as damaged.
+func FuzzSnapshotFiles(f *testing.F) {
+	f.Add([]byte(`{"Version":1,"Index":5,"Term":2,"CRC":"AAAAAAAAAAA="}`), []byte{})
+	f.Add([]byte(`null`), []byte(snapMagic))
+	dir := f.TempDir()
+	snapshot := filepath.Join(dir, snapDir, "2-5-1")
+	f.Fuzz(func(t *testing.T, meta, data []byte) {
+		if err := errors.Join(os.MkdirAll(snapshot, 0o700), os.WriteFile(filepath.Join(snapshot, "meta.json"), meta, 0o600),
+			os.WriteFile(filepath.Join(snapshot, "state.bin"), data, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := checkSnapshotFiles(dir, newStore(nil, dir, "", nil)); err != nil && !errors.Is(err, ErrDamaged) {
+			t.Errorf("got %v, want nil or ErrDamaged", err)
+		}
+	})
+}

@@ -275,8 +275,12 @@ func (c *cluster) open(m *member) error {
 	if c.tuneOptions != nil {
 		c.tuneOptions(&o)
 	}
+	checkErr := CheckDir(o)
 	var err error
 	m.node, err = Open(o)
+	if refused := errors.Is(err, ErrDamaged) || errors.Is(err, ErrStoreCopied); refused && checkErr == nil || err == nil && checkErr != nil {
+		c.t.Errorf("CheckDir and Open disagree about the store of %s: CheckDir = %v, Open = %v", m.name, checkErr, err)
+	}
 	return err
 }
 

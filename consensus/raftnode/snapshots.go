@@ -103,6 +103,12 @@ func (sn *snapshotStore) metaChecksum(index, term, confIndex uint64, conf raft.C
 	return crc32.Update(crc32.Update(0, sn.store.crcTable, b[:]), sn.store.crcTable, raft.EncodeConfiguration(conf))
 }
 
+// matchesHeader reports whether data, the contents of a snapshot, begins with the header for the metadata m.
+func (sn *snapshotStore) matchesHeader(m *raft.SnapshotMeta, data []byte) bool {
+	return len(data) >= snapHeaderLen && string(data[:len(snapMagic)]) == snapMagic &&
+		binary.BigEndian.Uint32(data[len(snapMagic):]) == sn.metaChecksum(m.Index, m.Term, m.ConfigurationIndex, m.Configuration)
+}
+
 // Create starts writing a snapshot, either of the local state or one that the leader is sending.
 func (sn *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64,
 	t raft.Transport) (raft.SnapshotSink, error) {
@@ -136,8 +142,7 @@ func (sn *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, err
 	}
 	head := make([]byte, snapHeaderLen)
 	_, err = io.ReadFull(r, head)
-	if err != nil || string(head[:len(snapMagic)]) != snapMagic ||
-		binary.BigEndian.Uint32(head[len(snapMagic):]) != sn.metaChecksum(m.Index, m.Term, m.ConfigurationIndex, m.Configuration) {
+	if err != nil || !sn.matchesHeader(m, head) {
 		r.Close()
 		err = storeDamagedError(sn.store.path, sn.store.rejoinAdvice, fmt.Sprintf("the metadata of snapshot %s has a checksum mismatch", id))
 		sn.store.fail(err)

@@ -59,6 +59,11 @@ func checkStoreFile(path, rejoinAdvice string) (empty bool, err error) {
 		return false, fmt.Errorf("open the store: %w", err)
 	}
 	defer f.Close()
+	return checkOpenStoreFile(f, path, rejoinAdvice)
+}
+
+// checkOpenStoreFile is like checkStoreFile for f, which is the database at path or a copy of it.
+func checkOpenStoreFile(f *os.File, path, rejoinAdvice string) (empty bool, err error) {
 	d := &boltChecker{f: f, usedPages: map[uint64]bool{}, empty: true, order: binary.NativeEndian}
 	err = d.readMetaPages()
 	if err == nil {

@@ -39,14 +39,9 @@ func openStore(o *Options) (*store, uint64, error) {
 		return nil, 0, err
 	}
 	path := filepath.Join(o.Dir, dbName)
-	_, err = os.Lstat(path)
-	exists := err == nil
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, 0, fmt.Errorf("open the store: %w", err)
-	}
-	switch {
-	case id != nil && !exists:
-		return nil, 0, storeDamagedError(path, o.Anew, "the file is missing")
+	switch exists, err := storeFileExists(o, id); {
+	case err != nil:
+		return nil, 0, err
 	case !exists:
 		if err := createStoreFile(o.Dir); err != nil {
 			return nil, 0, err
@@ -64,8 +59,8 @@ func openStore(o *Options) (*store, uint64, error) {
 		return nil, 0, err
 	}
 	if id == nil {
-		if !empty {
-			return nil, 0, storeCopiedError(o.Dir, o.Anew, identityName+" is missing")
+		if err := checkMayLackIdentity(o.Dir, o.Anew, empty); err != nil {
+			return nil, 0, err
 		}
 		if id, err = newIdentity(o.Dir, machine); err != nil {
 			return nil, 0, err
@@ -81,6 +76,29 @@ func openStore(o *Options) (*store, uint64, error) {
 	}
 	s.id = *id
 	return s, id.Starts, nil
+}
+
+// storeFileExists reports whether o.Dir contains a database. A missing one is an error unless id is nil.
+func storeFileExists(o *Options, id *storeIdentity) (bool, error) {
+	path := filepath.Join(o.Dir, dbName)
+	switch _, err := os.Lstat(path); {
+	case err == nil:
+		return true, nil
+	case !errors.Is(err, fs.ErrNotExist):
+		return false, fmt.Errorf("open the store: %w", err)
+	case id != nil:
+		return false, storeDamagedError(path, o.Anew, "the file is missing")
+	}
+	return false, nil
+}
+
+// checkMayLackIdentity returns an error unless a database without an identity file is empty, as it is after a crash
+// during its creation.
+func checkMayLackIdentity(dir, rejoinAdvice string, empty bool) error {
+	if !empty {
+		return storeCopiedError(dir, rejoinAdvice, identityName+" is missing")
+	}
+	return nil
 }
 
 // openFile opens the database at path. It also returns a second, read-only descriptor, from which the file can
@@ -135,24 +153,8 @@ func createStoreFile(dir string) error {
 // both. It first announces the new value in the identity file, then writes it to the database, and finally
 // confirms it in the identity file. A crash at any point can thus be distinguished from a restored backup.
 func (s *store) verifyAndIncrementStartCounter(dir string, id *storeIdentity, empty bool) error {
-	fresh := empty && id.Starts == 0
-	if !fresh {
-		storedStarts, err := s.GetUint64([]byte(keyStarts))
-		if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
-			return err
-		}
-		storedID, err := s.Get([]byte(keyStore))
-		if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
-			return err
-		}
-		firstStart := id.Opening && id.Starts == 1 && storedStarts == 0
-		if string(storedID) != id.Store && !(firstStart && len(storedID) == 0) {
-			return storeCopiedError(dir, s.rejoinAdvice, "the store does not match its identity file")
-		}
-		if storedStarts != id.Starts && !(id.Opening && storedStarts+1 == id.Starts) {
-			return storeCopiedError(dir, s.rejoinAdvice, fmt.Sprintf("the store was opened %d times, but its identity file records %d", storedStarts, id.Starts))
-		}
-		id.Starts = storedStarts
+	if err := s.verifyStartCounter(dir, id, empty); err != nil {
+		return err
 	}
 	id.Starts, id.Opening = id.Starts+1, true
 	if err := id.write(dir); err != nil {
@@ -166,6 +168,31 @@ func (s *store) verifyAndIncrementStartCounter(dir string, id *storeIdentity, em
 	}
 	id.Opening = false
 	return id.write(dir)
+}
+
+// verifyStartCounter checks that the database matches its identity file, and sets id.Starts to the database's counter.
+// It writes nothing.
+func (s *store) verifyStartCounter(dir string, id *storeIdentity, empty bool) error {
+	if empty && id.Starts == 0 {
+		return nil
+	}
+	storedStarts, err := s.GetUint64([]byte(keyStarts))
+	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		return err
+	}
+	storedID, err := s.Get([]byte(keyStore))
+	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		return err
+	}
+	firstStart := id.Opening && id.Starts == 1 && storedStarts == 0
+	if string(storedID) != id.Store && !(firstStart && len(storedID) == 0) {
+		return storeCopiedError(dir, s.rejoinAdvice, "the store does not match its identity file")
+	}
+	if storedStarts != id.Starts && !(id.Opening && storedStarts+1 == id.Starts) {
+		return storeCopiedError(dir, s.rejoinAdvice, fmt.Sprintf("the store was opened %d times, but its identity file records %d", storedStarts, id.Starts))
+	}
+	id.Starts = storedStarts
+	return nil
 }
 
 // checkLog reads and verifies every entry. It also checks that no entry is missing between the latest snapshot

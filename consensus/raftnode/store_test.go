@@ -126,6 +126,38 @@ func buildStore(t *testing.T, n int) (*cluster, *member) {
 	return c, c.members[0]
 }
 
+// TestCheckDirWhileInUse checks that CheckDir accepts a store that a node is using, and notices damage that the node
+// has not read yet.
+func TestCheckDirWhileInUse(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		c.bootstrap()
+		m := c.members[0]
+		o := Options{Dir: m.dir, MachineID: "machine-" + string(m.name)}
+		for i := range 20 {
+			var wg sync.WaitGroup
+			wg.Go(func() {
+				if err := CheckDir(o); err != nil {
+					t.Error(err)
+				}
+			})
+			c.propose(fmt.Sprint("original", i))
+			wg.Wait()
+		}
+		path := filepath.Join(m.dir, dbName)
+		b, err := os.ReadFile(path)
+		if err == nil {
+			err = overwrite(path, []byte(strings.ReplaceAll(string(b), "original3", "damaged33")))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := CheckDir(o); !errors.Is(err, ErrDamaged) {
+			t.Errorf("CheckDir = %v, want ErrDamaged", err)
+		}
+	})
+}
+
 // TestFlippedBytes checks that a flipped bit anywhere in the store is either harmless (as in free space or a
 // timestamp) or detected as damage. It must never yield different data.
 func TestFlippedBytes(t *testing.T) {

@@ -43,7 +43,7 @@ func TestCheck(t *testing.T) {
 		!strings.Contains(err.Error(), "older than the one that runs") {
 		t.Errorf("unsupported log entries: %v", err)
 	}
-	for _, f := range []string{"pki/node.key", "pki/ca.pem", "pki/heartbeat.key", members.TimingFile, members.PeersFile} {
+	for _, f := range []string{"pki/node.key", "pki/ca.pem", "pki/heartbeat.key", members.TimingFile, members.PeersFile, "seen.json"} {
 		p := filepath.Join(paths.StateDir, f)
 		was, _ := os.ReadFile(p)
 		if err := os.WriteFile(p, []byte("{\"Interval\":"), 0o600); err != nil {

@@ -212,23 +212,19 @@ func (adm *Admission) checkLogFormat(format int) error {
 // and otherwise returns at once. Every step is safe to repeat after a crash, and the file is removed last.
 func (adm *Admission) BootstrapCluster(ctx context.Context) error {
 	path := filepath.Join(adm.StateDir, bootstrapFile)
-	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+	req, err := readBootstrapRequest(adm.StateDir)
+	if err != nil {
+		return err
+	}
+	if req == nil {
 		close(adm.bootstrapped)
 		return nil
-	}
-	var req bootstrapRequest
-	b, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(b, &req)
-	}
-	if err != nil {
-		return fmt.Errorf("read %s: %w", path, err)
 	}
 	if err := adm.Raft.Bootstrap(); err != nil && !errors.Is(err, raftnode.ErrAlreadyBootstrapped) {
 		return err
 	}
 	for ctx.Err() == nil {
-		if adm.Cluster.Leads() && adm.proposeInitialEntries(ctx, req) == nil {
+		if adm.Cluster.Leads() && adm.proposeInitialEntries(ctx, *req) == nil {
 			close(adm.bootstrapped)
 			return os.Remove(path)
 		}
@@ -238,6 +234,29 @@ func (adm *Admission) BootstrapCluster(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// CheckBootstrapRequest returns the error with which BootstrapCluster would refuse the request in stateDir.
+func CheckBootstrapRequest(stateDir string) error {
+	_, err := readBootstrapRequest(stateDir)
+	return err
+}
+
+// readBootstrapRequest returns the request that Init has saved, or nil if there is none.
+func readBootstrapRequest(stateDir string) (*bootstrapRequest, error) {
+	path := filepath.Join(stateDir, bootstrapFile)
+	b, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	req := &bootstrapRequest{}
+	if err == nil {
+		err = json.Unmarshal(b, req)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return req, nil
 }
 
 // WaitBootstrapped waits up to five seconds for BootstrapCluster to write the initial log entries, and reports

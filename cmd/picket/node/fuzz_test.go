@@ -41,7 +41,7 @@ func FuzzRecords(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		if m, err := newPeerStoreTracker(newStateFiles(dir, slog.New(slog.DiscardHandler))); err == nil {
+		if m, err := loadPeerStoreTracker(newStateFiles(dir, slog.New(slog.DiscardHandler))); err == nil {
 			_ = m.IsRolledBack("node2")
 		}
 		var before []members.Peer

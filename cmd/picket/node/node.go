@@ -93,6 +93,7 @@ type Node struct {
 	self        ids.Node
 	startedAt   time.Time
 	savedTiming state.Timing // timing that was active when the previous process ended
+	loaded      startFiles   // what New has read; the components have the current values
 
 	events        *control.EventLog
 	runRecord     runRecordWriter
@@ -171,12 +172,8 @@ func New(o Options) (n *Node, err error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	f, err := members.LoadFiles(o.Paths)
+	f, err := loadStartFiles(o.Paths)
 	if err != nil {
-		return nil, err
-	}
-	var savedPeers []members.Peer
-	if err := readStateFile(o.StateDir, members.PeersFile, &savedPeers); err != nil {
 		return nil, err
 	}
 	if err := process.MarkCloseOnExec(); err != nil {
@@ -191,6 +188,8 @@ func New(o Options) (n *Node, err error) {
 		identity:     f.ID,
 		self:         f.ID.Node,
 		startedAt:    time.Now(),
+		savedTiming:  f.timing,
+		loaded:       f,
 		events:       control.NewEventLog(control.DefaultEvents),
 		exited:       make(chan bool, 1),
 		stateChanged: make(chan struct{}, 1),
@@ -214,18 +213,12 @@ func New(o Options) (n *Node, err error) {
 			return nil, err
 		}
 	}
-	n.peers = members.NewPeers(n.self, savedPeers, n.replica.State)
+	n.peers = members.NewPeers(n.self, f.peers, n.replica.State)
 	if err := members.RemovePendingJoin(o.StateDir); err != nil {
 		return nil, err
 	}
 	n.files = newStateFiles(o.StateDir, n.log)
-	if n.peerStores, err = newPeerStoreTracker(n.files); err != nil {
-		return nil, err
-	}
-	n.savedTiming, _ = state.Profile("default")
-	if err := readStateFile(o.StateDir, members.TimingFile, &n.savedTiming); err != nil {
-		return nil, err
-	}
+	n.peerStores = newPeerStoreTracker(n.files, f.peerProgress)
 	return n, nil
 }
 
@@ -251,6 +244,9 @@ func (n *Node) Start() (err error) {
 	// This hook is registered first so that it runs last, and nothing else has to wait for the sessions.
 	n.lifecycle.OnStop("fence device sessions", func() error { return n.fences.WaitForSessionsClosed() })
 	if err := n.openMesh(); err != nil {
+		return err
+	}
+	if err := n.loaded.lateErr; err != nil {
 		return err
 	}
 	if err := n.openCore(); err != nil {

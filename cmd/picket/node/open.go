@@ -23,7 +23,6 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
-	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/udp"
 	"github.com/picket-ha/picket/resources/ip"
@@ -170,10 +169,8 @@ func (n *Node) openRaftLog() error {
 // openHeartbeats creates the heartbeat service and the components that depend on it: early elections, key and
 // certificate management, and peer discovery.
 func (n *Node) openHeartbeats() error {
-	ring, err := pki.LoadRing(n.pkiDir())
-	if err != nil {
-		return err
-	}
+	ring := n.loaded.ring
+	var err error
 	n.earlyElection = &cluster.EarlyElection{Self: n.self, Raft: n.raft, State: n.replica.State, Beat: n.heartbeatContent, Dead: n.deadTimeout}
 	var links []udp.Link
 	for _, l := range n.conf.Links {

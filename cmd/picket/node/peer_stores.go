@@ -83,10 +83,11 @@ type suspicion struct{ session, firstSeq uint64 }
 const suspicionPeriod = uint64(time.Second)
 
 // newPeerStoreTracker returns a tracker with the progress that an earlier process has saved.
-func newPeerStoreTracker(files *stateFiles) (*peerStoreTracker, error) {
+func newPeerStoreTracker(files *stateFiles, saved map[ids.Node]peerProgress) *peerStoreTracker {
 	t := &peerStoreTracker{files: files, log: files.log, peers: map[ids.Node]peerProgress{}, suspicions: map[ids.Node]suspicion{},
 		rolledBack: map[ids.Node]heartbeat.Beat{}, newest: map[ids.Node]heartbeat.Beat{}}
-	return t, readStateFile(files.dir, peerProgressFile, &t.peers)
+	maps.Copy(t.peers, saved)
+	return t
 }
 
 // ObserveHeartbeat compares an accepted heartbeat with the sender's recorded progress, and either advances the

@@ -19,7 +19,7 @@ func newTestStateFiles(dir string) *stateFiles {
 // restored from a backup.
 func TestRestoredBackup(t *testing.T) {
 	dir := t.TempDir()
-	m, err := newPeerStoreTracker(newTestStateFiles(dir))
+	m, err := loadPeerStoreTracker(newTestStateFiles(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestRestoredBackup(t *testing.T) {
 	}
 	m.ObserveHeartbeat(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: seq + 1, LastIndex: 50, Applied: 50})
 	m.Save()
-	if m, err = newPeerStoreTracker(newTestStateFiles(dir)); err != nil {
+	if m, err = loadPeerStoreTracker(newTestStateFiles(dir)); err != nil {
 		t.Fatal(err)
 	}
 	if !beat(9, 30, 0) {
@@ -69,7 +69,7 @@ func TestRestoredBackup(t *testing.T) {
 
 // TestLateHeartbeatIsNotRollback checks that a single delayed heartbeat is not mistaken for a rollback.
 func TestLateHeartbeatIsNotRollback(t *testing.T) {
-	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
+	m, err := loadPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestLateHeartbeatIsNotRollback(t *testing.T) {
 // entries. Progress that the same process reports in the meantime must not count against it, or it would never
 // vote again. Progress of its earlier processes must count, however far it has caught up since.
 func TestCheckClaimDuringCatchUp(t *testing.T) {
-	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
+	m, err := loadPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestCheckClaimDuringCatchUp(t *testing.T) {
 // newer ones from another. A heartbeat that a node sent before it had an entry must not be taken as evidence
 // that it has lost the entry.
 func TestHeartbeatBacklogIsNotRollback(t *testing.T) {
-	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
+	m, err := loadPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func TestPeerRolledBackWithMemory(t *testing.T) {
 		const own, interval = 77, 200 * time.Millisecond
 		j := heartbeat.NewReplayFilter(own, interval, time.Second)
 		j.SetPeers([]ids.Node{"node2"})
-		m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
+		m, err := loadPeerStoreTracker(newTestStateFiles(t.TempDir()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -189,4 +189,11 @@ func TestPeerRolledBackWithMemory(t *testing.T) {
 			t.Errorf("the peer lost %d log entries, but IsRolledBack = %t", lost, m.IsRolledBack("node2"))
 		}
 	}
+}
+
+// loadPeerStoreTracker returns a tracker with the progress that is saved in files.
+func loadPeerStoreTracker(files *stateFiles) (*peerStoreTracker, error) {
+	var saved map[ids.Node]peerProgress
+	err := readStateFile(files.dir, peerProgressFile, &saved)
+	return newPeerStoreTracker(files, saved), err
 }

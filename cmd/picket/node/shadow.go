@@ -27,10 +27,6 @@ func (n *Node) initShadow() error {
 // openShadowComparison creates the component that compares what is really running on the machines with what
 // picket would do.
 func (n *Node) openShadowComparison() error {
-	var records []control.ShadowRecord
-	if err := readStateFile(n.opt.StateDir, shadow.RecordsFile, &records); err != nil {
-		return err
-	}
 	ca, err := pki.ParseCACert(n.ca.Cert)
 	if err != nil {
 		return err
@@ -47,7 +43,7 @@ func (n *Node) openShadowComparison() error {
 		Keep: func(list []control.ShadowRecord) {
 			n.files.Write(shadow.RecordsFile, "the shadow mode differences", list)
 		},
-	}, records, n.handlers)
+	}, n.loaded.shadowRecords, n.handlers)
 	return nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -76,13 +78,23 @@ func readStateFile(dir, file string, v any) error {
 	return nil
 }
 
-// checkWritable returns an error if a starting daemon could not write to the state directory dir. It leaves no
-// file behind.
+// checkWritable returns an error if a starting daemon could not write to the state directory dir. It writes to
+// a file without a name, so it leaves the directory unchanged.
 func checkWritable(dir string) error {
-	path := filepath.Join(dir, "trial")
-	err := atomicfile.Write(path, make([]byte, 4096), 0o600)
+	f, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		if f, err = os.CreateTemp(dir, "trial"); err == nil {
+			defer os.Remove(f.Name())
+		}
+	}
+	if err == nil {
+		defer f.Close()
+		if _, err = f.Write(make([]byte, 4096)); err == nil {
+			err = f.Sync()
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, raftnode.DiskErrorAdvice(err, dir))
 	}
-	return os.Remove(path)
+	return nil
 }

@@ -21,10 +21,12 @@ type Detector struct {
 	discountedUntil time.Duration // discountedUntil is the end of the latest stall that has been discounted.
 	// lastGraceAt is when DiscountStall last gave the peers time for their queued heartbeats to be read.
 	lastGraceAt time.Duration
-	links       []*linkRecord   // sorted by path
-	peers       []*peerStatus   // sorted by name
-	downNICs    []downNIC       // interfaces without carrier, sorted by name
-	routedTo    map[Path]string // see SetRouted
+	// stalledSinceGrace is the time that has been discounted since lastGraceAt.
+	stalledSinceGrace time.Duration
+	links             []*linkRecord   // sorted by path
+	peers             []*peerStatus   // sorted by name
+	downNICs          []downNIC       // interfaces without carrier, sorted by name
+	routedTo          map[Path]string // see SetRouted
 }
 
 // linkRecord is the detector's state for one link.
@@ -149,6 +151,10 @@ func (d *Detector) SetCarrier(now time.Duration, iface string, up bool) {
 // Packets that are queued in the sockets take a moment to be read. At most once per Config.Dead, DiscountStall
 // therefore also ensures that every peer has at least half an interval left before it counts as dead.
 //
+// A peer that was dead before the stall gets at most one interval, and at most a quarter of the time for which the
+// observer has run since the previous grace. Its silence therefore keeps growing however often the observer stalls,
+// which matters to a caller that waits for longer than Dead.
+//
 // Call DiscountStall before Tick whenever the caller's loop has run late. Overlapping reports of the same stall
 // count once, and a duration of zero or less has no effect.
 func (d *Detector) DiscountStall(now, stall time.Duration) {
@@ -158,13 +164,19 @@ func (d *Detector) DiscountStall(now, stall time.Duration) {
 	}
 	d.discountedUntil = now
 	grantGrace := now-d.lastGraceAt >= d.cfg.Dead
+	d.stalledSinceGrace += discount
+	deadPeerGrace := min(d.cfg.Interval, (now-d.lastGraceAt-d.stalledSinceGrace)/4)
 	if grantGrace {
-		d.lastGraceAt = now
+		d.lastGraceAt, d.stalledSinceGrace = now, 0
 	}
 	shift := func(base *time.Duration) {
 		b := *base + discount
 		if grantGrace {
-			b = max(b, now-d.cfg.Dead+d.cfg.Interval/2)
+			graced := now - d.cfg.Dead + d.cfg.Interval/2
+			if now-b > d.cfg.Dead {
+				graced = min(graced, b+deadPeerGrace)
+			}
+			b = max(b, graced)
 		}
 		*base = max(*base, min(b, now))
 	}

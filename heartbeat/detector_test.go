@@ -234,3 +234,26 @@ func printPeer(out *strings.Builder, p PeerView) {
 	}
 	out.WriteString("\n")
 }
+
+// TestSilenceGrowsDespiteRepeatedStalls checks that an observer that is often late still measures a silence that is
+// longer than Dead, such as the restart grace period, and does not count its own stalls toward it.
+func TestSilenceGrowsDespiteRepeatedStalls(t *testing.T) {
+	const step = 500 * time.Millisecond
+	cfg := Config{Interval: 200 * time.Millisecond, Warn: 500 * time.Millisecond, Dead: time.Second}
+	for _, stall := range []time.Duration{60 * time.Millisecond, 425 * time.Millisecond} {
+		d := NewDetector(cfg, 0, []Path{{Peer: "b", Interface: "eth0"}})
+		if !d.RecordBeat(0, "eth0", Beat{From: "b", Seq: 1}) {
+			t.Fatal("the heartbeat was not accepted")
+		}
+		var ran time.Duration
+		for now := step; now <= time.Minute; now += step {
+			d.DiscountStall(now, stall)
+			d.Tick(now)
+			ran += step - stall
+			v := d.Peer(now, "b")
+			if v.Quiet < ran*3/4-cfg.Interval || v.Quiet > ran || ran >= 2*cfg.Dead && !v.Silent {
+				t.Fatalf("with stalls of %v, after running for %v: the silence is %v, and Silent is %t", stall, ran, v.Quiet, v.Silent)
+			}
+		}
+	}
+}

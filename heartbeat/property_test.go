@@ -36,15 +36,19 @@ func TestDetectorMatchesModel(t *testing.T) {
 			now += time.Duration(rapid.IntRange(0, 700).Draw(t, "ms")) * time.Millisecond
 			// The passage of time can only degrade the link. Silence is measured from the last heartbeat and
 			// excludes the observer's stalls.
-			since := time.Duration(0)
+			since, stalled, graceAt := time.Duration(0), time.Duration(0), -cfg.Dead
 			for _, e := range events {
 				switch e.kind {
 				case "beat":
 					since = max(since, e.at)
 				case "late":
-					since = max(since, min(e.at, since+1))
+					since, stalled = max(since, min(e.at, since+1)), stalled+1
 				case "room":
-					since = max(since, e.at-cfg.Dead+cfg.Interval/2)
+					graced := e.at - cfg.Dead + cfg.Interval/2
+					if e.at-since > cfg.Dead {
+						graced = min(graced, since+min(cfg.Interval, (e.at-graceAt-stalled)/4))
+					}
+					since, stalled, graceAt = max(since, graced), 0, e.at
 				}
 			}
 			if silent := now - since; silent > cfg.Dead {

@@ -67,6 +67,9 @@ type RunEntry struct {
 	// Armed is the timeout of the watchdog that guards the group, or zero if there is none. That timer keeps
 	// running when this process ends, whatever the configuration says by then.
 	Armed time.Duration `json:"armed,omitempty"`
+	// DiskKeys lists the keys that the group may have registered with its reserved disks. If the group has such a disk,
+	// the list may be empty, but is nil only in the record of a version that always uses the epoch.
+	DiskKeys []DiskKey `json:"disk_keys,omitzero"`
 }
 
 // Run requests one resource operation. Exactly one RunDone with the same Serial answers it.

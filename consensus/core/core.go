@@ -322,6 +322,7 @@ func (c *Core) handleApplied(e Applied) {
 	}
 	c.lead.markRemovedServer(e)
 	c.owner.markAffectedGroupsDirty(e.Entry.Cmd)
+	c.owner.recordDiskReleases(&before)
 	c.clients.syncProbes()
 	c.replicas.onApplied(e)
 	c.checksums.onApplied(before.Index)
@@ -340,6 +341,7 @@ func (c *Core) handleRestored(s state.State) {
 	c.checksums.onApplied(s.Index)
 	c.lead.trackConfirmation()
 	c.owner.markAllDirty()
+	c.owner.recordSnapshot()
 	c.clients.syncProbes()
 	c.applyTiming()
 	if n := c.st.Node(c.opt.Self); n != nil && n.Up.Boot == c.opt.Boot && n.Session == c.opt.Session {

@@ -38,10 +38,11 @@ type grantScan struct {
 
 func newOwner(s *shared, r *reportQueue) *owner {
 	o := &owner{shared: s, reports: r, groupSet: groupSet{byName: map[ids.Group]*localGroup{}}, timedOutStarts: map[ids.Group]int{}}
-	o.watchdog, o.disks = newWatchdog(s, o), diskClaims{shared: s, reports: r, activeGroup: o.activeGroup}
+	o.watchdog, o.disks = newWatchdog(s, o), diskClaims{shared: s, reports: r, activeGroup: o.activeGroup, record: o.reserveRecordAction}
+	o.disks.history.releasedAt = map[groupClaim]uint64{}
 	for _, e := range s.opt.Record {
 		l := newLocalGroup(e, s.now, true)
-		l.grace = e.Grace
+		l.grace, l.diskKeys = e.Grace, recordedDiskKeys(e)
 		o.put(l)
 	}
 	o.deadline = newAddressDeadline(o, r)
@@ -335,6 +336,7 @@ func (o *owner) fillRecordAction() {
 				Stop:     l.stopTimeout,
 				Grace:    grace,
 				Armed:    o.watchdog.armedTimeout(),
+				DiskKeys: l.diskKeysToRecord(),
 			})
 		}
 	}

@@ -66,6 +66,7 @@ func (o *owner) reportRemovedResourcesStopped(l *localGroup, g *state.Group) {
 		o.reserveRecordAction()
 	}
 	if len(g.Dropped) > 0 {
+		o.disks.forgetDroppedKeys(l)
 		o.reports.enqueue("settled/"+string(l.name), state.Settled{Group: l.name, Inc: o.inc, Epoch: l.epoch, At: g.HeldAt})
 	}
 }

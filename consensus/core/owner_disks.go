@@ -26,6 +26,8 @@ type DiskAnswer struct {
 	OK    bool
 	Final bool
 	Why   string
+	// Key is the log index from which to derive the key of a reserved disk, or 0 if the epoch applies.
+	Key ids.Epoch
 }
 
 func (DiskFound) event()   {}
@@ -61,7 +63,9 @@ type diskClaims struct {
 	*shared
 	reports     *reportQueue
 	activeGroup func(ids.Group, uint64) *localGroup
+	record      func()          // requests a Record, which precedes all later actions
 	requests    []*mountRequest // operations that are waiting to mount a disk
+	history     diskHistory
 }
 
 func (m *diskClaims) handleDiskFound(e DiskFound) {
@@ -113,7 +117,8 @@ func (m *diskClaims) step() {
 		case claimed == nil:
 			m.claim(l, a.Disk)
 		case claimed.Waits == "":
-			m.emit(DiskAnswer{Token: a.Token, OK: true})
+			key := m.chooseKey(l, g, a.Disk)
+			m.emit(DiskAnswer{Token: a.Token, OK: true, Key: key})
 			return true
 		default:
 			if why := m.st.DiskWaitReason(g); why.Text() != a.lastWhy {

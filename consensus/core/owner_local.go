@@ -26,6 +26,7 @@ type localGroup struct {
 	held   []state.ResourceConfig
 	// dropped lists the resources of earlier configurations that may be running until they have been stopped.
 	dropped      []state.ResourceConfig
+	diskKeys     []DiskKey // never modified in place, because a Record shares it
 	parallel     bool
 	stopTimeout  time.Duration
 	startTimeout time.Duration

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -12,6 +13,16 @@ import (
 // is mounted. It returns nil once the Raft log records the assignment. Otherwise the error explains why not,
 // for example by naming the disk's current holder.
 type Claim func(ctx context.Context, d state.Disk) error
+
+// keyReceiver is the context key under which Claim.Key passes the place for the answer.
+type keyReceiver struct{}
+
+// Key is like calling c, but also returns the log index from which to derive the disk's reservation key, or 0 if the
+// epoch applies. The index travels through the context, because the signature of Claim has been released.
+func (c Claim) Key(ctx context.Context, d state.Disk) (key ids.Epoch, err error) {
+	err = c(context.WithValue(ctx, keyReceiver{}, &key), d)
+	return key, err
+}
 
 // newDiskClaim returns the Claim for a resource operation. The Claim asks the core for the disk and waits until
 // the Raft log has assigned it.
@@ -34,6 +45,9 @@ func (d *Driver) newDiskClaim(a core.Run) Claim {
 			select {
 			case ans := <-ch:
 				if ans.OK {
+					if key, ok := ctx.Value(keyReceiver{}).(*ids.Epoch); ok {
+						*key = ans.Key
+					}
 					return nil
 				}
 				if why = ans.Why; ans.Final {

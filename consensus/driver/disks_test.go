@@ -22,7 +22,7 @@ func TestDiskClaim(t *testing.T) {
 		want    string
 	}{
 		{"given", []core.DiskAnswer{{OK: true}}, false, ""},
-		{"given later", []core.DiskAnswer{{Why: conflict}, {OK: true}}, false, ""},
+		{"given later", []core.DiskAnswer{{Why: conflict}, {OK: true, Key: 7}}, false, ""},
 		{"kept", []core.DiskAnswer{{Why: "group x has it"}, {Why: conflict}}, true, conflict},
 		{"the group stops", []core.DiskAnswer{{Why: conflict}, {Final: true, Why: "it stops"}}, false, "it stops"},
 	} {
@@ -32,7 +32,13 @@ func TestDiskClaim(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				done := make(chan error, 1)
-				go func() { done <- w.d.newDiskClaim(core.Run{Serial: 3})(ctx, state.Disk{Device: "/dev/vdb"}) }()
+				go func() {
+					key, err := w.d.newDiskClaim(core.Run{Serial: 3}).Key(ctx, state.Disk{Device: "/dev/vdb"})
+					if want := c.answers[len(c.answers)-1].Key; key != want {
+						t.Errorf("got the key %d, want %d", key, want)
+					}
+					done <- err
+				}()
 				isWaiting := func() bool { // The event loop is not running, so only the test answers.
 					w.d.mu.Lock()
 					defer w.d.mu.Unlock()

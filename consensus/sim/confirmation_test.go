@@ -69,3 +69,13 @@ func TestConfirmationDelay(t *testing.T) {
 		})
 	}
 }
+
+// TestConfirmationRegression runs a world in which a rollback returns a reserved disk to a running group.
+func TestConfirmationRegression(t *testing.T) {
+	const seed = 1945
+	o := SeedOptions(seed)
+	o.Confirm, o.Older = true, false
+	if r := Run(seed, o); len(r.Violations) > 0 {
+		reportSeed(t, seed, r)
+	}
+}

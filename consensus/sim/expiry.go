@@ -144,7 +144,7 @@ func (m *machine) extendAddress(r ids.Resource, run *runningResource, until time
 }
 
 // reserveDisk simulates the persistent reservation of a shared disk during a start. The disk accepts the new
-// owner's key and rejects the previous owner from then on. The start fails if a later epoch holds the disk, or
+// owner's key and rejects the previous owner from then on. The start fails if a later key holds the disk, or
 // if the resource does not use reservations and another node has one. reserveDisk returns the reason for a
 // failure, or an empty string.
 func (p *process) reserveDisk(a core.Run) string {
@@ -158,10 +158,10 @@ func (p *process) reserveDisk(a core.Run) string {
 		return "the disk refuses what is not registered"
 	case a.Resource.RenewalLifetime() == 0:
 		return ""
-	case key.epoch > a.Request.Epoch:
+	case key.epoch > p.diskKey(a):
 		return "a later owner has the disk"
 	}
-	w.reservations[disk] = reservationHolder{p.m.name, a.Request.Epoch}
+	w.reservations[disk] = reservationHolder{p.m.name, p.diskKey(a)}
 	for _, m := range w.machines {
 		for _, r := range m.runningResources() {
 			if run := m.running[r]; m != p.m && m.isOn() && run.disk == disk && run.reserved {

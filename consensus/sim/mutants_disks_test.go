@@ -17,4 +17,22 @@ var diskMutants = []mutant{
 		{"core/owner.go", "	if l == nil || l.serial != serial || l.state != localActive ||", "	if l == nil || l.serial != serial ||"}}, 0, caughtByCore},
 	{"a start does not wait until another group has released the disk", []sourceEdit{
 		{"core/owner.go", "return l.leftover || why.IsZero()", "return l.leftover || why.IsZero() || true"}}, 0, caughtByCore},
+	{"disk keys: a disk from another group is reserved with the epoch", []sourceEdit{
+		{"core/owner_disk_keys.go", "if key == 0 || m.history.wasHeldByOtherSince(l.name, d, key) {", "if key == 0 {"}}, 0, caughtByReservedDisks},
+	{"disk keys: the epoch is used although entries may have been missed", []sourceEdit{
+		{"core/owner_disk_keys.go", "uint64(l.epoch) > max(m.inc.Gen, m.history.restoredAt)", "true"}}, 0, caughtByReservedDisks},
+	{"disk keys: a snapshot does not count as missed entries", []sourceEdit{
+		{"core/owner_disk_keys.go", "max(m.inc.Gen, m.history.restoredAt)", "m.inc.Gen"}}, 0, caughtByReservedDisks},
+	{"disk keys: the epoch is never used, so an older version cannot adopt a mount", []sourceEdit{
+		{"core/owner_disk_keys.go", "		key = l.epoch\n", ""}}, 0, caughtByReservedDisks},
+	{"disk keys: a key is not recorded for the next process", []sourceEdit{
+		{"core/owner_disk_keys.go", "DiskKey{d, key})\n		m.record()\n", "DiskKey{d, key})\n"}}, 0, caughtByReservedDisks},
+	{"disk keys: the key of a disk that was given away is used again", []sourceEdit{
+		{"core/owner_change.go", "		o.disks.forgetDroppedKeys(l)\n", ""}}, 0, caughtByReservedDisks},
+	{"disk keys: an upgrade changes the key of a mounted disk", []sourceEdit{
+		{"core/owner_disk_keys.go", "	if keys == nil {", "	if false {"}}, 0, caughtByReservedDisks},
+	{"disk keys: an upgrade keeps the epoch for a disk that could not be mounted", []sourceEdit{
+		{"core/owner_disk_keys.go", "if len(k.Disk.Claims) == 0 && g.FindAdded(k.Disk.Resource) != nil {", "if false {"}}, 0, caughtByReservedDisks},
+	{"disk keys: two file systems on one disk get different keys", []sourceEdit{
+		{"core/owner_disk_keys.go", "return hasName(k.Disk, c.What) }", "return false }"}}, 0, caughtByCore},
 }

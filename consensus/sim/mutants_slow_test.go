@@ -78,7 +78,8 @@ func TestMutants(t *testing.T) {
 // dir returns the directory of the package whose tests must detect the mutant.
 func (m mutant) dir() string {
 	switch m.suite {
-	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck:
+	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck,
+		caughtByReservedDisks:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -122,6 +123,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		tries = [][]string{{"-test.run", "TestDivergence"}}
 	case m.suite == caughtByConfirmation:
 		tries = [][]string{{"-test.run", "TestConfirmation"}}
+	case m.suite == caughtByReservedDisks:
+		tries = [][]string{{"-test.run", "TestReservedDisk"}}
 	case m.suite == caughtByState:
 		tries = [][]string{{"-rapid.checks", "100"}}
 	case m.suite != "":

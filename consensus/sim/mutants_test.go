@@ -38,6 +38,8 @@ const (
 	caughtByDivergence testSuite = "divergence"
 	// caughtByConfirmation runs the tests of configurations with a time limit.
 	caughtByConfirmation testSuite = "confirmation"
+	// caughtByReservedDisks runs the tests of reserved disks that change groups.
+	caughtByReservedDisks testSuite = "reserved disks"
 	// caughtByDrain runs the tests of rolling reboots, in mutant.seeds worlds.
 	caughtByDrain testSuite = "drain"
 	// caughtByServing runs the tests of the health endpoint, with mutant.seeds random worlds.

@@ -15,7 +15,8 @@ type operation struct {
 	p        *process
 	run      core.Run
 	mode     string
-	finished bool // whether the result has been reported, after which the operation has no effect
+	diskKey  ids.Epoch // see process.diskKey
+	finished bool      // whether the result has been reported, after which the operation has no effect
 }
 
 // opID identifies an operation within a process.

@@ -95,10 +95,47 @@ func (p *process) finishDiskClaim(token uint64, ok bool) {
 func (p *process) handleDiskAnswer(a core.DiskAnswer) {
 	if w := p.claims[a.Token]; w != nil {
 		w.why = a.Why
+		if op := p.ops[opID{w.a.Serial, w.a.Request.Seq}]; op != nil && a.OK {
+			op.diskKey = max(w.a.Request.Epoch, a.Key)
+			p.checkKeyOrder(op)
+		}
 	}
 	if a.OK || a.Final {
 		p.after(0, func() { p.finishDiskClaim(a.Token, a.OK) })
 	}
+}
+
+// issuedKey is a reservation key that a core has given to an operation, at the given applied index.
+type issuedKey struct {
+	disk       int
+	group      ids.Group
+	epoch, key ids.Epoch
+	index      uint64
+}
+
+// checkKeyOrder checks that the keys of a disk's holders are in the order in which the log has assigned the disk to them.
+// That includes keys that are never registered, because a paused holder can register its key at any later time.
+func (p *process) checkKeyOrder(op *operation) {
+	w, q := p.m.w, op.run.Request
+	if q.Op != resources.OpStart || op.run.Resource.RenewalLifetime() == 0 {
+		return
+	}
+	k := issuedKey{diskNumber(op.run.Resource), q.Group, q.Epoch, op.diskKey, p.raft.st.Index}
+	for _, o := range w.issuedKeys {
+		if o.disk == k.disk && o.epoch != k.epoch && (o.key == k.key || (o.index < k.index) != (o.key < k.key)) {
+			w.violationf("KEYS OUT OF ORDER: %s has the key %d for disk %d at entry %d, and %s has the key %d at entry %d",
+				o.group, o.key, k.disk, o.index, k.group, k.key, k.index)
+		}
+	}
+	w.issuedKeys = append(w.issuedKeys, k)
+}
+
+// diskKey returns the reservation key that the core has given to an operation, or 0 if it has not answered the claim.
+func (p *process) diskKey(a core.Run) ids.Epoch {
+	if op := p.ops[opID{a.Serial, a.Request.Seq}]; op != nil {
+		return op.diskKey
+	}
+	return 0
 }
 
 // hasPassedDiskClaim reports whether a start can have got past its disk claim, because it needs none or the log has
@@ -108,7 +145,7 @@ func (p *process) hasPassedDiskClaim(a core.Run) bool {
 		return true
 	}
 	g := p.raft.st.Group(a.Request.Group)
-	if g == nil {
+	if g == nil || a.Resource.RenewalLifetime() > 0 && p.diskKey(a) == 0 {
 		return false
 	}
 	has := g.ClaimedDisk(diskIdentity(a.Resource))

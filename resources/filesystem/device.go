@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -64,12 +65,16 @@ func (f *Filesystem) ambiguityMessage(d device, duplicates []device) string {
 }
 
 // claimInCluster asks the cluster to assign the device to the group's active node in the Raft log, under names
-// that are the same on every node.
-func (f *Filesystem) claimInCluster(ctx context.Context, mounted mountedDevice) error {
-	if f.opt.Claim == nil || len(mounted.claims) == 0 {
-		return nil
+// that are the same on every node. It returns the result of Options.ClaimKey, or 0.
+func (f *Filesystem) claimInCluster(ctx context.Context, mounted mountedDevice) (ids.Epoch, error) {
+	switch {
+	case len(mounted.claims) == 0:
+	case f.opt.ClaimKey != nil:
+		return f.opt.ClaimKey(ctx, mounted.claims)
+	case f.opt.Claim != nil:
+		return 0, f.opt.Claim(ctx, mounted.claims)
 	}
-	return f.opt.Claim(ctx, mounted.claims)
+	return 0, nil
 }
 
 // refreshClaim repeats the claim for the mounted device, in case the cluster has not recorded it yet. A claim
@@ -77,7 +82,7 @@ func (f *Filesystem) claimInCluster(ctx context.Context, mounted mountedDevice) 
 func (f *Filesystem) refreshClaim(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, claimRefreshTimeout)
 	defer cancel()
-	err := f.claimInCluster(ctx, f.getMountedDevice())
+	_, err := f.claimInCluster(ctx, f.getMountedDevice())
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil && ctx.Err() == nil {

@@ -44,6 +44,9 @@ type Options struct {
 	// same on every node, and it is called before each mount and during each health check. It returns nil once
 	// the disk is assigned, or an error that names the current owner. If Claim is nil, the disk is not claimed.
 	Claim func(ctx context.Context, names []state.Claim) error
+	// ClaimKey, if not nil, is called instead of Claim. It also returns the log index from which to derive the
+	// reservation key, or 0 if the epoch applies.
+	ClaimKey func(ctx context.Context, names []state.Claim) (ids.Epoch, error)
 	// Known returns the names that the Raft log records for the disk on the group's active node, or none if the
 	// group has no active node. Known may be nil.
 	Known func() []state.Claim
@@ -152,7 +155,7 @@ func (f *Filesystem) Describe() string {
 // kernel replays the journal.
 //
 // If the device is already mounted correctly, Start adopts the mount, and logs a warning unless adopt is set.
-// If Options.Reserve is set, the reservation key is derived from epoch.
+// If Options.Reserve is set, the reservation key is derived from epoch, unless Options.ClaimKey returns a later index.
 func (f *Filesystem) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	return f.ops.run(ctx, "mount of "+f.opt.Device+" on "+f.opt.Mount, func(ctx context.Context) error { return f.start(ctx, epoch, adopt) })
 }

@@ -37,6 +37,7 @@ var Kind = kind.Kind{
 			Logger:     on.Log,
 			OnBlocked:  on.OnBlocked,
 			Claim:      on.Claim,
+			ClaimKey:   on.ClaimKey,
 			Known:      on.KnownNames,
 			Reserve:    c.Filesystem.Reserve,
 		}

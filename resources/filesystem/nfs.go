@@ -99,7 +99,7 @@ func (f *Filesystem) mountRemote(ctx context.Context) error {
 	}
 	_, dir, _ := parseExport(f.opt.Device)
 	claim := state.ExportClaim(addr.String(), dir, f.flags&unix.MS_RDONLY != 0)
-	if err := f.claimInCluster(ctx, mountedDevice{claims: []state.Claim{claim}}); err != nil {
+	if _, err := f.claimInCluster(ctx, mountedDevice{claims: []state.Claim{claim}}); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	data := strings.Trim(f.data+",addr="+addr.String(), ",")

@@ -1,12 +1,14 @@
 package filesystem
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
@@ -46,6 +48,23 @@ func TestReserve(t *testing.T) {
 		f.reservations.mine, f.reservations.others = reservation.KeyOf(12), 0
 		if err := r.Stop(timeoutContext(t, testTimeout)); err != nil || f.reservations.mine == 0 {
 			t.Errorf("Stop failed or released the reservation: %v", err)
+		}
+	})
+}
+
+// TestReserveWithClaimKey checks that both a mount and an adoption use the key that the cluster gives with the disk.
+func TestReserveWithClaimKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeSystem()
+		f.reservations = &fakeReservations{f: f, others: reservation.KeyOf(10)}
+		f.claims = []state.Claim{{What: "disk"}}
+		for _, adopt := range []bool{false, true} {
+			r := newTestFilesystem(t, f, func(o *Options) {
+				o.Reserve, o.ClaimKey = true, func(context.Context, []state.Claim) (ids.Epoch, error) { return 14, nil }
+			})
+			if err := r.Start(timeoutContext(t, testTimeout), 9, adopt); err != nil || f.reservations.mine != reservation.KeyOf(14) {
+				t.Errorf("adopt %t: reservation key %v, error %v; want the key of index 14 and no error", adopt, f.reservations.mine, err)
+			}
 		}
 	})
 }

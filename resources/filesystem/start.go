@@ -92,10 +92,11 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	}
 	mounted := mountedDevice{d, f.deviceClaims(d.dev, head)}
 	f.ops.setStep("waiting for the Raft log")
-	if err := f.claimInCluster(ctx, mounted); err != nil {
+	key, err := f.claimInCluster(ctx, mounted)
+	if err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
-	if err := f.reserve(ctx, d, epoch, false); err != nil {
+	if err := f.reserve(ctx, d, max(epoch, key), false); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	if _, err := f.inspectDevice(d.node); err != nil {
@@ -135,10 +136,11 @@ func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch i
 		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", d.node, f.opt.Mount, err)
 	}
 	mounted := mountedDevice{d, f.deviceClaims(d.dev, head)}
-	if err := f.claimInCluster(ctx, mounted); err != nil {
+	key, err := f.claimInCluster(ctx, mounted)
+	if err != nil {
 		return fmt.Errorf("%s is already mounted on %s, but the disk could not be claimed for this group: %w", f.opt.Device, f.opt.Mount, err)
 	}
-	if err := f.reserve(ctx, d, epoch, true); err != nil {
+	if err := f.reserve(ctx, d, max(epoch, key), true); err != nil {
 		return fmt.Errorf("%s is already mounted on %s, but the disk may belong to another node: %w", f.opt.Device, f.opt.Mount, err)
 	}
 	f.setMountedDevice(mounted)

@@ -112,6 +112,9 @@ type Node struct {
 	// Claim asks the cluster for the use of a disk, identified by names that are the same on every node. It
 	// returns nil once the disk is assigned to this node. If someone else has the disk, the error says who.
 	Claim func(ctx context.Context, names []state.Claim) error
+	// ClaimKey is like Claim, but also returns the log index from which to derive the disk's reservation key, or 0 if
+	// the epoch applies.
+	ClaimKey func(ctx context.Context, names []state.Claim) (ids.Epoch, error)
 	// KnownNames returns the names under which the Raft log records the resource's disk. It returns none if the
 	// resource's group has no owner.
 	KnownNames func() []state.Claim

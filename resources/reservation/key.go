@@ -14,7 +14,8 @@ import (
 )
 
 // Key is the reservation key that an owner registers with a disk. It consists of the bytes "pk" followed by the
-// owner's epoch, so keys order owners by age and are distinguishable from those of other programs.
+// owner's epoch, or by a later log index if the disk may have come from another group since the grant. Keys therefore
+// order a disk's owners by age, and are distinguishable from those of other programs.
 type Key uint64
 
 const (

@@ -163,7 +163,8 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 		return x, nil
 	}
 	env := r.nodeEnv()
-	env.Claim = x.claimDisk
+	env.ClaimKey = x.claimDisk
+	env.Claim = func(ctx context.Context, names []state.Claim) error { _, err := x.claimDisk(ctx, names); return err }
 	env.KnownNames = func() []state.Claim { return recordedDiskClaims(r.opts.State(), c) }
 	env.MayRepair = func() bool { return r.mayRepair(x) }
 	env.GrantedUntil = func() time.Duration { return r.grantedUntil(x) }

@@ -5,18 +5,19 @@ import (
 	"errors"
 
 	"github.com/picket-ha/picket/consensus/driver"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/filesystem"
 )
 
 // claimDisk asks the cluster to assign a disk to this node. The disk is about to be mounted, or is mounted
-// already.
-func (x *instance) claimDisk(ctx context.Context, names []state.Claim) error {
+// already. The result is that of driver.Claim.Key.
+func (x *instance) claimDisk(ctx context.Context, names []state.Claim) (ids.Epoch, error) {
 	claim := x.claim.Load()
 	if claim == nil {
-		return errors.New("no cluster connection is available to authorize claiming the disk")
+		return 0, errors.New("no cluster connection is available to authorize claiming the disk")
 	}
-	return (*claim)(ctx, state.Disk{Resource: x.config.ID, Device: x.config.Device(), Claims: names})
+	return claim.Key(ctx, state.Disk{Resource: x.config.ID, Device: x.config.Device(), Claims: names})
 }
 
 // recordedDiskClaims returns the names under which the Raft log records a resource's disk, regardless of which

@@ -21,6 +21,8 @@ func TestRunRecordFollowsEveryChange(t *testing.T) {
 		{db, {Group: "web", Epoch: 2, Held: held, Armed: time.Second}},
 		{{Group: "web", Epoch: 2, Held: other, Armed: time.Second}},
 		{{Group: "web", Epoch: 2, Held: other, Dropped: held, Armed: time.Second}},
+		{{Group: "web", Epoch: 2, DiskKeys: []core.DiskKey{}}},
+		{{Group: "web", Epoch: 2, DiskKeys: []core.DiskKey{{Key: 7}}}},
 		{},
 	} {
 		err := w.write(path, "boot", want)

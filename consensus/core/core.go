@@ -232,6 +232,8 @@ func (c *Core) handleOtherEvent(ev Event) {
 		c.peers.setUnresponsive(e.Nodes)
 	case RaftResponsive:
 		c.peers.setResponsive(e.Nodes)
+	case RaftAnswered:
+		c.peers.setAnswered(e)
 	case MembershipDone:
 		c.lead.handleMembershipDone(e.Name)
 	case Paths:

@@ -94,6 +94,14 @@ type RaftUnresponsive struct{ Nodes []ids.Node }
 // delivers it whenever the list changes.
 type RaftResponsive struct{ Nodes []ids.Node }
 
+// RaftAnswered lists the servers that have answered this node's Raft messages since it became the leader of Term. The
+// caller delivers it before the term's BarrierDone, and whenever the list grows. Without it, every server counts as
+// having answered.
+type RaftAnswered struct {
+	Term  uint64
+	Nodes []ids.Node
+}
+
 // MembershipDone reports that a Membership action has ended, whether or not it succeeded.
 type MembershipDone struct{ Name ids.Node }
 
@@ -195,6 +203,7 @@ func (ProcessDelayed) event()    {}
 func (ConnectionRefused) event() {}
 func (Servers) event()           {}
 func (RaftUnresponsive) event()  {}
+func (RaftAnswered) event()      {}
 func (RaftResponsive) event()    {}
 func (MembershipDone) event()    {}
 func (Paths) event()             {}

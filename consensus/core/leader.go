@@ -278,7 +278,8 @@ func (d *leader) probeReplication() {
 		if g.Reason.Code != reason.WaitsForLog {
 			continue
 		}
-		if lag, _ := d.peers.lag(ids.Node(g.Reason.Get("node"))); lag == 0 {
+		n := ids.Node(g.Reason.Get("node"))
+		if lag, _ := d.peers.lag(n); lag == 0 && !d.peers.awaitsFirstAnswer(n) { // A first answer needs no entry.
 			d.queue.propose("try", state.LeaseTick{}, true)
 			return
 		}

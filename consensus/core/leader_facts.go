@@ -311,6 +311,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		f.Lag, f.Still = d.peers.lag(n.Name)
 	}
 	f.Mute, f.Unmuted, f.Answers = d.peers.unresponsiveFor(n.Name), d.peers.hasRecentlyRecovered(n.Name), d.peers.isResponsive(n.Name)
+	f.NeverAnswered = d.peers.awaitsFirstAnswer(n.Name)
 	if age, ok := d.leaseStamps.LeaseAge(d.now, n.Name, n.Up.Boot); ok {
 		f.TickAge = age
 	}

@@ -25,6 +25,7 @@ type peers struct {
 	unresponsiveSince map[ids.Node]time.Duration // nodes that do not answer Raft, and when that was reported
 	recoveredAt       map[ids.Node]time.Duration // when each node last resumed answering Raft
 	responsive        []ids.Node                 // nodes that have just answered Raft
+	answered          RaftAnswered
 	// linksDirty is true if a link has changed, according to this node's detector or a peer's heartbeat.
 	linksDirty bool
 	isolatedAt time.Duration // when this node last could reach no peer, after having reached one

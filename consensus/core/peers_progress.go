@@ -98,6 +98,16 @@ func (p *peers) unresponsiveFor(n ids.Node) time.Duration {
 	return 0
 }
 
+func (p *peers) setAnswered(e RaftAnswered) {
+	p.answered = e
+	p.requestReplan()
+}
+
+// awaitsFirstAnswer reports whether this node leads, and node n has not answered any of its Raft messages in this term.
+func (p *peers) awaitsFirstAnswer(n ids.Node) bool {
+	return p.isLeader() && n != p.opt.Self && p.answered.Term == p.term && !slices.Contains(p.answered.Nodes, n)
+}
+
 // hasRecentlyRecovered reports whether node n resumed answering Raft messages less than Timing.OwnerLostTimeout ago,
 // which is how long an owner may go without a lease.
 func (p *peers) hasRecentlyRecovered(n ids.Node) bool {

@@ -102,6 +102,7 @@ type Driver struct {
 	reportedRefusals   map[string]bool // entry refusals that have been reported
 	unresponsive       []ids.Node      // this and responsive are as last reported to the core
 	responsive         []ids.Node
+	answered           core.RaftAnswered
 	prevUnresponsive   []ids.Node // result of Log.Mute at the previous poll
 	lastPoll           time.Duration
 	proposals          []proposal                  // proposals of the current step, not yet submitted
@@ -175,6 +176,9 @@ func (d *Driver) Start(log Log, network Network, machine Machine) {
 	d.started.Store(true)
 	d.wakeAt = d.opts.Clock()
 	log.OnChange(d.RecheckLeader)
+	if h, ok := log.(AnswerHistory); ok {
+		h.OnFirstAnswer(d.RecheckPeers)
+	}
 	d.wg.Add(1)
 	go d.loop()
 	if d.watchdog != nil {

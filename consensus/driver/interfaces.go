@@ -67,6 +67,14 @@ type RoundHistory interface {
 	SinceEarlierRounds(term uint64) time.Duration
 }
 
+// AnswerHistory is an optional interface of a Log. It keeps a new leader from granting groups to servers that it cannot reach.
+type AnswerHistory interface {
+	// AnsweredInTerm returns the value of core.RaftAnswered.Nodes for the given term.
+	AnsweredInTerm(term uint64) []ids.Node
+	// OnFirstAnswer registers f to be called whenever that value has grown. f does not block.
+	OnFirstAnswer(f func())
+}
+
 // AddressFilter is the kernel's packet filter that enforces address deadlines. Its methods must not block.
 type AddressFilter interface {
 	Enable(core.EnableAddressFilter)

@@ -140,7 +140,20 @@ func (d *Driver) pollServers() {
 	}
 }
 
+// pollAnswers tells the core which servers have responded to this leader in its term.
+func (d *Driver) pollAnswers() {
+	h, ok := d.log.(AnswerHistory)
+	if !ok || d.leader.Leader != d.opts.Core.Self {
+		return
+	}
+	if term, nodes := d.leader.Term, h.AnsweredInTerm(d.leader.Term); term != d.answered.Term || !slices.Equal(nodes, d.answered.Nodes) {
+		d.answered = core.RaftAnswered{Term: term, Nodes: nodes}
+		d.step(d.answered)
+	}
+}
+
 func (d *Driver) pollResponsivePeers() {
+	d.pollAnswers()
 	if peers := d.log.Answering(); !slices.Equal(peers, d.responsive) {
 		d.responsive = peers
 		d.step(core.RaftResponsive{Nodes: peers})

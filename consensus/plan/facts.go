@@ -105,6 +105,9 @@ type NodeFact struct {
 	// Answers is true if the node has just answered a Raft message from the leader, whether or not its
 	// heartbeats arrive. For the first half of Timing.Dead, a new leader presumes that of its peers.
 	Answers bool `json:"answers,omitempty"`
+	// NeverAnswered is true if the node has not answered any Raft message in this leader's term. Unlike Answers, it
+	// presumes nothing.
+	NeverAnswered bool `json:"never_answered,omitempty"`
 	// UnansweredCheck is how long a health check on a silent node had been without a result when the node's
 	// heartbeats stopped. It affects only reasons.
 	UnansweredCheck time.Duration `json:"unanswered_check,omitempty"`

@@ -23,7 +23,7 @@ func (f Facts) AtSteadyState(s state.State) Facts {
 	for i := range f.Nodes {
 		x := &f.Nodes[i]
 		unreachable, stalled := x.Mute >= t.Dead, x.isLogStalled(t)
-		x.Lag, x.Still, x.Mute = 0, 0, 0
+		x.Lag, x.Still, x.Mute, x.NeverAnswered = 0, 0, 0, false
 		if x.Ever && !x.Silent {
 			x.Age = 0
 		}
@@ -117,16 +117,33 @@ func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherE
 // granted to it or released for it until it sends a heartbeat or is declared lost. In addition, if nothing has
 // been written for a whole lease, a hung disk looks the same as an idle one, so the leader writes an entry to
 // find out. The wait normally lasts one heartbeat.
+//
+// A new leader needs t.Dead to notice that a node does not answer Raft messages, so it also waits for the node's
+// first answer. The nodes that have completed its election have given that answer already.
 func (p *placement) livenessWaitReason(s state.State, v nodeViews) reason.Reason {
 	x, t := v.get(p.best.Node), timingOf(s)
 	switch {
 	case x.self || (p.group.Epoch != 0 && p.group.Owner == p.best):
 		return reason.Reason{}
-	case x.fact.Age > 2*t.Interval:
+	case x.fact.Age > 2*t.Interval, x.fact.NeverAnswered:
 	case p.group.Epoch != 0 || x.fact.Lag >= t.Dead || x.fact.Still < t.Lease:
 		return reason.Reason{}
 	}
 	return reason.New(reason.WaitsForLog, "node", string(p.best.Node))
+}
+
+// stalledGrantReason returns the reason to revoke a group that its owner x has not started because it has stopped storing
+// the Raft log, or the zero Reason.
+//
+// Rule 20 does not end such an ownership if x keeps renewing its lease for other groups, as it does while its disk hangs.
+// The revocation does: x either catches up and releases the group, or the stop fails under rule 22.
+func (p *placement) stalledGrantReason(s state.State, f Facts, v nodeViews, x *nodeView) reason.Reason {
+	t := timingOf(s)
+	t.Dead = t.OwnerLostTimeout()
+	if p.group.Phase != state.PhaseGranted || !x.renewsLease || x.fact.IsReplicating(t) || !hasFailoverTarget(s, f, v, p.group) {
+		return reason.Reason{}
+	}
+	return x.replicationProblem(t)
 }
 
 // logWarningFactor is the multiple of the Dead timeout for which a node's Raft log must be stalled before a

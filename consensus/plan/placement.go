@@ -77,7 +77,7 @@ func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Grou
 			}
 		}
 		if g := p.group; (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && v.canRevoke(g) {
-			p.releaseReason = p.findReleaseReason(s, f, v.get(g.Owner.Node), reserved, r, out, i)
+			p.releaseReason = p.findReleaseReason(s, f, v, reserved, r, out, i)
 		}
 		p.idle = r.wouldNotStartNow(out, i)
 		p.reserveSlot(v)
@@ -411,9 +411,10 @@ func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 	return out
 }
 
-// findReleaseReason returns the reason why owner x must release the group, or the zero Reason if it keeps the
+// findReleaseReason returns the reason why the owner must release the group, or the zero Reason if it keeps the
 // group.
-func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reserved state.Reserved, r constraints, all []placement, at int) reason.Reason {
+func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reserved state.Reserved, r constraints, all []placement, at int) reason.Reason {
+	x := v.get(p.group.Owner.Node)
 	owner := string(x.node.Name)
 	switch {
 	case p.conf == nil:
@@ -436,6 +437,9 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 		return reason.New(reason.ConfigChanged)
 	}
 	if why := r.releaseReason(s, all, at, x.node.Name); !why.IsZero() {
+		return why
+	}
+	if why := p.stalledGrantReason(s, f, v, x); !why.IsZero() {
 		return why
 	}
 	if why := p.replicaReleaseReason(&s); !why.IsZero() {

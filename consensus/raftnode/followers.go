@@ -14,11 +14,12 @@ import (
 // that are not atomic.
 type followerState struct {
 	contact
-	lastLink   string // link of the latest response, received at lastLinkAt
-	lastLinkAt time.Time
-	unanswered pendingHeartbeat // oldest unanswered heartbeat
-	reachable  chan struct{}    // nil while reachable; closed on recovery
-	stream     *pipeline
+	lastLink     string // link of the latest response, received at lastLinkAt
+	lastLinkAt   time.Time
+	unanswered   pendingHeartbeat // oldest unanswered heartbeat
+	answeredTerm uint64           // newest term in which the server has responded
+	reachable    chan struct{}    // nil while reachable; closed on recovery
+	stream       *pipeline
 	// nextEmpty is the empty request that follows the latest successful request outside a pipeline.
 	nextEmpty raft.AppendEntriesRequest
 
@@ -64,12 +65,17 @@ func (t *transport) recordHeartbeatSent(id ids.Node, term uint64) {
 	}
 }
 
-// recordContact records that a follower has responded, together with its last log index.
-func (t *transport) recordContact(id ids.Node, lastIndex uint64) {
+// recordContact records that a follower has responded in a term, together with its last log index.
+func (t *transport) recordContact(id ids.Node, term, lastIndex uint64) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	f := t.followerLocked(id)
 	f.contact, f.unanswered = contact{time.Now(), lastIndex}, pendingHeartbeat{}
+	isFirst, notify := term > f.answeredTerm, t.onFirstAnswer
+	f.answeredTerm = max(f.answeredTerm, term)
+	t.mu.Unlock()
+	if isFirst && notify != nil {
+		notify()
+	}
 }
 
 // recordLink records the link over which a server has responded.
@@ -134,6 +140,28 @@ func (t *transport) responsivePeers(within time.Duration) []ids.Node {
 	}
 	slices.Sort(out)
 	return out
+}
+
+// AnsweredInTerm returns the sorted names of the servers that have responded to this node as the leader of the given
+// term.
+func (n *Node) AnsweredInTerm(term uint64) []ids.Node {
+	n.trans.mu.Lock()
+	defer n.trans.mu.Unlock()
+	var out []ids.Node
+	for name, f := range n.trans.followers {
+		if f.answeredTerm >= term {
+			out = append(out, name)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+// OnFirstAnswer sets the function that is called whenever a server responds for the first time in a term. f must not block.
+func (n *Node) OnFirstAnswer(f func()) {
+	n.trans.mu.Lock()
+	defer n.trans.mu.Unlock()
+	n.trans.onFirstAnswer = f
 }
 
 // UnresponsivePeers returns the sorted names of the servers that have left this leader's Raft heartbeats

@@ -9,6 +9,19 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
+// TestAnsweredInTerm checks that an answer counts only for its term, and that only the first one is announced.
+func TestAnsweredInTerm(t *testing.T) {
+	n, calls := &Node{trans: &transport{followers: map[ids.Node]*followerState{}}}, 0
+	n.OnFirstAnswer(func() { calls++ })
+	n.trans.recordContact("a", 2, 10)
+	n.trans.recordContact("b", 3, 10)
+	n.trans.recordContact("b", 3, 11)
+	n.trans.recordContact("b", 2, 9)
+	if got := n.AnsweredInTerm(3); !slices.Equal(got, []ids.Node{"b"}) || calls != 2 {
+		t.Errorf("got %v after %d calls, want [b] after 2", got, calls)
+	}
+}
+
 // TestUnresponsivePeers checks that a leader reports the followers that do not respond, and that other nodes
 // report none.
 func TestUnresponsivePeers(t *testing.T) {

@@ -59,9 +59,10 @@ type transport struct {
 	stopOnce         sync.Once
 	wg               sync.WaitGroup
 
-	mu        sync.Mutex
-	followers map[ids.Node]*followerState
-	closed    bool
+	mu            sync.Mutex
+	followers     map[ids.Node]*followerState
+	onFirstAnswer func() // see Node.OnFirstAnswer; may be nil
+	closed        bool
 }
 
 var (
@@ -150,7 +151,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	case err != nil:
 		return err
 	case resp.Term == req.Term:
-		t.recordContact(to, resp.LastLog)
+		t.recordContact(to, resp.Term, resp.LastLog)
 		if !heartbeat && resp.Success {
 			f := t.follower(to)
 			t.mu.Lock()

@@ -204,7 +204,7 @@ func (t *transport) probeTerm(to ids.Node, c *termTally) {
 			return
 		}
 		if resp.Term == c.term {
-			t.recordContact(to, resp.LastLog)
+			t.recordContact(to, resp.Term, resp.LastLog)
 		}
 		// A node whose votes are held sets NoRetryBackoff (see handleHeartbeat), and its confirmation does not
 		// count.

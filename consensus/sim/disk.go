@@ -4,6 +4,9 @@ import "time"
 
 // diskFaults holds the current faults of the disk that contains a machine's state directory.
 type diskFaults struct {
+	// keepsLeader makes a follower remember its leader during a stall, and therefore renew its lease, as it does
+	// while real Raft heartbeats arrive.
+	keepsLeader   bool
 	full          bool          // every write fails
 	failNextWrite bool          // only the next write fails
 	stallStart    time.Duration // start of the period in which no write completes

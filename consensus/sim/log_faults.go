@@ -42,6 +42,7 @@ func (w *World) stallDisk(m *machine, d time.Duration) {
 // not send separately from entries.
 func (s *raftServer) reportResponsiveness() {
 	w := s.p.m.w
+	s.reportAnswers()
 	var unresponsive, responsive []ids.Node
 	for _, c := range s.conf {
 		if at := s.lastResponse[c.Name]; s.role == leaderRole && c.Name != s.p.m.name && at > s.leaderSince && w.now-at < w.timing().Dead/2 ||
@@ -65,6 +66,26 @@ func (s *raftServer) reportResponsiveness() {
 	}
 }
 
+// hasAnswered reports whether a server has responded to this leader in its term.
+func (s *raftServer) hasAnswered(n ids.Node) bool { return s.lastResponse[n] > s.leaderSince }
+
+// reportAnswers tells the core of a leader which servers have responded in its term, as the driver does.
+func (s *raftServer) reportAnswers() {
+	if s.role != leaderRole {
+		return
+	}
+	now := core.RaftAnswered{Term: s.storage.term}
+	for _, m := range s.p.m.w.machines {
+		if s.hasAnswered(m.name) {
+			now.Nodes = append(now.Nodes, m.name)
+		}
+	}
+	if now.Term != s.answered.Term || !slices.Equal(now.Nodes, s.answered.Nodes) {
+		s.answered = now
+		s.p.step(now)
+	}
+}
+
 // timeWithoutLogProgress returns how long a machine has lacked committed entries without storing any.
 func (w *World) timeWithoutLogProgress(m *machine) time.Duration {
 	last := m.disk.snapIndex + uint64(len(m.disk.log))
@@ -81,6 +102,9 @@ func (w *World) checkGranteeStoresLog(p *process, cmd state.Command) {
 	g, ok := cmd.(state.Grant)
 	if !ok || g.To.Node == p.m.name {
 		return
+	}
+	if p.raft.role == leaderRole && p.raft.storage.term == p.raft.answered.Term && !p.raft.hasAnswered(g.To.Node) {
+		w.violationf("%s gives %s to %s, which has not answered it in this term", p.m.name, g.Group, g.To.Node)
 	}
 	t := w.timing()
 	detectionTime := t.Dead + t.RaftHeartbeat + 4*t.Interval

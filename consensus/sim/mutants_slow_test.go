@@ -79,7 +79,7 @@ func TestMutants(t *testing.T) {
 func (m mutant) dir() string {
 	switch m.suite {
 	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck,
-		caughtByReservedDisks:
+		caughtByReservedDisks, caughtByUnreached:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -125,6 +125,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		tries = [][]string{{"-test.run", "TestConfirmation"}}
 	case m.suite == caughtByReservedDisks:
 		tries = [][]string{{"-test.run", "TestReservedDisk"}}
+	case m.suite == caughtByUnreached:
+		tries = [][]string{{"-test.run", "TestUnreached"}}
 	case m.suite == caughtByState:
 		tries = [][]string{{"-rapid.checks", "100"}}
 	case m.suite != "":

@@ -40,6 +40,8 @@ const (
 	caughtByConfirmation testSuite = "confirmation"
 	// caughtByReservedDisks runs the tests of reserved disks that change groups.
 	caughtByReservedDisks testSuite = "reserved disks"
+	// caughtByUnreached runs the tests of nodes that send heartbeats but do not store the log.
+	caughtByUnreached testSuite = "unreached"
 	// caughtByDrain runs the tests of rolling reboots, in mutant.seeds worlds.
 	caughtByDrain testSuite = "drain"
 	// caughtByServing runs the tests of the health endpoint, with mutant.seeds random worlds.
@@ -164,4 +166,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, clientCheckMutants)
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, clientCheckMutants, unreachedMutants)

@@ -172,6 +172,9 @@ func (s *raftServer) handleAppendResponse(from ids.Node, m appendMsg, ok bool, m
 	case s.role != leaderRole || m.term != s.storage.term:
 		return
 	}
+	if !s.hasAnswered(from) {
+		s.p.after(0, s.reportAnswers)
+	}
 	s.lastResponse[from] = s.p.m.w.now
 	for _, r := range s.rounds {
 		if m.round >= r.n && m.term == r.term {

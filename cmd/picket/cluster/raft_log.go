@@ -82,7 +82,10 @@ func (l Log) Servers() []core.Server {
 	return out
 }
 
-var _ driver.RoundHistory = Log{}
+var (
+	_ driver.RoundHistory  = Log{}
+	_ driver.AnswerHistory = Log{}
+)
 
 // Answering returns the peers that have responded to this leader within half of Dead. That window is short
 // enough that a node that crashes has left the list by the time its heartbeats are missed. On the follower of a

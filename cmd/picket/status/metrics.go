@@ -242,6 +242,24 @@ func (l MeteredLog) SinceEarlierRounds(term uint64) time.Duration {
 	return 0
 }
 
+// AnsweredInTerm implements driver.AnswerHistory. If the wrapped log does not, it returns every server, which delays no grant.
+func (l MeteredLog) AnsweredInTerm(term uint64) (nodes []ids.Node) {
+	if h, ok := l.Log.(driver.AnswerHistory); ok {
+		return h.AnsweredInTerm(term)
+	}
+	for _, s := range l.Servers() {
+		nodes = append(nodes, s.Name)
+	}
+	return nodes
+}
+
+// OnFirstAnswer implements driver.AnswerHistory.
+func (l MeteredLog) OnFirstAnswer(f func()) {
+	if h, ok := l.Log.(driver.AnswerHistory); ok {
+		h.OnFirstAnswer(f)
+	}
+}
+
 // Leader returns the result of the wrapped log's Leader method and counts changes of the leader and the term.
 func (l MeteredLog) Leader() (ids.Node, uint64) {
 	n, term := l.Log.Leader()

@@ -1,0 +1,183 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// newWorldWithStoppedDB returns a cluster that node3 leads, in which db is stopped and prefers node1. With two groups, web
+// runs on node1.
+func newWorldWithStoppedDB(o Options) *World {
+	w := newWorld(1, o)
+	w.start()
+	w.run(5 * time.Second)
+	w.applyConfig(w.baseConfig()) // The first configuration has no lifetimes.
+	w.submitOperatorCommand(state.GroupMode{Group: "db", Stopped: true, Operator: "root"})
+	if o.Groups > 1 {
+		w.submitOperatorCommand(state.Move{Group: "web", To: "node1", Operator: "root"})
+	}
+	w.run(2 * time.Second)
+	w.elect("node3")
+	return w
+}
+
+// hangLogOfNode1 stalls the disk of node1, which keeps renewing its lease.
+func (w *World) hangLogOfNode1(d time.Duration) {
+	m := w.machine("node1")
+	w.stallDisk(m, d)
+	m.diskFaults.keepsLeader = true
+}
+
+// expectRunningElsewhere checks that db runs on a node other than node1 within the given time.
+func (w *World) expectRunningElsewhere(within time.Duration) {
+	for end := w.now + within; w.now < end; w.run(100 * time.Millisecond) {
+		if g := w.ledger.head.Group("db"); g != nil && w.groupProblem(g) == "" && g.Owner.Node != "node1" {
+			return
+		}
+	}
+	w.violationf("db does not run on another node after %v (%s)", within, w.describePlan("db"))
+}
+
+// TestUnreachedNodeAfterElection checks that a new leader grants nothing to a node that only sends heartbeats.
+func TestUnreachedNodeAfterElection(t *testing.T) {
+	for name, changeLeader := range map[string]func(*World){
+		"reload": func(w *World) {
+			w.machine("node2").reloadDaemon()
+			w.machine("node3").reloadDaemon()
+		},
+		"restart": func(w *World) {
+			for _, n := range []ids.Node{"node2", "node3"} {
+				w.machine(n).killDaemon()
+				w.after(500*time.Millisecond, w.machine(n).startDaemon)
+			}
+		},
+		"transfer": func(w *World) { w.machine("node2").proc.raft.campaign(true) },
+	} {
+		for way, release := range map[string]state.Command{
+			"start":              state.GroupMode{Group: "db", Operator: "root"},
+			"end of maintenance": state.NodeMode{Node: "node1", Operator: "root"},
+			"rename":             nil,
+		} {
+			t.Run(name+" and "+way, func(t *testing.T) {
+				w := newWorldWithStoppedDB(Options{Groups: 1})
+				switch release.(type) {
+				case state.NodeMode:
+					for _, m := range w.machines {
+						w.submitOperatorCommand(state.NodeMaintenance{Node: m.name, Operator: "root"})
+					}
+					w.submitOperatorCommand(state.GroupMode{Group: "db", Operator: "root"})
+				case nil:
+					c := w.baseConfig()
+					renameGroup(&c, 0, "old")
+					c.Groups[0].Nodes = c.Groups[0].Nodes[1:]
+					w.applyConfig(c)
+				}
+				w.run(time.Second)
+				w.machine("node1").tcpBlocked = true
+				changeLeader(w)
+				for end := w.now + 10*time.Second; w.leader() == nil && w.now < end; {
+					w.run(time.Millisecond)
+				}
+				switch release.(type) {
+				case nil:
+					w.applyConfig(w.baseConfig())
+				case state.NodeMode:
+					w.submitOperatorCommand(release)
+					w.submitOperatorCommand(state.NodeMode{Node: "node2", Operator: "root"})
+				default:
+					w.submitOperatorCommand(release)
+				}
+				w.expectRunningElsewhere(w.timing().Dead + time.Second)
+				w.reportViolations(t, 1)
+			})
+		}
+	}
+}
+
+// TestUnreachedOwner checks that a group moves on if its owner stops receiving the log just before the grant.
+func TestUnreachedOwner(t *testing.T) {
+	for name, cut := range map[string]func(*World){
+		"TCP is blocked": func(w *World) { w.machine("node1").tcpBlocked = true },
+		"the disk hangs": func(w *World) { w.hangLogOfNode1(time.Hour) },
+		"the disk and a stop hang": func(w *World) {
+			w.hangLogOfNode1(8 * time.Second)
+			w.machine("node1").opFaults["stop web"] = "hang"
+			w.after(time.Second, func() { w.submitOperatorCommand(state.NodeMode{Node: "node1", Standby: true, Operator: "root"}) })
+		},
+		"the disk hangs and the leader reloads": func(w *World) {
+			w.hangLogOfNode1(time.Hour)
+			w.after(2*time.Second, w.machine("node3").reloadDaemon)
+		},
+		"renewals are relayed": func(w *World) {
+			w.setBlocked("node3", "node1", true)
+		},
+	} {
+		for kind, o := range map[string]Options{
+			"idle":             {Groups: 1},
+			"idle with expiry": {Groups: 1, Expiry: true, NoFence: true},
+			"busy":             {Groups: 2},
+			"busy with expiry": {Groups: 2, Expiry: true, NoFence: true},
+		} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				o.Relay = true
+				w := newWorldWithStoppedDB(o)
+				cut(w)
+				w.submitOperatorCommand(state.GroupMode{Group: "db", Operator: "root"})
+				w.run(100 * time.Millisecond)
+				if owner := w.ledger.head.Group("db").Owner.Node; owner != "node1" {
+					w.violationf("db was granted to %q, so the test proves nothing", owner)
+				}
+				w.expectRunningElsewhere(15 * time.Second)
+				w.reportViolations(t, 1)
+			})
+		}
+	}
+}
+
+// TestUnreachedOwnerIsLeftAlone checks the cases in which a hung disk causes no revocation.
+func TestUnreachedOwnerIsLeftAlone(t *testing.T) {
+	start := state.GroupMode{Group: "db", Operator: "root"}
+	for name, c := range map[string]struct {
+		stall    time.Duration
+		commands []state.Command
+		later    state.Command
+	}{
+		"the stall is short":   {2 * time.Second, []state.Command{start}, nil},
+		"its group is running": {15 * time.Second, []state.Command{state.LeaseTick{}}, nil},
+		"it is in maintenance": {15 * time.Second, []state.Command{start}, state.NodeMaintenance{Node: "node1", Operator: "root"}},
+		"it is the only choice": {15 * time.Second, []state.Command{
+			state.NodeMode{Node: "node2", Standby: true, Operator: "root"}, state.NodeMode{Node: "node3", Standby: true, Operator: "root"}, start}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorldWithStoppedDB(Options{Groups: 2})
+			w.traps["state.Revoke"] = func() { w.violationf("a group is revoked") }
+			w.hangLogOfNode1(c.stall)
+			for _, cmd := range c.commands {
+				w.submitOperatorCommand(cmd)
+			}
+			if w.run(time.Second); c.later != nil {
+				w.submitOperatorCommand(c.later)
+			}
+			if w.run(c.stall); w.stats.Fences != 0 {
+				w.violationf("a node is fenced")
+			}
+			w.reportViolations(t, 1)
+		})
+	}
+}
+
+// TestUnreachedNodeDelaysNoOtherGrant checks that a new leader grants a group at once to a node that answers it, even if
+// another node does not.
+func TestUnreachedNodeDelaysNoOtherGrant(t *testing.T) {
+	w := newWorldWithStoppedDB(Options{Groups: 1})
+	w.machine("node3").killDaemon()
+	w.machine("node2").proc.raft.campaign(true)
+	w.submitOperatorCommand(state.GroupMode{Group: "db", Operator: "root"})
+	if w.run(20 * time.Millisecond); w.ledger.head.Group("db").Owner.Node != "node1" {
+		w.violationf("db is not granted to node1 right after the election (%s)", w.describePlan("db"))
+	}
+	w.reportViolations(t, 1)
+}

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxCopyAttempts is how often CheckDir tries to copy the database between two of its transactions.
+// maxCopyAttempts is how often CheckDir tries to read the database or the snapshots between two changes.
 const maxCopyAttempts = 20
 
 // CheckDir returns an error if Open would refuse the store in o.Dir as copied or damaged. It uses only the
@@ -123,17 +123,49 @@ type snapshotFileMeta struct {
 
 // checkSnapshotFiles verifies the snapshots in dir as Open does, and returns the index of the latest one, or 0 if there
 // is none. It reads the files itself, because raft.FileSnapshotStore writes to the directory when it is created.
+//
+// A running node deletes its oldest snapshot whenever it completes a new one. A failure therefore counts as damage only if
+// the directory still lists the same snapshots afterward.
 func checkSnapshotFiles(dir string, s *store) (index uint64, err error) {
 	dir = filepath.Join(dir, snapDir)
+	var checked []string
+	var failure error
+	for range maxCopyAttempts {
+		names, err := listSnapshots(dir)
+		if err != nil {
+			return 0, err
+		}
+		if failure != nil && slices.Equal(names, checked) {
+			return 0, failure
+		}
+		if index, failure = checkListedSnapshots(dir, names, s); failure == nil {
+			return index, nil
+		}
+		checked = names
+	}
+	return 0, fmt.Errorf("the snapshots in %s keep changing while they are checked; try again", dir)
+}
+
+// listSnapshots returns the sorted names of the complete snapshots in dir.
+func listSnapshots(dir string) (names []string, err error) {
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return 0, fmt.Errorf("list the snapshots in %s: %w", dir, err)
+		return nil, fmt.Errorf("list the snapshots in %s: %w", dir, err)
 	}
-	files = slices.DeleteFunc(files, func(e fs.DirEntry) bool { return !e.IsDir() || strings.HasSuffix(e.Name(), tmpSuffix) })
+	for _, e := range files {
+		if e.IsDir() && !strings.HasSuffix(e.Name(), tmpSuffix) {
+			names = append(names, e.Name())
+		}
+	}
+	return names, nil
+}
+
+// checkListedSnapshots implements checkSnapshotFiles for one result of listSnapshots.
+func checkListedSnapshots(dir string, names []string, s *store) (index uint64, err error) {
 	var latest *snapshotFileMeta
 	readable := 0
-	for _, e := range files {
-		m := &snapshotFileMeta{dir: filepath.Join(dir, e.Name())}
+	for _, name := range names {
+		m := &snapshotFileMeta{dir: filepath.Join(dir, name)}
 		b, err := os.ReadFile(filepath.Join(m.dir, "meta.json"))
 		if err != nil || json.Unmarshal(b, m) != nil || m.Version < raft.SnapshotVersionMin || m.Version > raft.SnapshotVersionMax {
 			continue
@@ -143,7 +175,7 @@ func checkSnapshotFiles(dir string, s *store) (index uint64, err error) {
 			latest = m
 		}
 	}
-	if readable < min(len(files), retainedSnapshots) {
+	if readable < min(len(names), retainedSnapshots) {
 		return 0, storeDamagedError(dir, s.rejoinAdvice, "a snapshot cannot be read")
 	}
 	if latest == nil {

@@ -191,3 +191,31 @@ func TestReservedDiskKeepsItsKey(t *testing.T) {
 	expect("after a move and a reload", webDisk, key)
 	d.reportViolations(t, 1)
 }
+
+// TestReservedDiskSurvivesDowngrade checks that a group runs again without an operator after a version that always uses the
+// epoch has failed to adopt a disk with a later key. A daemon that finds no keys in its record behaves like that version.
+func TestReservedDiskSurvivesDowngrade(t *testing.T) {
+	for name, standby := range map[string][]ids.Node{"other nodes can run it": nil, "no other node can run it": {"node2", "node3"}} {
+		t.Run(name, func(t *testing.T) {
+			d := newDiskMove()
+			d.apply(d.moved(1))
+			for _, n := range standby {
+				d.submitOperatorCommand(state.NodeMode{Node: n, Standby: true, Operator: "root"})
+			}
+			d.run(2 * time.Second)
+			key := d.reservations[webDisk].epoch
+			if epoch := d.ledger.head.Group("db").Epoch; key <= epoch {
+				d.violationf("the key %d is not above the epoch %d, so the test proves nothing", key, epoch)
+			}
+			d.dropRecordedKeys()
+			d.issuedKeys = nil // The older version asks for the epoch although it is too low, and the disk refuses it.
+			d.reloadFromSnapshot(d.node1)
+			d.run(30 * time.Second)
+			g := d.ledger.head.Group("db")
+			if why := d.groupProblem(g); why != "" || g.Epoch <= key || d.stats.Fences != 0 {
+				d.violationf("db does not run under an epoch above %d without a fence: %s (%s)", key, why, d.describePlan("db"))
+			}
+			d.reportViolations(t, 1)
+		})
+	}
+}

@@ -138,6 +138,9 @@ func (p *placement) livenessWaitReason(s state.State, v nodeViews) reason.Reason
 // Rule 20 does not end such an ownership if x keeps renewing its lease for other groups, as it does while its disk hangs.
 // The revocation does: x either catches up and releases the group, or the stop fails under rule 22.
 func (p *placement) stalledGrantReason(s state.State, f Facts, v nodeViews, x *nodeView) reason.Reason {
+	if f.activity(p.group) != nil {
+		return reason.Reason{} // The owner has begun the start, and can report its result without storing the log.
+	}
 	t := timingOf(s)
 	t.Dead = t.OwnerLostTimeout()
 	if p.group.Phase != state.PhaseGranted || !x.renewsLease || x.fact.IsReplicating(t) || !hasFailoverTarget(s, f, v, p.group) {

@@ -13,6 +13,8 @@ var unreachedMutants = []mutant{
 		{"plan/log_replication.go", "	return x.replicationProblem(t)\n}", "	return reason.Reason{}\n}"}}, 0, caughtByUnreached},
 	{"unreached: a running group is revoked because its owner's disk hangs", []sourceEdit{
 		{"plan/log_replication.go", "p.group.Phase != state.PhaseGranted || ", ""}}, 0, caughtByUnreached},
+	{"unreached: a long start is interrupted because its owner's disk hangs", []sourceEdit{
+		{"plan/log_replication.go", "if f.activity(p.group) != nil {", "if false {"}}, 0, caughtByUnreached},
 	{"unreached: a grant is revoked after a short stall", []sourceEdit{
 		{"plan/log_replication.go", "	t.Dead = t.OwnerLostTimeout()\n", ""}}, 0, caughtByUnreached},
 	{"unreached: a grant is revoked although no other node could run the group", []sourceEdit{

@@ -1,12 +1,18 @@
 package sim
 
 import (
+	"flag"
+	"regexp"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
+
+var unreachedRuns = flag.Int("unreached-runs", byTier(5, 200), "how many worlds TestUnreachedSeeds runs")
 
 // newWorldWithStoppedDB returns a cluster that node3 leads, in which db is stopped and prefers node1. With two groups, web
 // runs on node1.
@@ -169,6 +175,31 @@ func TestUnreachedOwnerIsLeftAlone(t *testing.T) {
 	}
 }
 
+// TestUnreachedOwnerFinishesItsStart checks that a long start is not interrupted if the disk hangs after the start has begun.
+// An owner whose start then fails must still lose the group.
+func TestUnreachedOwnerFinishesItsStart(t *testing.T) {
+	for _, mode := range []string{"slow", "hang"} {
+		t.Run(mode, func(t *testing.T) {
+			w := newWorldWithStoppedDB(Options{Groups: 2})
+			c := w.baseConfig()
+			c.Groups[0].StartTimeout = 20 * time.Second
+			w.applyConfig(c)
+			w.run(time.Second)
+			w.machine("node1").opFaults["start "+string(c.Groups[0].Resources[0].ID)] = mode
+			w.submitOperatorCommand(state.GroupMode{Group: "db", Operator: "root"})
+			w.run(time.Second)
+			w.hangLogOfNode1(time.Hour)
+			w.submitOperatorCommand(state.LeaseTick{})
+			w.run(30 * time.Second)
+			g := w.ledger.head.Group("db")
+			if why := w.groupProblem(g); why != "" || (g.Owner.Node == "node1") != (mode == "slow") || w.stats.Fences != 0 {
+				w.violationf("db is on %q after %d fences: %s (%s)", g.Owner.Node, w.stats.Fences, why, w.describePlan("db"))
+			}
+			w.reportViolations(t, 1)
+		})
+	}
+}
+
 // TestUnreachedNodeDelaysNoOtherGrant checks that a new leader grants a group at once to a node that answers it, even if
 // another node does not.
 func TestUnreachedNodeDelaysNoOtherGrant(t *testing.T) {
@@ -180,4 +211,45 @@ func TestUnreachedNodeDelaysNoOtherGrant(t *testing.T) {
 		w.violationf("db is not granted to node1 right after the election (%s)", w.describePlan("db"))
 	}
 	w.reportViolations(t, 1)
+}
+
+// stalledGrantLine matches the trace of a revocation for a stalled log.
+var stalledGrantLine = regexp.MustCompile(`will be stopped and released: .* has not stored any Raft log entries`)
+
+// TestUnreachedSeeds runs random worlds in which a follower whose disk hangs keeps renewing its lease. In addition to the
+// faults of its class, a disk often begins to hang just before or after a group is granted to its node.
+func TestUnreachedSeeds(t *testing.T) {
+	classes := []Class{ClassAll, ClassNetwork, ClassProcess, ClassPower, ClassService}
+	var revoked atomic.Int64
+	forEachSeed(*unreachedRuns, func(seed uint64) bool {
+		o := SeedOptions(seed * uint64(numClasses))
+		o.Class, o.Log, o.Groups = classes[seed%uint64(len(classes))], true, max(o.Groups, 2)
+		w := newWorld(seed, o)
+		for _, m := range w.machines {
+			m.diskFaults.keepsLeader = true
+		}
+		var hangAroundMove func()
+		hangAroundMove = func() {
+			if w.healed {
+				return
+			}
+			m, g := w.randomMachine(), groupName(w.rng.IntN(o.Groups))
+			w.submitOperatorCommand(state.Move{Group: g, To: m.name, Operator: "root"})
+			w.after(w.randomDuration(0, 200*time.Millisecond), func() {
+				if !w.healed {
+					w.stallDisk(m, w.randomDuration(time.Second, 20*time.Second))
+				}
+			})
+			w.after(w.randomDuration(10*time.Second, 30*time.Second), hangAroundMove)
+		}
+		w.after(5*time.Second, hangAroundMove)
+		if w.runSeed(seed); slices.ContainsFunc(w.trace, stalledGrantLine.MatchString) {
+			revoked.Add(1)
+		}
+		return w.reportViolations(t, seed)
+	})
+	t.Logf("%d of %d worlds revoked a grant because of a hung disk", revoked.Load(), *unreachedRuns)
+	if *unreachedRuns >= 100 && revoked.Load() == 0 {
+		t.Error("no world revoked a grant because of a hung disk, so the test proves nothing")
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
@@ -15,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -93,5 +95,43 @@ func TestReloaderPrepare(t *testing.T) {
 	}
 	if _, err := r.Prepare(t.Context()); err == nil || !strings.Contains(err.Error(), "already in progress") {
 		t.Errorf("second reload: got error %v, want \"already in progress\"", err)
+	}
+}
+
+// TestReloadOutlastsSlowTransfer checks that a leadership transfer that times out does not by itself refuse a reload.
+func TestReloadOutlastsSlowTransfer(t *testing.T) {
+	type result struct {
+		leader ids.Node
+		err    error
+	}
+	timeout := result{"node1", raftnode.ErrUnknown}
+	for name, x := range map[string]struct {
+		transfers []result
+		ok        bool
+	}{
+		"the second transfer succeeds":  {[]result{timeout, {"node2", nil}}, true},
+		"the successor takes over late": {[]result{{"node2", raftnode.ErrUnknown}}, true},
+		"every transfer times out":      {[]result{timeout, timeout, timeout}, false},
+		"no follower is fit":            {[]result{{"node1", raftnode.ErrTransferNotStarted}}, false},
+		"nobody is elected":             {[]result{{"", raftnode.ErrUnknown}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, left := &clustertest.Cluster{Name: "node1", Led: "node1"}, x.transfers
+				r := newReloader(ReloadOptions{Cluster: c, Log: slog.New(slog.DiscardHandler),
+					Servers: func() []core.Server { return []core.Server{{Name: "node1", Voter: true}, {Name: "node2", Voter: true}} },
+					View:    func(context.Context) (core.View, error) { return core.View{}, nil },
+					StepDown: func(context.Context, ids.Node) (err error) {
+						if len(left) == 0 {
+							t.Fatal("too many transfers were attempted")
+						}
+						c.Led, err, left = left[0].leader, left[0].err, left[1:]
+						return err
+					}})
+				if err := r.transferLeadership(t.Context()); (err == nil) != x.ok || len(left) > 0 {
+					t.Errorf("error = %v with %d transfers left, want success = %t and none left", err, len(left), x.ok)
+				}
+			})
+		})
 	}
 }

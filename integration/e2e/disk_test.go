@@ -103,10 +103,23 @@ func TestFullDisk(t *testing.T) {
 		}
 		assertKeepsFollowing(s, s.owner)
 	})
+	// The record of running resources has reserved its space in advance.
+	tc.runScenario("run-directory", func(s *scenario) {
+		n := s.otherMembers()[0]
+		s.fillDisk(n, "/run")
+		defer s.freeDisk(n, "/run")
+		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", n)
+		s.awaitStatus(n+" runs the group", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == n })
+		if record := s.readNodeFile(n, "/run/picket/run.json"); !strings.Contains(record, cluster.VIP) {
+			s.Errorf("%s has the address without a record of it: %s", n, record)
+		}
+		s.assertNoFencing()
+	})
 	// A node must not start a resource that it cannot record, because the next daemon in the same boot would
 	// not know about it.
 	tc.runScenario("record", func(s *scenario) {
 		n := s.otherMembers()[0]
+		s.runOn(n, "rm", "/run/picket/run.json.spare")
 		s.fillDisk(n, "/run")
 		defer s.freeDisk(n, "/run")
 		from := check.Now()

@@ -55,20 +55,21 @@ func TestDrill(t *testing.T) {
 			s.Errorf("exit %d: %s", code, output)
 		}
 	})
-	// The order matters. The last case leaves a power command that may still take effect for a minute, and
-	// until then the node cannot be drilled again.
+	// A device that lies leaves a power command that may still take effect for a minute, and until then its node
+	// cannot be drilled again. Each lie is therefore the last case for its node.
 	for _, x := range []struct {
 		name   string
+		member int
 		faults bmcsim.Faults
 		code   int
 		want   string
 	}{
-		{"says-off-and-does-nothing", bmcsim.Faults{LieOff: true}, 1, "controls either no machine or a different one"},
-		{"another-machines", bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started"},
-		{"says-ok-and-does-nothing", bmcsim.Faults{LieOK: true}, 1, "did not cut the power of "},
+		{"says-off-and-does-nothing", 0, bmcsim.Faults{LieOff: true}, 1, "controls either no machine or a different one"},
+		{"another-machines", 1, bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started"},
+		{"says-ok-and-does-nothing", 1, bmcsim.Faults{LieOK: true}, 1, "did not cut the power of "},
 	} {
 		tc.runScenario(x.name, func(s *scenario) {
-			n := s.otherMembers()[1]
+			n := s.otherMembers()[x.member]
 			s.must(s.Lab.SetBMCFaults(s.ctx, n, x.faults))
 			if output, code := s.runFenceDrill(s.owner, n); code != x.code || !strings.Contains(output, x.want) {
 				s.Errorf("exit %d, want %d and %q: %s", code, x.code, x.want, output)

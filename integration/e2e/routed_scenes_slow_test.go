@@ -49,7 +49,9 @@ func TestRoutedScenes(t *testing.T) {
 	}
 	preferred := func(n string) bool { return n == "node1" }
 	tc.runScenario("enable failback", func(s *scenario) {
-		s.applyConfig(file + "    failback: true\nconnectivity: {ping: [192.168.60.250], interface: eth0}\n")
+		// A lost carrier also ends the BGP sessions. If the address's health check noticed that first, its restart would
+		// fail, and a group returns to a node on which it failed to start only after a cleanup.
+		s.applyConfig(file + "        on_fail: ignore\n    failback: true\nconnectivity: {ping: [192.168.60.250], interface: eth0}\n")
 		awaitServedBy(s, preferred)
 	})
 	failOverAndBack := func(name string, fault func(*scenario) error) {

@@ -5,6 +5,7 @@ package e2e
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/integration/bmcsim"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
@@ -55,28 +56,29 @@ func TestDrill(t *testing.T) {
 			s.Errorf("exit %d: %s", code, output)
 		}
 	})
-	// A device that lies leaves a power command that may still take effect for a minute, and until then its node
-	// cannot be drilled again. Each lie is therefore the last case for its node.
-	for _, x := range []struct {
-		name   string
-		member int
-		faults bmcsim.Faults
-		code   int
-		want   string
-	}{
-		{"says-off-and-does-nothing", 0, bmcsim.Faults{LieOff: true}, 1, "controls either no machine or a different one"},
-		{"another-machines", 1, bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started"},
-		{"says-ok-and-does-nothing", 1, bmcsim.Faults{LieOK: true}, 1, "did not cut the power of "},
-	} {
-		tc.runScenario(x.name, func(s *scenario) {
-			n := s.otherMembers()[x.member]
-			s.must(s.Lab.SetBMCFaults(s.ctx, n, x.faults))
-			if output, code := s.runFenceDrill(s.owner, n); code != x.code || !strings.Contains(output, x.want) {
-				s.Errorf("exit %d, want %d and %q: %s", code, x.code, x.want, output)
-			}
-			if x.code == 4 {
-				s.assertNoPowerCommands(n)
-			}
-		})
+	drillFaulty := func(s *scenario, n string, faults bmcsim.Faults, wantCode int, want string) {
+		s.Helper()
+		s.must(s.Lab.SetBMCFaults(s.ctx, n, faults))
+		if output, code := s.runFenceDrill(s.owner, n); code != wantCode || !strings.Contains(output, want) {
+			s.Errorf("exit %d, want %d and %q: %s", code, wantCode, want, output)
+		}
 	}
+	tc.runScenario("another-machines", func(s *scenario) {
+		n := s.otherMembers()[1]
+		drillFaulty(s, n, bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started")
+		s.assertNoPowerCommands(n)
+	})
+	tc.runScenario("says-off-and-does-nothing", func(s *scenario) {
+		drillFaulty(s, s.otherMembers()[0], bmcsim.Faults{LieOff: true}, 1, "controls either no machine or a different one")
+	})
+	// The previous command may still take effect, so quorum depends on both other nodes.
+	tc.runScenario("pending-command", func(s *scenario) {
+		n := s.otherMembers()[1]
+		drillFaulty(s, n, bmcsim.Faults{}, 4, "repeat the drill after two minutes")
+		s.assertNoPowerCommands(n)
+	})
+	tc.runScenario("says-ok-and-does-nothing", func(s *scenario) {
+		s.sleep(2 * time.Minute) // This follows the advice.
+		drillFaulty(s, s.otherMembers()[1], bmcsim.Faults{LieOK: true}, 1, "did not cut the power of ")
+	})
 }

@@ -95,14 +95,40 @@ func (d *WatchdogDrills) PrepareDrill(ctx context.Context, name ids.Node) error 
 	if err := checkNodeIdle(v.State, name); err != nil {
 		return err
 	}
+	if err := d.checkQuorumWithout(v, name); err != nil {
+		return err
+	}
+	if name == d.Self() {
+		return d.HandOver(ctx) // A drill should not force an election.
+	}
+	return nil
+}
+
+// checkQuorumWithout returns an error if quorum depends on the named node. Like the planner, it does not count on a voter
+// that a pending command may still power off. The planner would otherwise withhold the drill's own command, and the drill
+// would blame the device.
+func (d *WatchdogDrills) checkQuorumWithout(v core.View, name ids.Node) error {
+	if !d.isReachableVoter(v, name) {
+		return nil
+	}
 	q := d.Quorum(v)
-	if left := q.Reachable - 1; d.isReachableVoter(v, name) && 2*left <= q.Voters {
+	left := q.Reachable - 1
+	if 2*left <= q.Voters {
 		return control.Refused(string(reason.NoQuorum),
 			fmt.Sprintf("without %s, only %d of %d voters would be reachable and the cluster would lose quorum", name, left, q.Voters),
 			"restore the other voters first; to find them, run: picket status")
 	}
-	if name == d.Self() {
-		return d.HandOver(ctx) // A drill should not force an election.
+	var atRisk []string
+	for _, s := range v.Servers {
+		if s.Name != name && d.isReachableVoter(v, s.Name) && v.State.HasPendingPowerOff(s.Name) {
+			atRisk = append(atRisk, string(s.Name))
+		}
+	}
+	if 2*(left-len(atRisk)) <= q.Voters {
+		return control.Refused(string(reason.RefusedOpen),
+			fmt.Sprintf("without %s, the cluster could lose quorum, because a pending power command may still take effect on %s",
+				name, strings.Join(atRisk, " and ")),
+			"repeat the drill after two minutes")
 	}
 	return nil
 }

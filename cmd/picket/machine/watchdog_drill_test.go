@@ -14,11 +14,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/statustest"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/fencing"
 )
 
 // newDrillTest returns a guardTest whose watchdog has the shortest possible timeout.
@@ -243,4 +247,32 @@ func FuzzDrillStamps(f *testing.F) {
 			}
 		}
 	})
+}
+
+// TestDrillKeepsQuorum checks that a drill of n2 counts neither on unreachable voters nor on those that may be powered off.
+func TestDrillKeepsQuorum(t *testing.T) {
+	for _, x := range []struct {
+		voters, reachable int
+		pending           ids.Node
+		want              string
+	}{
+		{3, 3, "", ""},
+		{3, 2, "", "would lose quorum"},
+		{3, 3, "n3", "may still take effect on n3"},
+		{3, 3, "n1", "may still take effect on n1"},
+		{5, 5, "n3", ""},
+		{5, 4, "n3", "may still take effect on n3"},
+		{5, 4, "n5", ""},
+	} {
+		v := core.View{State: state.State{Fences: []state.Fence{{Target: ids.Incarnation{Node: x.pending}, Attempts: []state.Attempt{{Op: fencing.OpOff}}}}}}
+		for i := range x.voters {
+			v.Servers = append(v.Servers, core.Server{Name: ids.Node(fmt.Sprint("n", i+1)), Voter: true})
+		}
+		d := WatchdogDrills{Cluster: &clustertest.Cluster{Name: "n1"},
+			Quorum: func(core.View) control.Quorum { return control.Quorum{Voters: x.voters, Reachable: x.reachable} },
+			Stores: func(_ core.View, n ids.Node) bool { return n <= v.Servers[x.reachable-1].Name }}
+		if err := d.checkQuorumWithout(v, "n2"); (err == nil) != (x.want == "") || err != nil && !strings.Contains(err.Error(), x.want) {
+			t.Errorf("%+v: got %v", x, err)
+		}
+	}
 }

@@ -348,15 +348,25 @@ func (s *scenario) callRoute(node, route, query, body string) response {
 func (s *scenario) callAllRoutes(routes []string) map[string]response {
 	// Right after a fence or a reload, the status has fields that it otherwise omits.
 	s.awaitStatus("any one node may be lost", func(st cluster.Status) bool { return st.Survives.AnyOne })
+	// The forecast can predict an outage again for a moment, and answers are comparable only in the same state.
+	call := func(node, route, query, body string) (r response) {
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
+			if r = s.callRoute(node, route, query, body); r.shape[".down[]"]+r.shape[".survives.nodes[].down[]"] != "" {
+				return route + " predicts no outage", nil
+			}
+			return "", nil
+		}))
+		return r
+	}
 	out := map[string]response{}
 	for _, r := range routes {
 		nodes := []string{s.awaitHealthy().Leader}
 		if strings.HasSuffix(r, "metrics") {
 			nodes = s.Nodes
 		}
-		out[r+" (bare)"] = mergeResponses(nodes, func(n string) response { return s.callRoute(n, r, "", "{}") })
+		out[r+" (bare)"] = mergeResponses(nodes, func(n string) response { return call(n, r, "", "{}") })
 		out[r] = mergeResponses(nodes, func(n string) response {
-			return s.callRoute(n, r, "?subject=app&lose=node1&kind=heap&since=0", `{"kind":"group-cleanup","group":"idle"}`)
+			return call(n, r, "?subject=app&lose=node1&kind=heap&since=0", `{"kind":"group-cleanup","group":"idle"}`)
 		})
 	}
 	return out

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"testing"
+	"time"
 )
 
 // TestOldScripts runs every command line and API route of a release against a cluster of that release, and
@@ -14,6 +15,7 @@ func TestOldScripts(t *testing.T) {
 		old := r.program
 		commands := parseCommands(t, old)
 		tc := newReleaseCluster(t, old)
+		tc.scenarioTimeout = time.Duration(len(commands)) * 10 * time.Second // Each command has many command lines.
 		var routes []string
 		var cliResponses, apiResponses map[string]response
 		tc.runScenario("the release", func(s *scenario) {

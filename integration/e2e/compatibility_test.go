@@ -107,7 +107,7 @@ var placeholderValues = map[string]string{
 	"CODE": "NO_QUORUM", "SEQ": "1", "WHEN": "1h", "ID": "ip:192.168.60.210", "DEVICE": "ipmi-1", "PORT": "8099", "cpu|heap": "heap",
 	"DIR": "/etc/picket/ha.d", "duration": "1s", "--output": "out", "--replay": "/etc/picket/decision.json", "--every": "1s",
 	"import keepalived": "/etc/picket/keepalived.conf", "import pacemaker": "/etc/picket/cib.xml",
-	"--interface": "eth0", "--bits": "24", "--cluster": "demo",
+	"--interface": "eth0", "--bits": "24", "--cluster": "demo", "--timeout": "2m",
 }
 
 // optionalUsage matches the bracketed parts of a usage line and all alternatives after the first.
@@ -128,7 +128,7 @@ func (c cliCommand) commandLines(revision string) [][]string {
 		}
 		return keys[len(keys)-1]
 	}
-	usage := c.usage
+	usage := strings.Replace(c.usage, "drain [NODE]", "drain NODE", 1) // By default, the node that runs the groups would be drained.
 	for optionalUsage.MatchString(usage) {
 		usage = optionalUsage.ReplaceAllString(usage, "")
 	}
@@ -262,6 +262,9 @@ func (s *scenario) runAllCommands(program string, commands []cliCommand) map[str
 				s.decodeOutput(s.Nodes[0], &conf, "status", "--json")
 				argv = c.commandLines(strconv.FormatUint(conf.Revision, 10))[i]
 			}
+			if len(c.words) > 1 && c.words[0] == "wait" { // Nothing changes meanwhile, so a condition that is false stays false.
+				argv = slices.Concat(argv, []string{"--timeout", "3s"})
+			}
 			script, nodes := runToCompletionScript, s.Nodes[:1]
 			if slices.ContainsFunc(argv, func(arg string) bool { return slices.Contains(longRunningArgs, arg) }) {
 				script = interruptAfterOutputScript
@@ -293,8 +296,11 @@ func (s *scenario) undoCommand(words []string) {
 	s.Helper()
 	switch words[0] {
 	case "node":
+		if slices.Contains(words, "drain") {
+			s.runPicket(s.Nodes[0], "node", "undrain", placeholderValues["NODE"])
+		}
 		s.runPicket(s.Nodes[0], "node", "online", placeholderValues["NODE"])
-	case "group":
+	case "group", "switchover":
 		for _, order := range []string{"manage busy", "unban busy", "start busy", "move busy --to node1"} {
 			s.runPicket(s.Nodes[0], append([]string{"group"}, strings.Fields(order)...)...)
 		}

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -23,6 +24,8 @@ type testCluster struct {
 	*cluster.Cluster
 	t      *testing.T
 	broken bool // an earlier scenario left the cluster unusable
+	// scenarioTimeout ends a scenario that hangs. The default is five minutes.
+	scenarioTimeout time.Duration
 }
 
 // newCluster marks the test as parallel and creates a cluster that lasts until the test ends. Such tests can
@@ -96,7 +99,7 @@ func (tc *testCluster) runSlowScenario(name string, body func(*scenario)) {
 // runAndVerify waits for a healthy cluster and runs body. It then heals all faults, waits for the cluster to
 // recover, compares the event log with the commands that the BMCs received, and checks the observers' records.
 func (tc *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(tc.scenarioTimeout, 5*time.Minute))
 	defer cancel()
 	s := &scenario{Cluster: tc.Cluster, T: t, ctx: ctx}
 	var err error

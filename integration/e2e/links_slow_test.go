@@ -65,13 +65,11 @@ func TestOneProtocolBlocked(t *testing.T) {
 	}
 }
 
-// TestUnreliableLinks checks links that flap, or that lose, duplicate or reorder frames.
-func TestUnreliableLinks(t *testing.T) {
-	tc := newCluster(t)
-	tc.testFlappingLink()
-	tc.testLossAndDuplicates()
-	tc.testJitterOnAllLinks()
-}
+// TestFlappingLink, TestLossyLinks and TestJitteryLinks check links that flap, or that lose, duplicate or reorder frames.
+// They are separate tests because each takes minutes, and an interrupted run repeats whole tests.
+func TestFlappingLink(t *testing.T) { newCluster(t).testFlappingLink() }
+func TestLossyLinks(t *testing.T)   { newCluster(t).testLossAndDuplicates() }
+func TestJitteryLinks(t *testing.T) { newCluster(t).testJitterOnAllLinks() }
 
 // testFlappingLink checks that a flapping link causes no election, fencing or move, and is reported as flapping
 // instead of with an event for each change.

@@ -84,7 +84,7 @@ packages: go ## build a deb and an rpm in out/packages (OUT=DIR changes the dire
 
 ## Test
 .PHONY: test
-test: go ## static checks, unit tests and the most valuable integration tests (about 15 minutes on 2 cores)
+test: go ## static checks, unit tests and the most valuable integration tests (under 10 minutes on 2 cores, once compiled)
 	@$(WITH) test packaging/test.sh checks unit integration cluster
 
 .PHONY: test-all

@@ -65,8 +65,8 @@ for tier; do
 		done
 		;;
 	unit) go_test "" "$(except "./consensus/sim ./..." "$covered")" ;;
-	integration) go_test integration "$integration" -p 3 -parallel 4 ;;
-	cluster) go_test integration "$cluster" -p 2 -parallel 4 -timeout 20m ;;
+	integration) go_test integration "$integration" -p 4 -parallel 4 ;;
+	cluster) go_test integration "$cluster" -p 2 -parallel 5 -timeout 20m ;;
 	race) CGO_ENABLED=1 go_test integration "$product" -race -timeout 1h ;;
 	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 3h ;;
 	vm) go_test vm ./integration/vmlab -timeout 2h ;;

@@ -54,7 +54,7 @@ func TestAddressExpiry(t *testing.T) {
 	// A daemon that is killed or paused no longer renews its addresses.
 	loseOwner(tc.runSlowScenario, "killed", false, func(s *scenario) { s.must(s.Lab.Kill(s.ctx, s.owner)) },
 		func(s *scenario) { s.must(s.Lab.StartDaemon(s.ctx, s.owner)) })
-	loseOwner(tc.runScenario, "stopped", false, func(s *scenario) { s.must(s.Lab.PauseDaemon(s.ctx, s.owner)) }, (*scenario).resumeOwner)
+	loseOwner(tc.runSlowScenario, "stopped", false, func(s *scenario) { s.must(s.Lab.PauseDaemon(s.ctx, s.owner)) }, (*scenario).resumeOwner)
 	loseOwner(tc.runScenario, "cut-off", false, func(s *scenario) { s.isolate(s.owner, netlab.Both) },
 		func(s *scenario) { s.must(s.Lab.Heal(s.ctx, "", "")) })
 	loseOwner(tc.runScenario, "without-power", true, func(s *scenario) { s.must(s.Lab.SetPower(s.ctx, s.owner, false)) },

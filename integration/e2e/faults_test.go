@@ -39,7 +39,7 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 	}
 	// The scenario leader-lost covers this in the regular tier.
 	loseIdleNode(tc.runSlowScenario, "kill", func(s *scenario, n string) { s.must(s.Lab.Kill(s.ctx, n)) })
-	loseIdleNode(tc.runScenario, "cord", func(s *scenario, n string) { s.must(s.Lab.UnplugPower(s.ctx, n)) })
+	loseIdleNode(tc.runSlowScenario, "cord", func(s *scenario, n string) { s.must(s.Lab.UnplugPower(s.ctx, n)) })
 	loseIdleNode(tc.runSlowScenario, "cut", func(s *scenario, n string) { s.isolate(n, netlab.Both) })
 	loseIdleNode(tc.runSlowScenario, "power", func(s *scenario, n string) { s.must(s.Lab.SetPower(s.ctx, n, false)) })
 	tc.runScenario("leader-lost", func(s *scenario) {
@@ -116,7 +116,7 @@ func TestLyingBMC(t *testing.T) {
 			s.Errorf("%s was given anew while its old boot still lives: %+v, %v (%s)", cluster.WebGroup, n, err, st.Summary())
 		}
 	})
-	tc.runScenario("another-machines-bmc", func(s *scenario) {
+	tc.runSlowScenario("another-machines-bmc", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{WrongGUID: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the group is held", func(st cluster.Status) bool {
@@ -226,7 +226,7 @@ func TestNodeRestarts(t *testing.T) {
 			s.Errorf("a daemon that slept for 3 s kept its epoch: %s", st.Summary())
 		}
 	})
-	tc.runScenario("sigterm-of-all", func(s *scenario) {
+	tc.runSlowScenario("sigterm-of-all", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.StopDaemon(s.ctx, n))
 		}

@@ -40,7 +40,7 @@ func TestPolicies(t *testing.T) {
 	if err := tc.Apply(t.Context(), file); err != nil {
 		t.Fatal(err)
 	}
-	tc.runScenario("with, after and apart", func(s *scenario) { s.testConstraints() })
+	tc.runSlowScenario("with, after and apart", func(s *scenario) { s.testConstraints() })
 	tc.runSlowScenario("ban", func(s *scenario) { s.testBan() })
 	tc.runScenario("maintenance", func(s *scenario) { s.testMaintenance() })
 	tc.runScenario("an operator fences the leader", func(s *scenario) {

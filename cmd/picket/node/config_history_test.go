@@ -19,6 +19,11 @@ func testConfigHistory(t *testing.T, tc *testCluster) {
 	first := tc.waitForSameState()
 	rev, text := first.Revision, first.Config.Source
 	tc.apply(tc.clusterFile("prod", "web") + "# without db\n")
+	// The nodes of this test share one interface, so an address that is still being released seems to be on all of them.
+	eventually(t, waitTimeout, "db is released", func() bool {
+		s := f.runningNode().replica.State()
+		return s.Config.Group("db") == nil && (s.Group("db") == nil || s.Group("db").Epoch == 0)
+	})
 	second := tc.waitForSameState()
 	back, err := f.operate(control.Operation{Kind: "config-rollback", Target: rev, Revision: second.Revision, DryRun: true})
 	if err != nil || back.Index != 0 || len(back.Changes) == 0 || !strings.Contains(back.Changes[0], "group db is new") || tc.waitForSameState().Revision != second.Revision {

@@ -140,6 +140,9 @@ type Peer struct {
 	Copy state.Copy
 }
 
+// Has reports whether the cluster has enabled the format of rule r.
+func (v View) Has(r state.Rule) bool { return v.Format >= r.Format() }
+
 // Node returns the named node of the group, or the zero Peer if the group has no such node.
 func (v View) Node(name ids.Node) Peer {
 	for _, p := range v.Nodes {

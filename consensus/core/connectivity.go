@@ -199,7 +199,7 @@ func (v *connectivityTracker) takeNextSendDelay() time.Duration {
 		if v.burstLeft--; v.burstLeft > 0 {
 			return connectivityBurstGap
 		}
-	} else if v.st.FormatEnabled(7) {
+	} else if v.st.Has(state.RuleRareConnectivityReports) {
 		return connectivityInterval
 	}
 	return connectivityShortInterval

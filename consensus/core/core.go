@@ -367,7 +367,7 @@ func (c *Core) Heartbeat(now time.Duration) heartbeat.Beat {
 		LastIndex: c.st.Index,
 		Leaving:   c.stage >= lifeLeaving,
 	}
-	if c.st.FormatEnabled(8) {
+	if c.st.Has(state.RuleHeartbeatDetails) {
 		b.DiskShort, b.DiskFull = c.disk.Short, c.disk.Full
 	}
 	c.peers.fillHeartbeat(now, &b)

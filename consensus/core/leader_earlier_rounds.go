@@ -35,7 +35,7 @@ type termTime struct {
 func (d *leader) recordConfigurationChange() { d.earlier.configuredAt = d.clock() }
 
 func (d *leader) sendEarlierRounds(e EarlierRounds) {
-	if d.leader != "" && d.st.FormatEnabled(9) {
+	if d.leader != "" && d.st.Has(state.RuleEarlierRounds) {
 		d.emit(Send{d.leader, Message{EarlierRounds: &e}})
 	}
 }

@@ -81,12 +81,7 @@ func (d *leader) recordAppliedEntry(e Applied) {
 		if len(cmd.Ticks) == 0 {
 			d.emit(SendHeartbeat{}) // The leader is waiting for this node's applied index. See probeReplication.
 		}
-		for _, t := range e.Result.Accepted {
-			d.leaseStamps.RecordTick(d.clock(), t.Inc, t.K, e.Index)
-			if d.isLeader() {
-				d.emit(Send{t.Inc.Node, Message{Renewed: &Renewed{Inc: t.Inc, K: t.K, Index: e.Index}}})
-			}
-		}
+		d.grantTickedLeases(e)
 	case state.FenceIntent:
 		d.times.intent[e.Index] = d.now
 		if d.st.GrantsLeasesByRounds() {

@@ -3,7 +3,6 @@ package core
 import (
 	"maps"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -82,24 +81,6 @@ func (d *leader) grantRound(r *leaseRound) {
 func (d *leader) canLease(inc ids.Incarnation) bool {
 	n := d.st.Node(inc.Node)
 	return n != nil && n.Up == inc && !n.Left && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)
-}
-
-// proposeLeaseTick proposes one LeaseTick with all pending renewals, which is how log formats before 7 grant
-// leases. Only one such entry is in flight at a time, and later renewals accumulate for the next one, so that
-// the log grows no faster than necessary.
-func (d *leader) proposeLeaseTick() {
-	if len(d.pendingRenewals) == 0 || d.queue.isInFlight("tick") {
-		return
-	}
-	var t state.LeaseTick
-	urgent := false
-	for _, r := range d.pendingRenewals {
-		t.Ticks = append(t.Ticks, state.Tick{Inc: r.Inc, K: r.Renewal.K})
-		urgent = urgent || d.hasUnstartedGrant(r.Inc)
-	}
-	sort.Slice(t.Ticks, func(i, j int) bool { return t.Ticks[i].Inc.Node < t.Ticks[j].Inc.Node })
-	d.pendingRenewals = map[ids.Node]Renew{}
-	d.queue.propose("tick", t, urgent)
 }
 
 // hasUnstartedGrant reports whether an incarnation has been granted a group that it has not started yet, which

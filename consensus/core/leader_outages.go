@@ -46,7 +46,7 @@ func (d *leader) updateOutages(cmd state.Command) {
 
 func (d *leader) updateOutage(g *state.Group, startFailed bool) {
 	fenced := g.Epoch != 0 && d.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
-	restarts := d.st.FormatEnabled(8) && g.RestartAt != 0
+	restarts := d.st.Has(state.RuleRestartEnd) && g.RestartAt != 0
 	if g.Phase == state.PhaseStarted && !fenced && !restarts || g.Stopped && g.Epoch == 0 {
 		delete(d.times.outage, g.Name)
 		return

@@ -256,7 +256,7 @@ func (o *owner) stepGroup(l *localGroup) {
 			o.timedOutStarts[l.name] = min(o.timedOutStarts[l.name]+1, maxStartExtensions)
 		}
 		f := state.StartFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()}
-		if o.st.FormatEnabled(7) {
+		if o.st.Has(state.RuleFailuresNameResource) {
 			f.Resource, f.At = l.runner.FailedResource(), l.heldAt
 		}
 		o.reports.enqueue("group/"+string(l.name), f)
@@ -269,7 +269,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		delete(o.timedOutStarts, l.name)
 		if _, hasProblem := l.runner.Problem(o.now); g.Phase == state.PhaseGranted {
 			o.reports.enqueue("started/"+string(l.name), state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch})
-		} else if !hasProblem && g.RestartAt != 0 && g.RestartAt == l.lastRestart && o.st.FormatEnabled(8) {
+		} else if !hasProblem && g.RestartAt != 0 && g.RestartAt == l.lastRestart && o.st.Has(state.RuleRestartEnd) {
 			o.reports.enqueue("started/"+string(l.name),
 				state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch, Restart: g.RestartAt})
 		}

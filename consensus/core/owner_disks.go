@@ -80,7 +80,7 @@ func (m *diskClaims) requestDiskIdentities(l *localGroup) {
 			list = append(list, r)
 		}
 	}
-	if len(list) == 0 || !m.st.FormatEnabled(7) {
+	if len(list) == 0 || !m.st.Has(state.RuleObjectClaims) {
 		return
 	}
 	if l.serial == 0 {
@@ -108,7 +108,7 @@ func (m *diskClaims) step() {
 		case l == nil:
 			m.emit(DiskAnswer{Token: a.Token, Final: true, Why: "the group is being stopped on this node"})
 			return true
-		case !m.st.FormatEnabled(7):
+		case !m.st.Has(state.RuleObjectClaims):
 			m.emit(DiskAnswer{Token: a.Token, OK: true})
 			return true
 		}

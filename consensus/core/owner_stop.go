@@ -105,7 +105,7 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 // downtime returns how long ago the stop of a group removed its first resource. It returns 0 if that has not happened,
 // or if the log format has no field for it.
 func (o *owner) downtime(name ids.Group) time.Duration {
-	if l := o.byName[name]; l != nil && l.firstStoppedAt != 0 && o.st.FormatEnabled(9) {
+	if l := o.byName[name]; l != nil && l.firstStoppedAt != 0 && o.st.Has(state.RuleStopDowntime) {
 		return (o.now - l.firstStoppedAt).Round(time.Millisecond)
 	}
 	return 0

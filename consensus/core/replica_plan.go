@@ -148,7 +148,7 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 	case g == nil || p.Config.Copies != state.Promoted:
 	case g.Epoch == 0:
 		w.After, w.Score = g.LastEpoch, c.Score
-		if s.FormatEnabled(9) {
+		if s.Has(state.RuleReplicaPosition) {
 			w.Position = c.Position
 		}
 	case c.Primary && g.Owner.Node != self:

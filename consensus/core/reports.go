@@ -82,7 +82,7 @@ func (r *reportQueue) step(delayed, settled func(state.Command) bool, refresh fu
 			continue
 		}
 		rep.sentAt, rep.wasSent = r.now, true
-		if state.ReplicaCommandAuthor(rep.cmd) != "" && !r.st.FormatEnabled(9) && !r.isLeader() {
+		if state.ReplicaCommandAuthor(rep.cmd) != "" && !r.st.Has(state.RuleReplicasReportAsOwners) && !r.isLeader() {
 			r.emit(ReportByCall{r.leader, b})
 			continue
 		}

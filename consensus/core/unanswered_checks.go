@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -27,7 +28,7 @@ func (o *owner) announceUnansweredChecks(activities []plan.GroupActivity) {
 		return
 	}
 	for i := range o.st.Nodes {
-		if n := &o.st.Nodes[i]; n.Name != o.opt.Self && n.SupportsFormat(9) {
+		if n := &o.st.Nodes[i]; n.Name != o.opt.Self && n.Supports(state.RuleUnansweredChecks) {
 			o.emit(Send{n.Name, Message{Unanswered: age}})
 		}
 	}

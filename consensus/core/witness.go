@@ -72,7 +72,7 @@ func (v *witnessVoter) step() {
 	}
 	v.stores.step()
 	v.stores.withdrawRetiredOffers(v.overruledNode() != "")
-	if v.held.Word != 0 && !v.st.FormatEnabled(9) && v.partnerHasReplacedVote(v.held.Word) {
+	if v.held.Word != 0 && !v.st.Has(state.RuleVoteRecord) && v.partnerHasReplacedVote(v.held.Word) {
 		v.resolvedOverrule = v.held.Word
 	}
 	if v.vote.Place == vote.PlaceGivenTo(v.opt.Self) && v.canUseAssignedVote() && !v.holds(v.vote) {

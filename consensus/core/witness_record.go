@@ -52,12 +52,12 @@ func (v *witnessVoter) isVoteContested() bool {
 
 // hasUnrecordedOverrule reports whether the log should record an overrule by this node, but does not yet.
 func (v *witnessVoter) hasUnrecordedOverrule() bool {
-	return v.st.FormatEnabled(9) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
+	return v.st.Has(state.RuleVoteRecord) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
 }
 
 // syncVoteRecord keeps the record of the witness vote in the log up to date, and withdraws the offers that it lists.
 func (d *leader) syncVoteRecord() {
-	if !d.st.FormatEnabled(9) {
+	if !d.st.Has(state.RuleVoteRecord) {
 		return
 	}
 	next, changed := d.witness.desiredVoteRecord()

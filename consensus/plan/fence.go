@@ -97,7 +97,7 @@ func expireAttemptOps(s *state.State, fe *state.Fence, ff FenceFact, x *nodeView
 			ops = append(ops, Op{fmt.Sprintf("end/%d/%d", fe.ID, a.N), state.FenceEnd{
 				Fence:  fe.ID,
 				N:      a.N,
-				Silent: s.FormatEnabled(8) && x != nil && x.fact.Silent,
+				Silent: s.Has(state.RulePowerCommandOrder) && x != nil && x.fact.Silent,
 				Report: fencing.Report{
 					Op:       a.Op,
 					Outcome:  fencing.OutcomeExpired,
@@ -129,7 +129,7 @@ func nextFenceOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fe
 		}
 	}
 	if ev, ok := powerOffEvidence(s, ff, x, fe); ok {
-		if s.FormatEnabled(8) {
+		if s.Has(state.RuleTimedByEntries) {
 			ev.Waited = ff.SinceProof
 		}
 		if ff.SinceProof >= fe.Drain && isTargetQuiet(s, x, fe) && !survivedPowerOff(s, x, fe, ev.Attempt) {
@@ -255,7 +255,7 @@ func staleReadingDevice(s state.State, ff FenceFact, fe *state.Fence) string {
 // again, or if another leader began one of the attempts, so that its time is unknown. It returns 0 and "" if
 // there are fewer than two readings or format 8 is not enabled.
 func readingSpan(s state.State, ff FenceFact, target ids.Node, readings []state.Attempt) (d time.Duration, first string) {
-	if len(readings) < 2 || !s.FormatEnabled(8) {
+	if len(readings) < 2 || !s.Has(state.RuleParallelPowerOff) {
 		return 0, ""
 	}
 	for _, a := range readings {

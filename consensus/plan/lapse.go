@@ -64,7 +64,7 @@ func unawareOwnerWait(s state.State, g *state.Group) time.Duration {
 // if everything that the owner may be running expires automatically, and the owner is lost, is being fenced or
 // cannot stop the group.
 func addressLapseReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
-	if _, ok := g.ExpiresAfter(); !ok || !s.FormatEnabled(7) || s.IsUnmanaged(g) {
+	if _, ok := g.ExpiresAfter(); !ok || !s.Has(state.RuleAddressExpiry) || s.IsUnmanaged(g) {
 		return reason.Reason{}
 	}
 	if g.IsFencedByReplication() {
@@ -87,7 +87,7 @@ func reliesOnlyOnExpiry(s state.State, f Facts, v nodeViews, inc ids.Incarnation
 	if needsFenceDespiteStandbys(s, f, v, inc) {
 		return false
 	}
-	return s.FormatEnabled(7) && (nc == nil || len(nc.Fence) == 0) && s.OwnsOnlyExpiringGroups(inc.Node, inc.Boot)
+	return s.Has(state.RuleAddressExpiry) && (nc == nil || len(nc.Fence) == 0) && s.OwnsOnlyExpiringGroups(inc.Node, inc.Boot)
 }
 
 // lapseWaitReason describes the progress of the wait for a group's addresses to expire.

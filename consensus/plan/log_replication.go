@@ -86,12 +86,12 @@ func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherE
 		}
 	}
 	for i, verdict := range p.verdicts {
-		if verdict.Reason.Code == reason.NodeQuarantined && s.FormatEnabled(8) {
+		if verdict.Reason.Code == reason.NodeQuarantined && s.Has(state.RuleLastResort) {
 			p.best, p.verdicts[i].Is = v.get(verdict.Node).node.Up, "chosen"
 			return
 		}
 	}
-	mayRetry := s.FormatEnabled(8) && f.restartLimitRetryDelay(p.group) == 0
+	mayRetry := s.Has(state.RuleLastResort) && f.restartLimitRetryDelay(p.group) == 0
 	for i, verdict := range p.verdicts {
 		if !mayRetry || verdict.Reason.Code != reason.FailedOften {
 			continue

@@ -32,7 +32,7 @@ func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarna
 		if g.Epoch == 0 || !g.Owner.SameBoot(inc) {
 			continue
 		}
-		if _, lapses := g.ExpiresAfter(); lapses && s.FormatEnabled(7) && !g.IsFencedByReplication() {
+		if _, lapses := g.ExpiresAfter(); lapses && s.Has(state.RuleAddressExpiry) && !g.IsFencedByReplication() {
 			continue // Address expiry ends the ownership without fencing.
 		}
 		if why := stopFailureReason(s, f, g); !why.IsZero() && fenceExemptionReason(s, f, v, g) == "" {
@@ -123,7 +123,7 @@ func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool
 		if excluded.IsZero() && len(s.Replicas) > 0 {
 			excluded = (&placement{group: g, conf: conf}).replicaExclusion(&s, n)
 		}
-		if excluded.IsZero() && !s.FormatEnabled(8) {
+		if excluded.IsZero() && !s.Has(state.RuleLastResort) {
 			excluded = s.QuarantineReason(x.node)
 		}
 		return excluded.IsZero() &&

@@ -41,7 +41,7 @@ func (w *World) addAddressExpiry(c *state.Config) {
 			c.Nodes[i].Fence = nil
 		}
 	}
-	if !w.ledger.head.FormatEnabled(7) && !w.opt.Detach {
+	if !w.ledger.head.Has(state.RuleAddressExpiry) && !w.opt.Detach {
 		return
 	}
 	for i := range c.Groups {
@@ -74,7 +74,7 @@ func (w *World) addAddressExpiry(c *state.Config) {
 // reapplyConfigAfterUpgrade applies the base configuration again after the log format was raised, because earlier
 // formats cannot store address lifetimes.
 func (w *World) reapplyConfigAfterUpgrade() {
-	if w.opt.Expiry && w.ledger.head.FormatEnabled(7) {
+	if w.opt.Expiry && w.ledger.head.Has(state.RuleAddressExpiry) {
 		w.after(w.randomDuration(0, 3*time.Second), func() { w.applyConfig(w.baseConfig()) })
 	}
 }

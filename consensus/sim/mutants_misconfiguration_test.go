@@ -15,7 +15,7 @@ var misconfigurationMutants = []mutant{
 	{"a new boot that does not prove a reboot is never powered off", []sourceEdit{
 		{"plan/reboot.go", "return x.self || watchdogPending || powerOffSkipReason(s, v, x, fe) != \"\"", "return x.self || watchdogPending || true"}}, 1, ""},
 	{"a boot that predates the power-off cancels the pending power-on", []sourceEdit{
-		{"state/devices.go", "return !s.FormatEnabled(7) || n.Up.Gen > f.lastPowerOffIndex()", "return true"}}, 1, ""},
+		{"state/devices.go", "return !s.Has(RulePowerOnEachDevice) || n.Up.Gen > f.lastPowerOffIndex()", "return true"}}, 1, ""},
 	{"heartbeats of a newer boot do not contradict an off reading", []sourceEdit{
 		{"plan/reboot.go", "return x.self || !x.fact.Silent || x.fact.Others", "return false"}}, 1, ""},
 }

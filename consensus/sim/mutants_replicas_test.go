@@ -16,7 +16,7 @@ var replicaMutants = []mutant{
 	{"replicas: a group is released before a lagging standby has left the in-sync set", []sourceEdit{
 		{"core/replica_requests.go", "return needed && cmd.Epoch == epoch", "return false && needed && cmd.Epoch == epoch"}}, 1000, caughtByReplicas},
 	{"replicas: an owner cannot return to the in-sync set", []sourceEdit{
-		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.formatEnabled(9)", "false"}}, 1000, caughtByReplicas},
+		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.has(RuleOwnerRejoinsInSyncSet)", "false"}}, 1000, caughtByReplicas},
 	{"replicas: a failover waits for every replica report without a timeout", []sourceEdit{
 		{"plan/placement.go", "f.outage(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, caughtByReplicas},
 	{"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive", []sourceEdit{

@@ -4,16 +4,16 @@ package sim
 // which node (see state/expiry.go).
 var timeWindowMutants = []mutant{
 	{"the restart window is measured with the wall clock", []sourceEdit{
-		{"state/failure.go", "\tif c.formatEnabled(8) {\n\t\tf.Recent", "	if false {\n		f.Recent"},
-		{"state/failure.go", "if stays || c.formatEnabled(8) {", "if stays {"},
-		{"state/format.go", "if s.FormatEnabled(8) && hasWallClockTimes ||", "if false ||"}}, 64, ""},
+		{"state/failure.go", "\tif c.has(RuleTimedByEntries) {\n\t\tf.Recent", "	if false {\n		f.Recent"},
+		{"state/failure.go", "if stays || c.has(RuleTimedByEntries) {", "if stays {"},
+		{"state/format.go", "if s.Has(RuleTimedByEntries) && hasWallClockTimes ||", "if false ||"}}, 64, ""},
 	{"the leader never expires the failures of a group", []sourceEdit{
 		{"plan/expiry.go", "if f.pendingExpiryAge(e.Entry) < e.For {", "if f.pendingExpiryAge(e.Entry) < e.For || e.Group != \"\" {"}}, 64, ""},
 	{"a site-wide power failure counts toward the quarantine of each node", []sourceEdit{
 		{"state/crash.go", "		alone = false\n", ""},
 		{"state/crash.go", "		o.Falls[last].Alone = false\n", ""}}, 64, ""},
 	{"a quarantined node is not used as the last resort", []sourceEdit{
-		{"plan/log_replication.go", "verdict.Reason.Code == reason.NodeQuarantined && s.FormatEnabled(8)", "false"}}, 64, ""},
+		{"plan/log_replication.go", "verdict.Reason.Code == reason.NodeQuarantined && s.Has(state.RuleLastResort)", "false"}}, 64, ""},
 	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{
 		{"core/leader_facts.go", "Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, caughtByCore},
 	{"an unconfirmed configuration waits again from the start after every restart", []sourceEdit{

@@ -33,7 +33,7 @@ var watchdogMutants = []mutant{
 	{"a boot that is marked for fencing is still granted a lease", []sourceEdit{
 		{"core/leader_leases.go", " && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)", ""}}, 0, caughtByCore},
 	{"a LeaseTick entry still grants a lease after the switch to rounds", []sourceEdit{
-		{"state/cmd_lease_tick.go", "\tif c.formatEnabled(7) {", "	if false {"}}, 0, caughtByState},
+		{"state/cmd_lease_tick.go", "\tif c.has(RuleLeaseRounds) {", "	if false {"}}, 0, caughtByState},
 	{"a follower measures the bound from its last renewal record instead of the intent", []sourceEdit{
 		{"lease/stamps.go", "	if leads {\n		m = ", "	if true {\n		m = "}}, 0, caughtByLease},
 	{"a leader measures the bound from its own renewal records for an earlier leader's intent", []sourceEdit{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -142,7 +143,7 @@ func (p *process) applyOp(a core.Run) string {
 			}
 		}
 		p.m.w.checkStart(p, a, cur)
-		m.running[r.Resource] = &runningResource{r.Group, r.Epoch, diskNumber(a.Resource), p.raft.st.FormatEnabled(7), a.Resource.Filesystem != nil && a.Resource.RenewalLifetime() > 0}
+		m.running[r.Resource] = &runningResource{r.Group, r.Epoch, diskNumber(a.Resource), p.raft.st.Has(state.RuleObjectClaims), a.Resource.Filesystem != nil && a.Resource.RenewalLifetime() > 0}
 		if cur == nil {
 			m.w.stats.Starts++
 			m.w.tracef("%s: %s runs (epoch %d)", m.name, r.Resource, r.Epoch)

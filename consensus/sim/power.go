@@ -427,6 +427,6 @@ func (w *World) mustSpareFromLatePowerOff(m *machine) bool {
 	s := &w.ledger.head
 	hasData := func(r state.ResourceConfig) bool { return r.IP == nil && !r.Twice }
 	return !s.IsMarkedForFencing(m.name, m.boot) && slices.ContainsFunc(s.OwnedGroups(m.name, m.boot), func(g ids.Group) bool {
-		return !s.FormatEnabled(9) || slices.ContainsFunc(s.Group(g).Held, hasData)
+		return !s.Has(state.RulePowerOffBarsOnlyData) || slices.ContainsFunc(s.Group(g).Held, hasData)
 	})
 }

@@ -141,7 +141,7 @@ func (p *process) diskKey(a core.Run) ids.Epoch {
 // hasPassedDiskClaim reports whether a start can have got past its disk claim, because it needs none or the log has
 // assigned the disk.
 func (p *process) hasPassedDiskClaim(a core.Run) bool {
-	if diskNumber(a.Resource) == 0 || !p.raft.st.FormatEnabled(7) {
+	if diskNumber(a.Resource) == 0 || !p.raft.st.Has(state.RuleObjectClaims) {
 		return true
 	}
 	g := p.raft.st.Group(a.Request.Group)
@@ -226,7 +226,7 @@ func (w *World) areAllMountsClaimed() bool {
 			}
 		}
 	}
-	return st.FormatEnabled(7)
+	return st.Has(state.RuleObjectClaims)
 }
 
 // applyRandomDiskReassignment applies a configuration that gives a disk a different group, mount point or device name in a

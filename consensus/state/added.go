@@ -28,7 +28,7 @@ func (g *Group) FindAdded(id ids.Resource) *AddedResource {
 // a failure applies only to the parameters that failed. A failure of an unknown resource is cleared by any
 // change to the group's resources.
 func (c applyContext) clearFailuresOfChanged(g *Group, old, now *GroupConfig) {
-	if !c.formatEnabled(7) || old == nil || now == nil || SameResources(old.Resources, now.Resources) {
+	if !c.has(RuleFailuresNameResource) || old == nil || now == nil || SameResources(old.Resources, now.Resources) {
 		return
 	}
 	changed := func(id ids.Resource) bool { return id == "" || !isResourceUnchanged(old.Resources, now.Resources, id) }
@@ -69,7 +69,7 @@ func (g *GroupConfig) Resource(id ids.Resource) *ResourceConfig { return findRes
 // recordAddedResources records in g.Added the resources in now that are new to the running group. A check
 // whose parameters have changed counts as new, so that a mistake in it cannot take a healthy service down.
 func (c applyContext) recordAddedResources(g *Group, now []ResourceConfig) {
-	if !c.formatEnabled(7) || g.Phase != PhaseStarted {
+	if !c.has(RuleAddedResources) || g.Phase != PhaseStarted {
 		return
 	}
 	for _, r := range now {
@@ -84,7 +84,7 @@ func (c applyContext) recordAddedResources(g *Group, now []ResourceConfig) {
 // resources that were appended to the list. A resource that precedes another may be needed by it, and is
 // started in the normal order.
 func (c applyContext) recordAddedDuringMove(g *Group, old, now *GroupConfig) {
-	if !c.formatEnabled(8) || g.Phase != PhaseRevoked && g.Phase != PhaseGranted || g.Stopped || old == nil || now == nil {
+	if !c.has(RuleAddedDuringMove) || g.Phase != PhaseRevoked && g.Phase != PhaseGranted || g.Stopped || old == nil || now == nil {
 		return
 	}
 	had := len(old.Resources)

@@ -17,7 +17,7 @@ type claimUse struct {
 // they may predate format 7.
 func checkStepClaims(old, new State, cmd Command) []Violation {
 	var v []Violation
-	if !old.FormatEnabled(7) {
+	if !old.Has(RuleObjectClaims) {
 		return nil
 	}
 	var changed []int

@@ -76,7 +76,7 @@ func (cmd Alert) apply(c applyContext) Result {
 // lists.
 func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 	list := slices.DeleteFunc(slices.Clone(c.s.Alerts.Topics), func(t AlertTopic) bool {
-		if c.formatEnabled(8) {
+		if c.has(RuleTimedByEntries) {
 			return t.Thread == 0 && slices.Contains(cmd.Forget, t.Key)
 		}
 		return t.Thread == 0 && c.at-t.Over > AlertTopicRetention.Milliseconds()
@@ -118,7 +118,7 @@ func (c applyContext) clipAlertItem(i AlertItem) AlertItem {
 	i.Kind, i.Code = clip(i.Kind), reason.Code(clip(string(i.Code)))
 	i.Text, i.Action, i.Subject, i.Node = clip(i.Text), clip(i.Action), clip(i.Subject), ids.Node(clip(string(i.Node)))
 	limit := maxAlertGroups
-	if !c.formatEnabled(8) {
+	if !c.has(RuleAlertDetails) {
 		limit = maxAlertGroupsBeforeFormat8
 	}
 	i.Groups = i.Groups[:min(len(i.Groups), limit)]

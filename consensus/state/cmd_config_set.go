@@ -29,13 +29,13 @@ type ConfigSet struct {
 }
 
 func (cmd ConfigSet) apply(c applyContext) Result {
-	if cmd.ConfirmWithin != 0 && !c.formatEnabled(9) { // This refusal must come first, because it keeps the entry out of the log.
-		return Result{Refused: c.s.FormatNotEnabledReason("an automatic rollback", 9)}
+	if cmd.ConfirmWithin != 0 && !c.has(RuleAutomaticRollback) { // This refusal must come first, because it keeps the entry out of the log.
+		return Result{Refused: c.s.MissingRuleReason("an automatic rollback", RuleAutomaticRollback)}
 	}
 	if cmd.Base != c.s.Revision {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Base))
 	}
-	if f, what := RequiredFormat(&cmd.Config); !c.formatEnabled(f) {
+	if f, what := RequiredFormat(&cmd.Config); !c.s.FormatEnabled(f) {
 		return Result{Refused: c.s.FormatNotEnabledReason(what, f)}
 	}
 	if err := CheckConfig(&cmd.Config); err != nil {
@@ -85,7 +85,7 @@ func (cmd ConfigSet) install(c applyContext) {
 // introduces the group, so that no grant can precede it.
 func (cmd ConfigSet) pinRunningGroup(c applyContext, g *Group) {
 	to, gc := cmd.Running[g.Name], cmd.Config.Group(g.Name)
-	if c.formatEnabled(8) && g.Epoch == 0 && gc != nil && slices.Contains(gc.Nodes, to) && cmd.Config.StartDisabledBy(g.Name) == "" {
+	if c.has(RuleAdoptRunningGroup) && g.Epoch == 0 && gc != nil && slices.Contains(gc.Nodes, to) && cmd.Config.StartDisabledBy(g.Name) == "" {
 		g.MoveTo, g.MoveTerm, g.Why = to, OverrideExpiry{}, reason.New(reason.RanAlready, "node", string(to))
 	}
 }

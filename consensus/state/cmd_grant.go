@@ -53,7 +53,7 @@ func (cmd Grant) apply(c applyContext) Result {
 		return deny("it is drained")
 	case n.Maintenance:
 		return deny("it is in maintenance mode")
-	case n.Quarantined != 0 && !(c.formatEnabled(8) && cmd.Why.Code == reason.LastResort):
+	case n.Quarantined != 0 && !(c.has(RuleLastResort) && cmd.Why.Code == reason.LastResort):
 		return deny("it is quarantined because it was fenced too often")
 	case g.Unmanaged:
 		return deny("the group is unmanaged")
@@ -65,7 +65,7 @@ func (cmd Grant) apply(c applyContext) Result {
 	if r, b := c.s.OutOfSyncResource(gc, cmd.To.Node); b != nil {
 		return deny("it may lack acknowledged writes of " + string(r))
 	}
-	if why := c.s.PrimaryElsewhereReason(gc, cmd.To.Node); !why.IsZero() && c.formatEnabled(9) {
+	if why := c.s.PrimaryElsewhereReason(gc, cmd.To.Node); !why.IsZero() && c.has(RuleUnexpectedPrimary) {
 		return Result{Refused: why}
 	}
 	if why := c.s.whyPolicyDenies(gc, cmd.To.Node); why != "" {
@@ -90,7 +90,7 @@ func (cmd Grant) apply(c applyContext) Result {
 	c.preserveUnexpectedPrimaries(gc)
 	c.initInSyncSets(gc)
 	g = c.mutableGroup(cmd.Group)
-	if c.formatEnabled(9) && addsPromotable(nil, gc.Resources) {
+	if c.has(RuleSwitchoverTriedOnce) && addsPromotable(nil, gc.Resources) {
 		c.backOffIfSwitchoverFailed(g, cmd.To.Node)
 	}
 	g.Owner = cmd.To

@@ -6,7 +6,7 @@ import (
 
 // GrantsLeasesByRounds reports whether the leader grants leases after a round of confirmations from the voters, as
 // opposed to through LeaseTick entries.
-func (s *State) GrantsLeasesByRounds() bool { return s.FormatEnabled(7) }
+func (s *State) GrantsLeasesByRounds() bool { return s.Has(RuleLeaseRounds) }
 
 // Tick is one lease renewal. K is its sequence number within the incarnation.
 type Tick struct {
@@ -25,7 +25,7 @@ type LeaseTick struct {
 // mechanisms must never be active together.
 func (cmd LeaseTick) apply(c applyContext) Result {
 	var r Result
-	if c.formatEnabled(7) {
+	if c.has(RuleLeaseRounds) {
 		return r
 	}
 	for _, t := range cmd.Ticks {

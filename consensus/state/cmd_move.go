@@ -80,7 +80,7 @@ func (cmd Move) apply(c applyContext) Result {
 	g := c.mutableGroup(cmd.Group)
 	g.MoveTo, g.MoveTerm = cmd.To, c.overrideExpiry(cmd.For)
 	// An owner that is stopping the group needs a new grant, so the move must be kept.
-	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.formatEnabled(8))
+	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.has(RuleMoveToStoppingOwner))
 	if cmd.To == "" || (stays && !gc.Failback && cmd.For == 0) {
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 	}

@@ -94,31 +94,14 @@ func (s *State) ExceedsFenceLimit(n ids.Node) (count int, window time.Duration, 
 
 // countedFences returns the IDs of the fences that count toward the node's quarantine, newest first.
 func (s *State) countedFences(node *Node) []uint64 {
-	var out []uint64
-	if s.FormatEnabled(8) {
-		for _, f := range slices.Backward(node.Falls) {
-			if fence := s.Fence(f.Entry); f.Alone && (fence == nil || !fence.IsOpen()) {
-				out = append(out, f.Entry)
-			}
-		}
-		return out
+	if !s.Has(RuleTimedByEntries) {
+		return s.countedFencesByWallClock(node)
 	}
-	// Before format 8, the time between two fences is the difference between the wall-clock times of their
-	// intents.
-	newest, window := int64(0), s.Config.quarantineLimit().Window
-	for i := len(s.Fences) - 1; i >= 0; i-- {
-		f := &s.Fences[i]
-		if f.Target.Node != node.Name || f.IsOpen() || f.Operator != "" || f.ID <= node.Cleared {
-			continue
+	var out []uint64
+	for _, f := range slices.Backward(node.Falls) {
+		if fence := s.Fence(f.Entry); f.Alone && (fence == nil || !fence.IsOpen()) {
+			out = append(out, f.Entry)
 		}
-		if len(out) == 0 {
-			newest = f.At
-		}
-		// If the wall clock was turned back between two fences, d is negative and the fence still counts.
-		if d := time.Duration(newest-f.At) * time.Millisecond; d > window {
-			break
-		}
-		out = append(out, f.ID)
 	}
 	return out
 }

@@ -15,24 +15,23 @@ type Raise struct {
 
 func (cmd Raise) apply(c applyContext) Result {
 	switch {
-	case c.formatEnabled(cmd.To):
+	case c.s.FormatEnabled(cmd.To):
 		return refuse(reason.RefusedOpen, "what", "the current Raft log format", "why", "the cluster already supports format "+strconv.Itoa(cmd.To))
 	case cmd.To > c.s.AvailableFormatUpgrade():
 		return Result{Refused: c.s.FormatNotEnabledReason("Raft log format "+strconv.Itoa(cmd.To), cmd.To)}
 	}
-	if cmd.To >= 7 && !c.formatEnabled(7) {
-		c.s.Format = 7 // Evaluate past fences under format 7, because they were recorded with wall-clock times.
-		c.refreshFenceDevices()
-		for i := range c.s.Fences {
-			c.recordPowerCuts(c.s.Fences[i].ID)
-		}
+	if cmd.enables(c.s, RulePowerCutRecords) {
+		c.migrateFences()
 	}
-	if cmd.To >= 8 && !c.formatEnabled(8) {
+	if cmd.enables(c.s, RuleTimedByEntries) {
 		c.migrateWallClockWindows()
 	}
 	c.s.Format = cmd.To
 	return Result{}
 }
+
+// enables reports whether the command enables a rule that s does not have yet.
+func (cmd Raise) enables(s *State, r Rule) bool { return cmd.To >= r.Format() && !s.Has(r) }
 
 func (Raise) describe() string { return "upgrade of the Raft log format" }
 

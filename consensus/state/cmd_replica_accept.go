@@ -34,8 +34,8 @@ func (cmd ReplicaAccept) apply(c applyContext) Result {
 		}
 	}
 	resource, behind := c.s.OutOfSyncResource(gc, cmd.Node)
-	if cmd.Restored != "" && !c.formatEnabled(9) {
-		return Result{Refused: c.s.FormatNotEnabledReason("the recovery of restored data", 9)}
+	if cmd.Restored != "" && !c.has(RuleAcceptRestoredData) {
+		return Result{Refused: c.s.MissingRuleReason("the recovery of restored data", RuleAcceptRestoredData)}
 	}
 	if report := c.s.LatestReplicaReport(cmd.Restored, cmd.Node); gc.Resource(cmd.Restored) != nil && report != nil && report.Is == CopyLost {
 		resource = cmd.Restored

@@ -15,8 +15,8 @@ type ReplicaReport struct {
 
 func (cmd ReplicaReport) apply(c applyContext) Result {
 	report := cmd.Copy.Clipped()
-	if report.Detached != 0 && !c.formatEnabled(9) {
-		return Result{Refused: c.s.FormatNotEnabledReason("proof: replication", 9)}
+	if report.Detached != 0 && !c.has(RuleFencingByReplication) {
+		return Result{Refused: c.s.MissingRuleReason("proof: replication", RuleFencingByReplication)}
 	}
 	if n := c.s.Node(report.Node); n == nil || n.Up.Boot != report.Boot {
 		return refuse(reason.RefusedStale, "node", clip(string(report.Node)))
@@ -24,8 +24,8 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 	if !slices.Contains([]CopyState{CopyReady, CopyBusy, CopyFailed, CopyLost, CopyStopped}, report.Is) {
 		return refuse(reason.RefusedUnknown, "what", "replica state", "name", clip(string(report.Is)))
 	}
-	if report.Position.Known() && !c.formatEnabled(9) {
-		return Result{Refused: c.s.FormatNotEnabledReason("the position of a replica", 9)}
+	if report.Position.Known() && !c.has(RuleReplicaPosition) {
+		return Result{Refused: c.s.MissingRuleReason("the position of a replica", RuleReplicaPosition)}
 	}
 	r := c.mutableReplica(cmd.Resource)
 	if r == nil {

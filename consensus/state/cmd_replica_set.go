@@ -41,7 +41,7 @@ func (cmd ReplicaSet) apply(c applyContext) Result {
 	if g.LapseAt != 0 {
 		return refuse(reason.RefusedNotOwner, "node", string(cmd.Inc.Node), "group", string(g.Name), "epoch", itoa(uint64(cmd.Epoch)))
 	}
-	addsSelf := cmd.Complete && cmd.Node == cmd.Inc.Node && c.formatEnabled(9)
+	addsSelf := cmd.Complete && cmd.Node == cmd.Inc.Node && c.has(RuleOwnerRejoinsInSyncSet)
 	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node && !addsSelf {
 		return refuse(reason.RefusedUnknown, "what", "other node", "name", clip(string(cmd.Node)))
 	}

@@ -37,15 +37,11 @@ func (cmd TokenEnd) event(*State, uint64) Event {
 // TokenID returns the short identifier that is displayed for the token with the given hash.
 func TokenID(hash string) string { return hash[:min(len(hash), 8)] }
 
-// revocationNote returns the text of the note that RevokeTokenCommand creates. Existing logs contain this text,
-// so it cannot be reworded.
-func revocationNote(hash string) string { return "join token " + TokenID(hash) + " was ended" }
-
 // RevokeTokenCommand returns the command that revokes a join token. Before format 8, that is a note, which
 // Apply does not enforce. A leader of this version enforces it through TokenRevokedBy, but a leader of an older
 // version still accepts the token.
 func (s *State) RevokeTokenCommand(hash, by string) Command {
-	if !s.FormatEnabled(8) {
+	if !s.Has(RuleTokenRevocation) {
 		return NoteCmd{Operator: by, Text: revocationNote(hash)}
 	}
 	return TokenEnd{Hash: hash, By: by}

@@ -14,7 +14,7 @@ import (
 // such as "ipmi-1" are reassigned, an address may lead to a different machine, and an operator's assertion that
 // a device belongs to the node does not cover earlier readings.
 func (c applyContext) refreshFenceDevices() {
-	if !c.formatEnabled(7) {
+	if !c.has(RuleDevicesFollowConfig) {
 		return
 	}
 	for i := range c.s.Fences {
@@ -71,7 +71,7 @@ func (s *State) HasBootedSincePowerOff(f *Fence) bool {
 	if n == nil || n.Up.Boot == f.Target.Boot {
 		return false
 	}
-	return !s.FormatEnabled(7) || n.Up.Gen > f.lastPowerOffIndex()
+	return !s.Has(RulePowerOnEachDevice) || n.Up.Gen > f.lastPowerOffIndex()
 }
 
 // lastPowerOffIndex returns the log index at which the latest successful power-off attempt ended, or 0 if there
@@ -103,7 +103,7 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 			continue
 		}
 		_, isRaise := cmd.(Raise)
-		mayChange := (ReplacesConfig(cmd) || isRaise) && o.IsOpen() && new.FormatEnabled(7)
+		mayChange := (ReplacesConfig(cmd) || isRaise) && o.IsOpen() && new.Has(RuleDevicesFollowConfig)
 		if !mayChange && !slices.EqualFunc(o.Devices, n.Devices, sameDevice) {
 			v = append(v, Violation{"rule 11", "the fence devices of a fence of " + string(n.Target.Node) + " changed"})
 		}

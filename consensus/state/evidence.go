@@ -66,7 +66,7 @@ func WhyInadmissible(s *State, f *Fence, ev Evidence) string {
 	switch ev.Kind {
 	case PowerOff:
 		why := whyPowerOffUnproven(f, ev.Attempt)
-		if why == "" && s.FormatEnabled(7) && whyPowerOffUnproven(f.withoutUnsentAttempts(), ev.Attempt) != "" {
+		if why == "" && s.Has(RuleStrictOffReadings) && whyPowerOffUnproven(f.withoutUnsentAttempts(), ev.Attempt) != "" {
 			return "the device reported off, but no power-off command had been sent"
 		}
 		if why == "" && !s.wereOffTogether(f, ev) {
@@ -114,9 +114,9 @@ const defaultReadingGap = time.Minute
 func (s *State) wereOffTogether(f *Fence, ev Evidence) bool {
 	parts := f.OffProofsForLevel(ev.Attempt)
 	switch {
-	case !s.FormatEnabled(7) || len(parts) < 2:
+	case !s.Has(RuleStrictOffReadings) || len(parts) < 2:
 		return true
-	case s.FormatEnabled(8):
+	case s.Has(RuleParallelPowerOff):
 		return ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts) &&
 			!slices.ContainsFunc(parts, func(a Attempt) bool { return s.MayBePoweredOnSince(f.Target.Node, a) })
 	}
@@ -164,29 +164,6 @@ func (f *Fence) OffProofsForLevel(attempt int) []Attempt {
 		}
 	}
 	return out
-}
-
-// DeviceWithStaleOffReading returns the device in the level of the given attempt whose off reading is too much older than the
-// others, or "" if there is none. It uses the wall-clock times of the entries, and always returns "" outside
-// format 7.
-func (s *State) DeviceWithStaleOffReading(f *Fence, attempt int) string {
-	if oldest, ok := withinGapByWallClock(f.OffProofsForLevel(attempt)); !ok && s.FormatEnabled(7) && !s.FormatEnabled(8) {
-		return oldest
-	}
-	return ""
-}
-
-// withinGapByWallClock reports whether the attempts ended within defaultReadingGap of each other by the
-// wall-clock times of their entries. It also returns the device of the oldest attempt.
-func withinGapByWallClock(parts []Attempt) (oldest string, ok bool) {
-	first, last := int64(0), int64(0)
-	for _, a := range parts {
-		if oldest == "" || a.DoneAt < first {
-			first, oldest = a.DoneAt, a.Device
-		}
-		last = max(last, a.DoneAt)
-	}
-	return oldest, last-first <= defaultReadingGap.Milliseconds()
 }
 
 // whyPowerOffUnproven explains why the level of the given attempt is not confirmed off, or returns "" if it is.

@@ -75,31 +75,3 @@ func (c applyContext) expireFailure(entry uint64) bool {
 	}
 	return false
 }
-
-// migrateWallClockWindows converts the failures and quarantines that were based on wall-clock times when format 8 is
-// enabled. The log indexes of individual failures are unknown, so all failures in a record expire with the
-// latest one.
-func (c applyContext) migrateWallClockWindows() {
-	for i := range c.s.Groups {
-		if len(c.s.Groups[i].Failures) == 0 {
-			continue
-		}
-		g := c.mutableGroup(c.s.Groups[i].Name)
-		g.Failures = slices.Clone(g.Failures)
-		for j := range g.Failures {
-			f := &g.Failures[j]
-			f.Recent, f.Times = slices.Repeat([]uint64{f.Index}, max(1, len(f.Times))), nil
-		}
-	}
-	for i := range c.s.Nodes {
-		n := &c.s.Nodes[i]
-		if n.Quarantined == 0 {
-			continue
-		}
-		var crashes []Crash
-		for _, id := range slices.Backward(c.s.countedFences(n)) {
-			crashes = append(crashes, Crash{Entry: id, Alone: true})
-		}
-		c.mutableNode(n.Name).Falls = crashes
-	}
-}

@@ -3,7 +3,6 @@ package state
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 )
@@ -38,31 +37,23 @@ func (c applyContext) recordFailure(name ids.Group, node ids.Node, id ids.Resour
 		slices.SortFunc(g.Failures, func(a, b Failure) int { return strings.Compare(string(a.Node), string(b.Node)) })
 		i = slices.IndexFunc(g.Failures, func(f Failure) bool { return f.Node == node })
 	}
-	limit := c.s.Config.Group(name).RestartLimit()
 	f := &g.Failures[i]
 	f.Count, f.Why, f.Index = f.Count+1, clip(why), c.index
-	if c.formatEnabled(7) {
+	if c.has(RuleFailuresNameResource) {
 		f.Resource = ids.Resource(clip(string(id)))
 	}
-	if c.formatEnabled(8) {
+	if c.has(RuleTimedByEntries) {
 		f.Recent = keepLast(append(slices.Clone(f.Recent), c.index), MaxRestarts+1)
-		return f
+	} else {
+		f.Times = c.recordFailureTime(f.Times, c.s.Config.Group(name).RestartLimit().Window)
 	}
-	f.Times = append(slices.DeleteFunc(slices.Clone(f.Times), func(t int64) bool { return c.isOlderThan(t, limit.Window) }), c.at)
-	f.Times = f.Times[max(0, len(f.Times)-MaxRestarts-1):]
 	return f
-}
-
-// isOlderThan reports whether t precedes the current entry by more than window, according to the leaders' wall
-// clocks. It is used only before format 8.
-func (c applyContext) isOlderThan(t int64, window time.Duration) bool {
-	return c.at-t > window.Milliseconds()
 }
 
 // clearExclusion removes the failure record that excludes the owner of g, because the group has now started on
 // that node.
 func (c applyContext) clearExclusion(g *Group) {
-	if c.formatEnabled(7) {
+	if c.has(RuleFailuresEndWhenRunning) {
 		g.Failures = nilIfEmpty(
 			slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == g.Owner.Node && f.ExcludesNode() }))
 	}
@@ -82,8 +73,8 @@ func (c applyContext) pruneFailures() {
 		}
 		expired := func(f Failure) bool {
 			g, gc := &c.s.Groups[i], c.s.Config.Group(c.s.Groups[i].Name)
-			stays := f.Start && !(c.formatEnabled(7) && g.Phase == PhaseStarted && gc != nil && !gc.MovesBack())
-			if stays || c.formatEnabled(8) {
+			stays := f.Start && !(c.has(RuleFailuresEndWhenRunning) && g.Phase == PhaseStarted && gc != nil && !gc.MovesBack())
+			if stays || c.has(RuleTimedByEntries) {
 				return !stays && len(f.Recent) == 0
 			}
 			return len(f.Times) > 0 && c.isOlderThan(f.Times[len(f.Times)-1], gc.RestartLimit().Window)

@@ -17,59 +17,7 @@ import (
 // therefore stay inactive, and appear in no entry, until every node has declared support for the format and an
 // operator enables it with [Raise]. Until then, every node can be downgraded. A log begins in format 1, and the
 // founding node of a new cluster raises the format first. Formats 2 to 6 were never released.
-//
-// Format 7 made these changes:
-//
-//   - Leases are granted after a round of confirmations from the voters, without a log entry, and the watchdog
-//     bound is measured from the fence intent.
-//   - Reservations cover the objects that resources use, not only their IDs.
-//   - Fence devices follow the configuration while a fence is open, can be tested by a drill, and are each
-//     switched on again.
-//   - Groups whose addresses expire can fail over without fencing.
-//   - Resources and fence devices can have types for which the log has no fields.
-//   - Alerts were added.
-//   - A failure applies only to the parameters that failed.
-//
-// Format 8 made these changes:
-//
-//   - Wall clocks decide nothing. The leader ends time-limited records with an entry, timed on its own clock.
-//   - Groups record their evictions, and a new group can be adopted where it already runs.
-//   - Health checks may take longer than half of the group's stop timeout.
-//   - Several power supplies are confirmed off in parallel.
-//   - An alert lists all its groups and has a link, and webhooks have payload formats.
-//   - An entry can carry the ID of an operator command, which is then applied only once.
-//   - The CA can be replaced, and a join token can be revoked.
-//   - The cluster configuration can keep a group stopped.
-//   - Device directories are no longer reserved.
-//   - Resources can have a replica on each node, and the log records the in-sync set.
-//   - A two-node cluster can keep its witness vote in a store.
-//   - The wait for a delayed power command survives a change of leader.
-//
-// Format 9 made these changes:
-//
-//   - Replicas report to the leader in the same way as owners do, and report their position.
-//   - A power-off is pending again if its machine comes back on without a power-on command.
-//   - An owner can return to the in-sync set.
-//   - A synchronous primary can be fenced by a standby that detaches from it.
-//   - The log remembers when a node that joins again left that set.
-//   - A group is not granted while there is an unexpected primary.
-//   - A switchover of a replicated resource is attempted only once.
-//   - An owner reports when a stop removed its first resource.
-//   - The data loss of a damaged replica has its own number.
-//   - An operator can accept restored data on the last in-sync node.
-//   - Replaced and overruled witness votes are recorded.
-//   - One node at a time can hold the drain lock.
-//   - Several nodes can be given new addresses in one entry.
-//   - Machines can join with a bootstrap secret, which can be revoked.
-//   - A configuration can be rolled back automatically unless it is confirmed in time.
-//   - The names of removed nodes are recorded.
-//   - A virtual IP can be announced with BGP, or not at all.
-//   - A node can declare an address deadline, which shortens the wait for address expiry.
-//   - A group can drain its connections before a planned stop.
-//   - A group can follow a replica of another group, and nodes report whether their replicas qualify.
-//   - A resource can be a built-in health check.
-//   - A replicated resource can have settings that change without a restart.
-//   - A group can have a client check, and the moves that it causes are recorded.
+// The constants of type [Rule] describe what each format has changed.
 const Format = 9
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the
@@ -119,7 +67,8 @@ func SplitVersion(version string) (product string, format int) {
 	return version, 1
 }
 
-// FormatEnabled reports whether the cluster has enabled the given format or a later one.
+// FormatEnabled reports whether the cluster has enabled the given format or a later one. To test for a
+// particular behavior, use [State.Has].
 func (s *State) FormatEnabled(format int) bool { return format <= max(s.Format, 1) }
 
 // AvailableFormatUpgrade returns the newest format that every node supports, or 0 if that format is already enabled.
@@ -134,8 +83,6 @@ func (s *State) AvailableFormatUpgrade() int {
 	}
 	return to
 }
-
-func (c applyContext) formatEnabled(format int) bool { return c.s.FormatEnabled(format) }
 
 // DescribeOlderNodes returns a comma-separated list of the nodes that do not support the given format, with
 // their versions. It returns "" if all nodes support it.
@@ -185,29 +132,29 @@ func (n *Node) ProductVersion() string {
 // requires it. An older version would exit on an entry that contains the configuration.
 func RequiredFormat(c *Config) (format int, what string) {
 	format = 1
-	needs := func(f int, w string) {
-		if f > format {
-			format, what = f, w
+	needs := func(r Rule, feature string) {
+		if r.Format() > format {
+			format, what = r.Format(), feature
 		}
 	}
 	if c.Timing.AddressDeadline != 0 {
-		needs(9, "address_deadline")
+		needs(RuleAddressDeadline, "address_deadline")
 	}
 	if len(c.Alerts) > 0 {
-		needs(7, "alerts")
+		needs(RuleAlerts, "alerts")
 	}
 	for _, t := range c.Alerts {
 		if w := t.Webhook; w != nil && w.Format+w.RoutingKeyFile != "" {
-			needs(8, "the format of a webhook")
+			needs(RuleAlertDetails, "the format of a webhook")
 		}
 		if t.Link != "" {
-			needs(8, "the link of an alert")
+			needs(RuleAlertDetails, "the link of an alert")
 		}
 	}
 	for i := range c.Nodes {
 		for _, d := range c.Nodes[i].Fence {
 			if d.Other != nil {
-				needs(7, d.Other.Kind)
+				needs(RuleOtherKinds, d.Other.Kind)
 			}
 		}
 	}
@@ -215,47 +162,47 @@ func RequiredFormat(c *Config) (format int, what string) {
 		for j := range c.Groups[i].Resources {
 			r := &c.Groups[i].Resources[j]
 			if r.Other != nil {
-				needs(7, r.Other.Kind)
+				needs(RuleOtherKinds, r.Other.Kind)
 			}
 			if r.Other != nil && (r.Other.Format != 0 || r.Settings() != "") {
-				needs(max(9, r.Other.Format), "a newer key of "+string(r.ID))
+				needs(max(RuleReplicaSettings, Rule(r.Other.Format)), "a newer key of "+string(r.ID))
 			}
 			if r.Twice || r.IP != nil && r.IP.Lifetime != 0 {
-				needs(7, "proof: expiry")
+				needs(RuleAddressExpiry, "proof: expiry")
 			}
 			if r.IP != nil && r.IP.Announce+r.IP.BGPSocket != "" {
-				needs(9, "'announce'")
+				needs(RuleAnnounceModes, "'announce'")
 			}
 			if r.Filesystem != nil && r.Filesystem.Reserve {
-				needs(7, "reserve")
+				needs(RuleReservedDisks, "reserve")
 			}
 			if r.IsCheck() {
-				needs(9, "'checks'")
+				needs(RuleBuiltInChecks, "'checks'")
 			}
 			if r.ProofLife != 0 {
-				needs(9, "proof: replication")
+				needs(RuleFencingByReplication, "proof: replication")
 			}
 			if r.Copies != "" {
-				needs(8, "a replicated or cloned resource")
+				needs(RuleReplicas, "a replicated or cloned resource")
 			}
 		}
 		if hasLongMonitorTimeout(&c.Groups[i]) {
-			needs(8, "a health check that may take longer than half of the stop_timeout")
+			needs(RuleLongHealthChecks, "a health check that may take longer than half of the stop_timeout")
 		}
 		if c.Groups[i].ClientCheck != nil {
-			needs(9, "client_check")
+			needs(RuleClientCheck, "client_check")
 		}
 		if c.Groups[i].ReplicaOf != nil {
-			needs(9, "replica_of")
+			needs(RuleReadGroups, "replica_of")
 		}
 		if c.Groups[i].Stopped {
-			needs(8, "'start: false'")
+			needs(RuleStoppedByConfig, "'start: false'")
 		}
 		if c.Groups[i].ConnectionDrain != 0 {
-			needs(9, "connection_drain")
+			needs(RuleConnectionDrain, "connection_drain")
 		}
 		if c.Groups[i].OnStopFail != "" {
-			needs(7, "on_stop_fail")
+			needs(RuleStopFailurePolicy, "on_stop_fail")
 		}
 	}
 	return format, what
@@ -276,40 +223,27 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 			hasWallClockTimes, entries = hasWallClockTimes || f.Times != nil, entries || f.Recent != nil
 		}
 	}
-	if s.FormatEnabled(8) && hasWallClockTimes || !s.FormatEnabled(8) && entries {
+	if s.Has(RuleTimedByEntries) && hasWallClockTimes || !s.Has(RuleTimedByEntries) && entries {
 		violate("format", "the time windows belong to a different format than the cluster uses")
 	}
 	for i := range s.Replicas {
-		x := &s.Replicas[i]
-		if !s.FormatEnabled(9) && (slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
-			slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() || c.Detached != 0 })) {
+		if x := &s.Replicas[i]; s.hasNewerReplicaFields(x) {
 			violate("format", "the replicas of %s have fields that require format 9", x.Resource)
 		}
 	}
 	for i := range s.Fences {
-		if f := &s.Fences[i]; !s.FormatEnabled(9) && slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.PowerReturned }) {
+		if f := &s.Fences[i]; !s.Has(RulePowerReturn) && slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.PowerReturned }) {
 			violate("format", "fence %d has fields that require format 9", f.ID)
 		}
 	}
-	if s.FormatEnabled(7) {
-		return
+	if !s.Has(RulePowerCutRecords) {
+		checkFirstFormat(s, violate)
 	}
-	for i := range s.Nodes {
-		if s.Nodes[i].Cuts != nil {
-			violate("format", "node %s has fields that require format 7", s.Nodes[i].Name)
-		}
-	}
-	for i := range s.Fences {
-		f := &s.Fences[i]
-		if f.Drill != "" || f.Corrected != 0 || slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.Former }) {
-			violate("format", "fence %d has fields that require format 7", f.ID)
-		}
-	}
-	for i := range s.Groups {
-		g := &s.Groups[i]
-		if g.Fenced != nil || g.Added != nil || g.HaltedBy != "" ||
-			slices.ContainsFunc(g.Failures, func(f Failure) bool { return f.Resource != "" }) {
-			violate("format", "group %s has fields that require format 7", g.Name)
-		}
-	}
+}
+
+// hasNewerReplicaFields reports whether x has a field of a rule that is not enabled.
+func (s *State) hasNewerReplicaFields(x *Replica) bool {
+	return !s.Has(RuleRejoinedReplicas) && slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
+		!s.Has(RuleReplicaPosition) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() }) ||
+		!s.Has(RuleFencingByReplication) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Detached != 0 })
 }

@@ -146,7 +146,7 @@ func checkLapses(s State, violate func(rule, f string, a ...any)) {
 		}
 		checkLapseDeadline(&s, g, violate)
 		life, ok := g.ExpiresAfter()
-		if !ok || !s.FormatEnabled(7) || g.LapseFor != g.lapseWait(life) || g.LapseAt > s.Index ||
+		if !ok || !s.Has(RuleAddressExpiry) || g.LapseFor != g.lapseWait(life) || g.LapseAt > s.Index ||
 			g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 			violate(
 				"rule 2",

@@ -32,7 +32,7 @@ func (s *State) ProvesPowerCut(f *Fence, a Attempt) bool {
 			last, end = max(last, o.DoneAt), max(end, o.End)
 		}
 	}
-	if s.FormatEnabled(8) {
+	if s.Has(RuleTimedByEntries) {
 		return end > f.Confirmed || f.Evidence.Kind == PowerOff && f.Evidence.Waited <= f.Drain+maxSilenceDelay
 	}
 	return f.DoneAt-last <= (f.Drain + maxSilenceDelay).Milliseconds()
@@ -52,7 +52,7 @@ func (n *Node) LastPowerCut(device string) *PowerCut {
 // recordPowerCuts updates Node.Cuts from the attempts of a confirmed fence.
 func (c applyContext) recordPowerCuts(fence uint64) {
 	f := c.s.Fence(fence)
-	if !c.formatEnabled(7) || f.IsOpen() {
+	if !c.has(RulePowerCutRecords) || f.IsOpen() {
 		return
 	}
 	n, nc := c.s.Node(f.Target.Node), c.s.Config.Node(f.Target.Node)

@@ -96,9 +96,9 @@ func (r Reserved) add(s *State, g *Group) {
 // resource's ID.
 func (s *State) effectiveClaims(r *ResourceConfig, buf []Claim) []Claim {
 	switch {
-	case !s.FormatEnabled(7):
+	case !s.Has(RuleObjectClaims):
 		return []Claim{{What: string(r.ID)}}
-	case !s.FormatEnabled(8):
+	case !s.Has(RuleSharedDeviceDirectories):
 		return r.unfilteredClaims(buf)
 	}
 	return r.claimsIn(buf)

@@ -24,7 +24,7 @@ type StopFence struct {
 // markFencedByOwnFailure sets g.Fenced if g's own failed stop, or its "on_fail: fence" policy, was the reason for the
 // confirmed fence f.
 func (c applyContext) markFencedByOwnFailure(f *Fence, g *Group) {
-	if !c.formatEnabled(7) || (f.Reason.Code != reason.StopFailed && f.Reason.Code != reason.FailedFence) ||
+	if !c.has(RuleStopFailurePolicy) || (f.Reason.Code != reason.StopFailed && f.Reason.Code != reason.FailedFence) ||
 		f.Reason.Get("group") != string(g.Name) {
 		return
 	}

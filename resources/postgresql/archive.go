@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -44,7 +45,7 @@ func (d *Database) updateArchiveLedger(ctx context.Context, disk *diskState, cha
 	d.archiveMu.Lock()
 	defer d.archiveMu.Unlock()
 	v := d.cluster.View()
-	if v.Owner != v.Self || v.Epoch != disk.rec.Epoch || v.Format < walRequestsFormat || ctx.Err() != nil {
+	if v.Owner != v.Self || v.Epoch != disk.rec.Epoch || !v.Has(state.RuleWALRequests) || ctx.Err() != nil {
 		return errors.New("this node is not the primary")
 	}
 	l := disk.readArchiveLedger(v)

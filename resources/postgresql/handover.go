@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -17,14 +18,11 @@ import (
 // requestReceived asks a standby for the position up to which it has WAL on disk.
 const requestReceived = "received"
 
-// walRequestsFormat is the first log format in which all nodes answer requestReceived and requestWALDigest.
-const walRequestsFormat = 9
-
 // isHealthyAsyncPrimary reports whether the server that is about to be demoted is a healthy asynchronous primary. After
 // a failed health check, the demotion is the beginning of a failover, which needs the standbys to stay in the
 // in-sync set.
 func (d *Database) isHealthyAsyncPrimary(v resources.View) bool {
-	return d.MaxLoss > 0 && !d.monitorFailed && v.Format >= walRequestsFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
+	return d.MaxLoss > 0 && !d.monitorFailed && v.Has(state.RuleWALRequests) && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
 		(d.rec.HandingOver || d.rec.Promoted && d.isRunningPrimary())
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -54,7 +55,7 @@ type historyCheck struct {
 // pollWALDivergence reports whether this standby's WAL differs from the primary's. done is false until that is known; the
 // comparison runs in the background, because the owner may be dead.
 func (d *Database) pollWALDivergence(v resources.View, replayed int64) (differs, done bool) {
-	if v.Format < walRequestsFormat {
+	if !v.Has(state.RuleWALRequests) {
 		return false, true
 	}
 	c := d.history

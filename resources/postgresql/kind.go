@@ -103,7 +103,7 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 func encodeConfig(o options, declared declaredSettings) *state.Other {
 	other := state.NewOther(kindName, o)
 	if o != (options{Version: o.Version, Name: o.Name, MaxLoss: o.MaxLoss}) {
-		other.Format = 9
+		other.Format = state.RuleReplicaSettings.Format()
 	}
 	if encoded := state.NewOther(kindName, declared).Options; string(encoded) != "{}" {
 		other.Settings = encoded

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -98,7 +99,7 @@ func askOtherNodes[T any](ctx context.Context, c resources.Cluster, v resources.
 	responses := make([]T, len(peers))
 	var wg sync.WaitGroup
 	for i, p := range peers {
-		if !p.Up || v.Format < walRequestsFormat {
+		if !p.Up || !v.Has(state.RuleWALRequests) {
 			continue
 		}
 		wg.Go(func() {

@@ -20,8 +20,6 @@ import (
 const RequestAcknowledgeSlot = "acknowledge-slot"
 
 const (
-	// slotLedgerFormat is the first log format in which every primary maintains the slotLedger.
-	slotLedgerFormat = 9
 	// maxLedgerSlots leaves room for the attributes of other resources.
 	maxLedgerSlots = state.MaxAttributes / 4
 	// The prefixes of the keys of a slotLedger, which are followed by the name of a slot.
@@ -153,7 +151,7 @@ func (d *Database) updateLedger(epoch ids.Epoch) {
 		return
 	}
 	v, p := d.cluster.View(), d.instanceConfig // The view must include the previous write.
-	if v.Epoch != epoch || v.Format < slotLedgerFormat {
+	if v.Epoch != epoch || !v.Has(state.RuleSlotLedger) {
 		return
 	}
 	changes := p.readLedger(v).changes(ledgerEntry{System: d.rec.System, Node: v.Self, Epoch: epoch}, d.slots.local, d.rec.AbandonedSlots)

@@ -170,7 +170,7 @@ func (d *Database) tendSlots(ctx context.Context, v resources.View, st serverSta
 
 func (d *Database) primarySlotFindings(v resources.View) findings {
 	found, obstacle := d.readLedger(v).findings(), d.slotSyncObstacle()
-	if v.Format < slotLedgerFormat {
+	if !v.Has(state.RuleSlotLedger) {
 		obstacle = "the upgrade of picket has not been finalized"
 	}
 	found[reason.DatabaseSlotInvalid] = d.slots.local.names(func(s userSlot) bool { return s.invalid })

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -175,7 +176,7 @@ func (d *Database) trackAbandonedSlots(v resources.View, ledger slotLedger, obse
 	if observed {
 		stale := d.slots.local.names(func(s userSlot) bool {
 			if _, listed := ledger[slotKey+s.name]; s.synced {
-				return !listed && s.isLasting() && v.Format >= slotLedgerFormat
+				return !listed && s.isLasting() && v.Has(state.RuleSlotLedger)
 			}
 			return isIdle(s)
 		})

@@ -37,7 +37,7 @@ type Cluster interface {
 // omits id until the cluster has enabled the log format that has IDs, because an older node would exit on such
 // an entry.
 func NewEntry(s state.State, at int64, id string, cmd state.Command) state.Entry {
-	if !s.FormatEnabled(8) {
+	if !s.Has(state.RuleCommandIDs) {
 		id = ""
 	}
 	return state.Entry{At: at, Cmd: cmd, ID: id}

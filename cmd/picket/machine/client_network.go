@@ -134,11 +134,8 @@ func pingConfig(s state.State, role state.Role) ping.Config {
 	return out
 }
 
-// Before log format manyNICsFormat, the leader may run a version that discards a report of more than oldMaxNICs interfaces.
-const (
-	manyNICsFormat = 9
-	oldMaxNICs     = 64
-)
+// oldMaxNICs limits a report until the cluster has state.RuleManyInterfaces, because an older leader discards a longer one.
+const oldMaxNICs = 64
 
 // virtualIPNICs returns the sorted names of the interfaces that carry virtual IPs, limited to the number that
 // can be watched and reported.
@@ -152,7 +149,7 @@ func virtualIPNICs(s state.State) []string {
 		}
 	}
 	limit := oldMaxNICs
-	if s.FormatEnabled(manyNICsFormat) {
+	if s.Has(state.RuleManyInterfaces) {
 		limit = linkmon.MaxInterfaces
 	}
 	return slices.Sorted(maps.Keys(names))[:min(len(names), limit)]

@@ -7,11 +7,9 @@ import (
 
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 )
-
-// routingFormat is the log format from which heartbeats cross routers.
-const routingFormat = 9
 
 // addRoutedFindings adds the faults that only a peer behind a router can have to out, which holds the other faults. It
 // queries the kernel, so the caller must not hold ls.mu.
@@ -34,7 +32,7 @@ func (ls *Links) addRoutedFindings(links []heartbeat.LinkView, paths map[heartbe
 	// A routed path exists only once heartbeats have passed on it. If none ever has, only TCP shows that one should exist.
 	for p, x := range paths {
 		hasPath := slices.ContainsFunc(links, func(l heartbeat.LinkView) bool { return l.Peer == p.Peer })
-		if x.TCP == mesh.TCPOK && !hasPath && s.FormatEnabled(routingFormat) {
+		if x.TCP == mesh.TCPOK && !hasPath && s.Has(state.RuleRoutedHeartbeats) {
 			out[string(p.Peer)+":"+p.Interface] = reason.New(reason.LinkUDPBlocked,
 				"self", self, "node", string(p.Peer), "interface", p.Interface, "port", strconv.Itoa(ls.opts.Port))
 		}

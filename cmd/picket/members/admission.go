@@ -202,7 +202,7 @@ func peersExcept(s state.State, name string) []Peer {
 // send identical requests, so both are accepted while the log has format 7.
 func (adm *Admission) checkLogFormat(format int) error {
 	s := adm.Cluster.State()
-	if s.FormatEnabled(8) && format < s.Format {
+	if s.Has(state.RuleJoinDeclaresFormat) && format < s.Format {
 		return fmt.Errorf("the version of picket on this machine is too old to read the cluster's Raft log: install version %s on this machine", s.Node(adm.Cluster.Self()).ProductVersion())
 	}
 	return nil

@@ -20,9 +20,6 @@ import (
 
 // This file is the cluster's side of the check that a joining machine will be able to exchange heartbeats with the nodes.
 
-// routingFormat is the log format from which all nodes exchange heartbeats across routers.
-const routingFormat = 9
-
 // callEchoTest asks a node to test UDP between its links and those of a joining machine.
 const callEchoTest = "echo-test"
 
@@ -70,13 +67,13 @@ func countInSubnets(links []state.LinkAddr, subnets []netip.Prefix) (n int) {
 // support that. An existing witness node does not count unless it is the only node, because older versions admitted
 // witnesses behind routers.
 func checkRoutingEnabled(s state.State, req joinRequest) error {
-	if s.FormatEnabled(routingFormat) || len(req.Subnets) == 0 {
+	if s.Has(state.RuleRoutedHeartbeats) || len(req.Subnets) == 0 {
 		return nil
 	}
 	for _, n := range s.Nodes {
 		if n.Name != ids.Node(req.Name) && (n.Role == state.Member || len(s.Nodes) == 1) && countInSubnets(n.Links, req.Subnets) == 0 {
 			what := fmt.Sprintf("a node that shares no subnet with %s", n.Name)
-			return temporaryError{cluster.RefusalError(s.FormatNotEnabledReason(what, routingFormat))}
+			return temporaryError{cluster.RefusalError(s.MissingRuleReason(what, state.RuleRoutedHeartbeats))}
 		}
 	}
 	return nil
@@ -86,7 +83,7 @@ func checkRoutingEnabled(s state.State, req joinRequest) error {
 // respond are left out. Without a valid token it sends nothing, because the request chooses the destinations.
 func (adm *Admission) testPaths(ctx context.Context, req joinRequest) []testedNode {
 	s, hash := adm.Cluster.State(), pki.HashSecret(req.Secret)
-	if !s.FormatEnabled(routingFormat) || req.EchoNonce == (wire.EchoNonce{}) || len(req.Subnets) == 0 || !adm.isTokenUsable(s, hash) {
+	if !s.Has(state.RuleRoutedHeartbeats) || req.EchoNonce == (wire.EchoNonce{}) || len(req.Subnets) == 0 || !adm.isTokenUsable(s, hash) {
 		return nil
 	}
 	var names []ids.Node

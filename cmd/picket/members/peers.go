@@ -34,7 +34,7 @@ type Peer struct {
 
 // PeerOf returns the Peer for node n of state s.
 func PeerOf(s *state.State, n *state.Node) Peer {
-	return Peer{n.Name, n.Links, n.Key, n.Admitted, s.Index, s.FormatEnabled(routingFormat)}
+	return Peer{n.Name, n.Links, n.Key, n.Admitted, s.Index, s.Has(state.RuleRoutedHeartbeats)}
 }
 
 // IsRoutingEnabled reports whether heartbeats may cross routers in the cluster of the given peers.

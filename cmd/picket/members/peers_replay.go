@@ -91,7 +91,7 @@ func peersFromDiskLog(r PeersLog, s state.State) []Peer {
 	})
 	var out []Peer
 	for _, n := range s.Nodes {
-		out = append(out, Peer{Name: n.Name, Links: n.Links, Routing: s.FormatEnabled(routingFormat)})
+		out = append(out, Peer{Name: n.Name, Links: n.Links, Routing: s.Has(state.RuleRoutedHeartbeats)})
 	}
 	return out
 }

@@ -56,7 +56,7 @@ func (adm *Admission) revokeToken(ctx context.Context, s state.State, hash, name
 			"code", reason.TokenNotRevoked, "token", state.TokenID(hash), "err", err)
 		return fmt.Sprintf("the token may still be valid: revoke it with picket token revoke %s, and create a new one with picket token create", state.TokenID(hash))
 	}
-	if !s.FormatEnabled(8) {
+	if !s.Has(state.RuleTokenRevocation) {
 		return "the token was revoked, although a leader that runs an older version would still accept it: create a new one with picket token create"
 	}
 	return "the token was revoked: create a new one with picket token create"

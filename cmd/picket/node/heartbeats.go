@@ -22,7 +22,7 @@ func (n *Node) heartbeatContent() heartbeat.Beat {
 // term of 0 until every node runs a version later than 0.1.0, because a 0.1.0 leader treats a follower's
 // advertised term as a reply to Raft's own heartbeats and stops sending them.
 func (n *Node) advertisedTerm() (term uint64, leads bool) {
-	if s := n.replica.State(); !s.FormatEnabled(8) {
+	if s := n.replica.State(); !s.Has(state.RuleHeartbeatDetails) {
 		return 0, false
 	}
 	return n.raft.AdvertisedTerm()

@@ -96,7 +96,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		return r.withConfirmation(ctx, a), nil
 	}
 	set := state.ConfigSet{Base: base, Config: c.Config, Operator: op.Operator, Summary: a.Changes}
-	if s.FormatEnabled(8) {
+	if s.Has(state.RuleAdoptRunningGroup) {
 		set.Running = exam.Running
 	}
 	if err := r.addTimeLimit(&set, s, op, exam); err != nil {

@@ -61,8 +61,8 @@ func runBootstrapInstall(ctx context.Context, r *Operations, op control.Operatio
 		return control.Answer{}, err
 	}
 	s, ca := r.State(), r.CA()
-	if !s.FormatEnabled(9) {
-		return control.Answer{}, cluster.RefusalError(s.FormatNotEnabledReason("a bootstrap secret", 9))
+	if !s.Has(state.RuleBootstrapSecret) {
+		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("a bootstrap secret", state.RuleBootstrapSecret))
 	}
 	key, endorsement, ok := secret.VerifyRecord(op.Text, ca.Fingerprint())
 	isInEffect := func(s state.State) bool {

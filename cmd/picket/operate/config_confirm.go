@@ -43,8 +43,8 @@ func checkApplyUnconfirmed(op control.Operation) *control.Error {
 }
 
 func runApplyUnconfirmed(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-	if s := r.State(); !s.FormatEnabled(9) {
-		return control.Answer{}, cluster.RefusalError(s.FormatNotEnabledReason("--confirm", 9))
+	if s := r.State(); !s.Has(state.RuleAutomaticRollback) {
+		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("--confirm", state.RuleAutomaticRollback))
 	}
 	if op.Text == "" {
 		return runRollback(ctx, r, op)

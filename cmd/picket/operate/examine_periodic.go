@@ -86,7 +86,7 @@ func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (lis
 			return r.RunsEverywhere() || g != nil && g.Phase == state.PhaseStarted && g.Owner.Node == n
 		})}
 	}
-	if s.FormatEnabled(9) { // Until then, the configuration cannot say that something else directs the traffic.
+	if s.Has(state.RuleAnnounceModes) { // Until then, the configuration cannot say that something else directs the traffic.
 		addInterfaceChecks(requests, s.Config)
 	}
 	answers := r.queryNodes(ctx, s, requests)

@@ -150,7 +150,7 @@ func (r *Operations) moveToTarget(ctx context.Context, op control.Operation, s s
 	a, err := r.commitMove(ctx, op)
 	// Before log format 8, the state machine drops a move to the node that is stopping the group. It keeps the
 	// same move once the group has been released, so retry then.
-	if err != nil && !s.FormatEnabled(8) && g.Owner.Node == to && r.awaitRelease(ctx, g) {
+	if err != nil && !s.Has(state.RuleMoveToStoppingOwner) && g.Owner.Node == to && r.awaitRelease(ctx, g) {
 		return r.commitMove(ctx, op)
 	}
 	return a, err

@@ -79,7 +79,7 @@ func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (c
 	if i == 0 {
 		a.Text = unchangedText(op, r.verbs[op.Kind].already(op))
 	}
-	if !s.FormatEnabled(8) {
+	if !s.Has(state.RuleTokenRevocation) {
 		a.Warnings = []string{"the upgrade is not finalized; if a node with an older version becomes the leader, it accepts the token until " +
 			time.UnixMilli(t.Expires).UTC().Format(time.RFC3339)}
 	}

@@ -78,7 +78,7 @@ func withoutProvenance(s state.State) state.State {
 // node's fence count, or 0. From log format 8 on, the count does not depend on the fence history.
 func latestClearedFence(s *state.State, n *state.Node) (id uint64) {
 	for _, f := range s.Fences {
-		if !s.FormatEnabled(8) && f.Target.Node == n.Name && f.ID <= n.Cleared {
+		if !s.Has(state.RuleTimedByEntries) && f.Target.Node == n.Name && f.ID <= n.Cleared {
 			id = f.ID
 		}
 	}

@@ -93,8 +93,8 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 	if address == "" && inUse(r.State()) {
 		return unchanged, nil
 	}
-	if !v.State.FormatEnabled(8) {
-		return control.Answer{}, cluster.RefusalError(v.State.FormatNotEnabledReason("an external witness", 8))
+	if !v.State.Has(state.RuleWitnessStore) {
+		return control.Answer{}, cluster.RefusalError(v.State.MissingRuleReason("an external witness", state.RuleWitnessStore))
 	}
 	pair := core.VotingPair(v.Servers)
 	if address == "" && v.Vote.IsInRaftConfig() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {

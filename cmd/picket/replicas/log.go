@@ -171,7 +171,7 @@ func (r *Replicas) AskAsOperator(ctx context.Context, to ids.Node, id ids.Resour
 	switch s := r.opts.Cluster.State(); {
 	case s.Node(to) == nil:
 		return "", fmt.Errorf("%s is not a member of the cluster", to)
-	case !s.Node(to).SupportsFormat(9): // It would take the query for one from a replica.
+	case !s.Node(to).Supports(state.RuleOperatorQueries): // It would take the query for one from a replica.
 		return "", fmt.Errorf("%s runs an older version of picket", to)
 	case to == r.opts.Cluster.Self():
 		out, _, err := r.AnswerLocalQuery(ctx, id, args)

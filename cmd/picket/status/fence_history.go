@@ -18,7 +18,7 @@ func fillLastPowerCut(out *control.FenceStatus, s state.State, x state.Node) {
 		out.Cut, out.CutMS = TimeFromLogMillis(cut.At), cut.Took.Milliseconds()
 		return
 	}
-	out.Untested = s.FormatEnabled(7) // Older versions do not record power cuts.
+	out.Untested = s.Has(state.RulePowerCutRecords) // Older versions do not record power cuts.
 }
 
 // markIfAttemptFailed marks a device as failed if its latest attempt in the open fence f failed after its last

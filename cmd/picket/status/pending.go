@@ -39,7 +39,7 @@ func pendingReason(v core.View, g *state.Group) reason.Reason {
 	conf := v.State.Config.Group(g.Name)
 	isStarting := func(a state.AddedResource) bool { return a.Why == "" }
 	switch {
-	case g.RestartAt != 0 && v.State.FormatEnabled(8): // Earlier formats do not record the end of a restart.
+	case g.RestartAt != 0 && v.State.Has(state.RuleRestartEnd): // Earlier formats do not record the end of a restart.
 		return reason.New(reason.Restarting, "node", owner)
 	case conf == nil || !state.SameResources(g.Held, conf.Resources) || len(g.Dropped) > 0 || slices.ContainsFunc(g.Added, isStarting):
 		return reason.New(reason.ConfigChanged)

@@ -1,0 +1,54 @@
+package consensus_test
+
+import (
+	"go/ast"
+	"go/token"
+	"slices"
+	"testing"
+)
+
+// formatTests lists the functions whose last argument selects a log format.
+var formatTests = []string{"FormatEnabled", "SupportsFormat", "FormatNotEnabledReason", "Has", "has", "Supports", "MissingRuleReason"}
+
+// TestFormatRulesAreNamed checks that no code outside tests selects a behavior by the number of a log format.
+func TestFormatRulesAreNamed(t *testing.T) {
+	inspectProduct(t, func(f sourceFile, n ast.Node) {
+		var subject string
+		var value ast.Expr
+		switch n := n.(type) {
+		case *ast.CallExpr:
+			if name := selectedName(n.Fun); slices.Contains(formatTests, name) && len(n.Args) > 0 {
+				subject, value = name, n.Args[len(n.Args)-1]
+			}
+		case *ast.BinaryExpr:
+			if selectedName(n.X) == "Format" {
+				subject, value = "Format", n.Y
+			}
+		}
+		if number, ok := value.(*ast.BasicLit); ok && number.Kind == token.INT && number.Value != "0" {
+			t.Errorf("%s:%d: %s is used with the number %s; use a rule from consensus/state/rules.go",
+				f.path, f.fset.Position(n.Pos()).Line, subject, number.Value)
+		}
+	})
+}
+
+// inspectProduct calls visit for every syntax node of the product's source files, apart from tests.
+func inspectProduct(t *testing.T, visit func(sourceFile, ast.Node)) {
+	for _, f := range sourceFiles(t) {
+		if f.isTest || !isWithin(f.dir, []string{"cmd/picket", "consensus", "fencing", "heartbeat", "resources"}) {
+			continue
+		}
+		ast.Inspect(f.ast, func(n ast.Node) bool {
+			visit(f, n)
+			return true
+		})
+	}
+}
+
+// selectedName returns the name of the field or method that e selects, or "".
+func selectedName(e ast.Expr) string {
+	if s, ok := e.(*ast.SelectorExpr); ok {
+		return s.Sel.Name
+	}
+	return ""
+}

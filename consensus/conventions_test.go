@@ -4,7 +4,11 @@ import (
 	"go/ast"
 	"go/token"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // formatTests lists the functions whose last argument selects a log format.
@@ -28,6 +32,24 @@ func TestFormatRulesAreNamed(t *testing.T) {
 		if number, ok := value.(*ast.BasicLit); ok && number.Kind == token.INT && number.Value != "0" {
 			t.Errorf("%s:%d: %s is used with the number %s; use a rule from consensus/state/rules.go",
 				f.path, f.fset.Position(n.Pos()).Line, subject, number.Value)
+		}
+	})
+}
+
+// TestStatesAreTyped checks that no code outside tests compares the state of a node or a group with a string. It omits the
+// values that replicas and fence devices have too.
+func TestStatesAreTyped(t *testing.T) {
+	values := slices.DeleteFunc(slices.Concat(ids.Strings(state.NodeStates()), ids.Strings(state.GroupStates())), func(v string) bool {
+		return v == "lost" || v == "failed" || v == "stopped"
+	})
+	inspectProduct(t, func(f sourceFile, n ast.Node) {
+		comparison, ok := n.(*ast.BinaryExpr)
+		if !ok || selectedName(comparison.X) != "State" {
+			return
+		}
+		if text, ok := comparison.Y.(*ast.BasicLit); ok && slices.Contains(values, strings.Trim(text.Value, `"`)) {
+			t.Errorf("%s:%d: State is compared with %s; use the method Is and a constant from consensus/state/observed.go",
+				f.path, f.fset.Position(n.Pos()).Line, text.Value)
 		}
 	})
 }

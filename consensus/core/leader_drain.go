@@ -60,7 +60,7 @@ func (d *leader) stepDownIfDrained() bool {
 // delaysDrain reports whether g is a starting or stopping group for which the drain of this node has to wait. Any other
 // group may stay in that state indefinitely, for example because its replica cannot catch up without the drained node.
 func (d *leader) delaysDrain(g plan.GroupView) bool {
-	if g.State != "starting" && g.State != "stopping" {
+	if !g.Is(state.GroupStarting, state.GroupStopping) {
 		return false
 	}
 	gc := d.st.Config.Group(g.Name)

@@ -100,21 +100,21 @@ func (d *GroupActivity) checksOldDefinition(s *state.State, g *state.Group) bool
 
 // groupStatus returns the state and reason of a group that is started according to the Raft log, but whose
 // owner reports activity d.
-func (d *GroupActivity) groupStatus(g *state.Group) (string, reason.Reason) {
+func (d *GroupActivity) groupStatus(g *state.Group) (state.GroupState, reason.Reason) {
 	r, owner := d.reason(g), string(g.Owner.Node)
 	switch {
 	case d.Op == "stop" && r.IsZero(): // The Raft log will record the stop shortly.
-		return "stopping", reason.New(reason.Releasing, "node", owner, "why", "the node is shutting down or has no valid lease")
+		return state.GroupStopping, reason.New(reason.Releasing, "node", owner, "why", "the node is shutting down or has no valid lease")
 	case d.Op == "stop":
-		return "stopping", r
+		return state.GroupStopping, r
 	case r.Code == reason.MonitorUnsure || r.Code == reason.FailedIgnored:
-		return "running", r
+		return state.GroupRunning, r
 	case r.IsZero() && g.RestartAt != 0:
 		r = reason.New(reason.Restarting, "node", owner)
 	case r.IsZero():
 		r = reason.New(reason.Starting, "node", owner)
 	}
-	return "starting", r
+	return state.GroupStarting, r
 }
 
 // reason describes the activity of a group that is started or revoked according to the Raft log. It returns the

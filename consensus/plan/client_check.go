@@ -105,7 +105,7 @@ func tallyClientCheck(s *state.State, f Facts, v nodeViews, g *state.Group) (t c
 			continue // A witness is often on a network from which the service cannot be reached.
 		}
 		switch possible++; {
-		case v[i].state() != "online":
+		case v[i].state() != state.NodeOnline:
 		case x.Outcome == ProbeUnavailable:
 			t.unable = append(t.unable, x)
 		case x.Discounted:

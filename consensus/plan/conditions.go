@@ -26,7 +26,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, 
 		}
 	}
 	for _, g := range groups {
-		if (g.State == "held" || g.State == "failed" || slices.Contains(noteworthyGroupCodes, g.Reason.Code)) && !reported[g.Reason.String()] &&
+		if (g.Is(state.GroupHeld, state.GroupFailed) || slices.Contains(noteworthyGroupCodes, g.Reason.Code)) && !reported[g.Reason.String()] &&
 			g.Reason.Code != reason.StateDiverged {
 			add(string(g.Name), g.Reason)
 		}
@@ -46,9 +46,9 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, 
 	}
 	for _, x := range v {
 		name := string(x.node.Name)
-		if st := x.state(); st == "fencing" {
+		if st := x.state(); st == state.NodeFencing {
 			continue // Its open fence has already been reported.
-		} else if st != "online" && !x.reason(f).IsZero() {
+		} else if st != state.NodeOnline && !x.reason(f).IsZero() {
 			add(name, x.conditionReason(f))
 		} else if x.node.Standby && !x.node.Maintenance {
 			add(name, standbyReason(f, x.node))

@@ -471,7 +471,7 @@ func reachConditions(s state.State, f Facts, v nodeViews) []Condition {
 	var out []Condition
 	for i := range v {
 		x := &v[i]
-		if x.node.Role != state.Member || x.state() != "online" {
+		if x.node.Role != state.Member || x.state() != state.NodeOnline {
 			continue
 		}
 		name := string(x.node.Name)

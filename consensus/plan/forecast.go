@@ -280,7 +280,7 @@ func (w *world) recordOutcome() {
 	p := Decide(w.s, w.f)
 	w.out.Groups, w.out.Nodes, w.out.State = p.Groups, p.Nodes, w.s
 	for _, g := range p.Groups {
-		if g.State == "held" || g.State == "failed" {
+		if g.Is(state.GroupHeld, state.GroupFailed) {
 			text := fmt.Sprintf("group %s is %s: %s", g.Name, g.State, g.Reason.Text())
 			if g.Reason.Code == reason.WaitsForNewer {
 				text += fmt.Sprintf("; continuing with the data on %s would lose %s", g.Reason.Get("node"), g.Reason.Get("cost"))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // recordQuorumCounts counts the voters before and after the assumed failure, and records whether quorum remains.
@@ -120,7 +121,7 @@ func (w *world) recordQuorumLoss() {
 			w.out.Groups = append(w.out.Groups, groups[i])
 			continue
 		}
-		v := GroupView{Name: g.Name, State: "held", Reason: why}
+		v := GroupView{Name: g.Name, State: string(state.GroupHeld), Reason: why}
 		if w.isLost(g.Owner.Node) || !w.isOwnerLatestUnfencedBoot(&g) {
 			w.addStep(Step{
 				Kind:   StepHeld,
@@ -130,7 +131,7 @@ func (w *world) recordQuorumLoss() {
 				Text:   fmt.Sprintf("group %s is held: it stays assigned to %s, because fencing of %s cannot be confirmed", g.Name, g.Owner.Node, g.Owner.Node),
 			})
 		} else {
-			v.State = "stopped"
+			v.State = string(state.GroupStopped)
 			w.addStep(Step{
 				Kind:   StepStop,
 				Group:  g.Name,

@@ -81,13 +81,13 @@ func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherE
 	for i, verdict := range p.verdicts {
 		x := v.get(verdict.Node)
 		if verdict.Reason.Code == reason.NoRoom || verdict.Reason.Code == reason.LogBehind && x.fact.Lag < timingOf(s).Lease/2 {
-			p.best, p.verdicts[i].Is = x.node.Up, "chosen"
+			p.best, p.verdicts[i].Is = x.node.Up, VerdictChosen
 			return
 		}
 	}
 	for i, verdict := range p.verdicts {
 		if verdict.Reason.Code == reason.NodeQuarantined && s.Has(state.RuleLastResort) {
-			p.best, p.verdicts[i].Is = v.get(verdict.Node).node.Up, "chosen"
+			p.best, p.verdicts[i].Is = v.get(verdict.Node).node.Up, VerdictChosen
 			return
 		}
 	}
@@ -97,13 +97,13 @@ func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherE
 			continue
 		}
 		if x, excluded := v.get(verdict.Node), otherExclusion(verdict.Node); x.groupLimitExclusion(p.group).IsZero() && (excluded.IsZero() || excluded.Code == reason.CannotStartThere) {
-			p.best, p.verdicts[i].Is = x.node.Up, "chosen"
+			p.best, p.verdicts[i].Is = x.node.Up, VerdictChosen
 			return
 		}
 	}
 	for i, verdict := range p.verdicts {
 		if verdict.Reason.Code == reason.CannotStartThere {
-			p.best, p.verdicts[i].Is = v.get(verdict.Node).node.Up, "chosen"
+			p.best, p.verdicts[i].Is = v.get(verdict.Node).node.Up, VerdictChosen
 			return
 		}
 	}
@@ -161,7 +161,7 @@ func logReplicationConditions(s state.State, v nodeViews) []Condition {
 	t.Dead *= logWarningFactor
 	for i := range v {
 		x := &v[i]
-		if r := x.replicationProblem(t); x.state() == "online" && (r.Code == reason.LogUnreached || r.Code == reason.LogStands) {
+		if r := x.replicationProblem(t); x.state() == state.NodeOnline && (r.Code == reason.LogUnreached || r.Code == reason.LogStands) {
 			out = append(out, Condition{string(x.node.Name), r})
 		}
 	}

@@ -252,29 +252,29 @@ func detectLeaseLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t sta
 func (v nodeViews) export(f Facts) []NodeView {
 	var out []NodeView
 	for _, x := range v {
-		out = append(out, NodeView{Name: x.node.Name, State: x.state(), Reason: x.reason(f)})
+		out = append(out, NodeView{Name: x.node.Name, State: string(x.state()), Reason: x.reason(f)})
 	}
 	return out
 }
 
-// state returns the node's NodeView.State.
-func (x nodeView) state() string {
+// state returns the node's state.
+func (x nodeView) state() state.NodeState {
 	n := x.node
 	switch {
 	case x.isMarkedForFencing() && x.fenceOpen:
-		return "fencing"
+		return state.NodeFencing
 	case x.isMarkedForFencing():
-		return "fenced"
+		return state.NodeFenced
 	case n.Left:
-		return "left"
+		return state.NodeLeft
 	case n.Up.Gen == 0, x.hasUnannouncedBoot():
-		return "joining"
+		return state.NodeJoining
 	case (x.present || x.renewsLease) && !x.lost:
-		return "online"
+		return state.NodeOnline
 	case x.lost || (x.fact.Ever && x.fact.Silent):
-		return "lost"
+		return state.NodeLost
 	}
-	return "joining"
+	return state.NodeJoining
 }
 
 // isMarkedForFencing reports whether the Raft log has marked the node's latest announced boot for fencing.
@@ -311,22 +311,23 @@ func (x nodeView) reason(f Facts) reason.Reason {
 		return r
 	}
 	switch x.state() {
-	case "fencing":
+	case state.NodeFencing:
 		return reason.New(reason.NodeFencing, "node", name)
-	case "fenced":
+	case state.NodeFenced:
 		return x.fencedReason()
-	case "left":
+	case state.NodeLeft:
 		return reason.New(reason.NodeLeft, "node", name)
-	case "lost":
+	case state.NodeLost:
 		if !x.lostReason.IsZero() {
 			return x.lostReason
 		}
 		return silenceReason(name, x.fact.Age, x.fact)
-	case "joining":
+	case state.NodeJoining:
 		if !x.lostReason.IsZero() {
 			return x.lostReason
 		}
 		return reason.New(reason.NodeNotUp, "node", name)
+	case state.NodeOnline:
 	}
 	switch {
 	case x.node.Maintenance:
@@ -344,7 +345,7 @@ func (x nodeView) reason(f Facts) reason.Reason {
 func (x nodeView) conditionReason(f Facts) reason.Reason {
 	r := x.reason(f)
 	daemonDown := x.fact.Refused && x.fact.Age > shutdownTime // The machine is up, but the daemon is not being started.
-	rebooting := r.Code == reason.NodeLeft || r.Code == reason.NodeRejoining && x.state() == "left"
+	rebooting := r.Code == reason.NodeLeft || r.Code == reason.NodeRejoining && x.state() == state.NodeLeft
 	if rebooting && (x.fact.Ever || x.self) && x.fact.Age < rebootTime && !daemonDown {
 		return reason.New(reason.NodeAway, "node", string(x.node.Name))
 	}

@@ -22,7 +22,7 @@ func (p *placement) chooseDespitePowerOff(s *state.State, f Facts, v nodeViews, 
 		x := v.get(n)
 		if !x.drained && !x.markedForFencing && !s.IsPoweredOff(x.node) && f.failureExclusion(p.conf, p.group, n).IsZero() &&
 			x.groupLimitExclusion(p.group).IsZero() && otherExclusion(n).IsZero() {
-			p.best, p.verdicts[i].Is = x.node.Up, "chosen"
+			p.best, p.verdicts[i].Is = x.node.Up, VerdictChosen
 			return
 		}
 	}

@@ -154,14 +154,14 @@ func (p *placement) chooseNode(s state.State, facts *Facts, v nodeViews, reserve
 	p.verdicts = slices.Grow(p.verdicts, len(order))
 	for _, name := range order {
 		excluded := anyExclusion(name)
-		verdict := Verdict{Node: name, Is: "eligible", Reason: excluded}
+		verdict := Verdict{Node: name, Is: VerdictEligible, Reason: excluded}
 		if !excluded.IsZero() {
-			verdict.Is = "excluded"
+			verdict.Is = VerdictExcluded
 		} else {
 			eligible++
 			if p.best.IsZero() {
 				p.best = v.get(name).node.Up
-				verdict.Is = "chosen"
+				verdict.Is = VerdictChosen
 			}
 		}
 		p.verdicts = append(p.verdicts, verdict)
@@ -181,7 +181,7 @@ func (p *placement) chooseNode(s state.State, facts *Facts, v nodeViews, reserve
 		}
 	}
 	for i := range p.verdicts {
-		if p.verdicts[i].Is != "excluded" {
+		if p.verdicts[i].Is != VerdictExcluded {
 			p.verdicts[i].Reason = v.get(p.verdicts[i].Node).eligible
 			if at := slices.IndexFunc(p.group.Failures, penalizesNodeFunc(p.verdicts[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.verdicts[i].Node) {
 				p.verdicts[i].Reason = failureReason(&s, p.group, p.group.Failures[at])
@@ -193,7 +193,7 @@ func (p *placement) chooseNode(s state.State, facts *Facts, v nodeViews, reserve
 				p.verdicts[i].Reason = worse
 			}
 		}
-		if p.verdicts[i].Is == "chosen" {
+		if p.verdicts[i].Is == VerdictChosen {
 			p.verdicts[i].Reason = p.bestReason
 		}
 	}

@@ -27,18 +27,31 @@ type Op struct {
 // Verdict is the planner's assessment of one node as a location for one group.
 type Verdict struct {
 	Node ids.Node `json:"node"`
-	// Is is one of "owner", "chosen", "eligible" and "excluded".
+	// Is is [VerdictOwner], [VerdictChosen], [VerdictEligible] or [VerdictExcluded].
 	Is     string        `json:"is"`
 	Reason reason.Reason `json:"reason"`
 }
 
+// The values of [Verdict.Is].
+const (
+	VerdictOwner    = "owner"
+	VerdictChosen   = "chosen"
+	VerdictEligible = "eligible"
+	VerdictExcluded = "excluded"
+)
+
 // GroupView is the status of one group in a plan.
 type GroupView struct {
 	Name ids.Group `json:"name"`
-	// State is one of "running", "starting", "stopping", "stopped", "unmanaged", "held" and "failed".
+	// State is a [state.GroupState].
 	State  string        `json:"state"`
 	Reason reason.Reason `json:"reason"`
 	Nodes  []Verdict     `json:"nodes"`
+}
+
+// Is reports whether the group is in one of the given states.
+func (g GroupView) Is(states ...state.GroupState) bool {
+	return slices.Contains(states, state.GroupState(g.State))
 }
 
 // FailoverTarget returns the node that will receive the group once its owner is confirmed down, or "" if there
@@ -55,9 +68,14 @@ func (g GroupView) FailoverTarget() ids.Node {
 // NodeView is the status of one node in a plan.
 type NodeView struct {
 	Name ids.Node `json:"name"`
-	// State is one of "online", "joining", "lost", "fencing", "fenced" and "left".
+	// State is a [state.NodeState].
 	State  string        `json:"state"`
 	Reason reason.Reason `json:"reason"`
+}
+
+// Is reports whether the node is in one of the given states.
+func (n NodeView) Is(states ...state.NodeState) bool {
+	return slices.Contains(states, state.NodeState(n.State))
 }
 
 // Condition is something about a node, group or other subject that an operator should know.

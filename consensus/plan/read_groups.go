@@ -139,7 +139,7 @@ func (p *placement) readStatus(s *state.State) reason.Reason {
 		case v.Node == owner:
 		case v.Node == p.best.Node && p.unmetFailbackCondition(owner) != "":
 			causes = append(causes, "the group moves to "+string(v.Node)+" when "+p.unmetFailbackCondition(owner))
-		case v.Is != "excluded" && p.displacementPenalty(v.Node) > 0:
+		case v.Is != VerdictExcluded && p.displacementPenalty(v.Node) > 0:
 			causes = append(causes, string(v.Node)+" runs a group that must be apart from this one")
 		default:
 			causes = append(causes, v.Reason.Text())

@@ -155,7 +155,7 @@ func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 		return why
 	}
 	for _, verdict := range p.verdicts {
-		if verdict.Is == "chosen" || p.group.LastEpoch != 0 {
+		if verdict.Is == VerdictChosen || p.group.LastEpoch != 0 {
 			break
 		}
 		if verdict.Reason.Code == reason.CopyUnheard || verdict.Reason.Code == reason.CopyBusy {
@@ -168,7 +168,7 @@ func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 	}
 	for r := range s.Config.RequiredReplicas(p.conf) {
 		for _, verdict := range p.verdicts {
-			isCandidate := verdict.Is == "chosen" || verdict.Is == "eligible" && p.usesScores() && p.group.MoveTo != p.best.Node
+			isCandidate := verdict.Is == VerdictChosen || verdict.Is == VerdictEligible && p.usesScores() && p.group.MoveTo != p.best.Node
 			if c := s.LatestReplicaReport(r.ID, verdict.Node); isCandidate && r.Copies == state.Promoted && (c == nil || c.After != p.group.LastEpoch) {
 				return reason.New(reason.CopyUnheard, "node", string(verdict.Node), "resource", string(r.ID))
 			}
@@ -179,7 +179,7 @@ func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 
 // replicaWaitStatus returns the state and reason of a group that has no eligible node because of its replicas.
 // It returns an empty state if replicas are not the cause.
-func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, reason.Reason) {
+func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.GroupState, reason.Reason) {
 	findVerdict := func(codes ...reason.Code) *Verdict {
 		if i := slices.IndexFunc(p.verdicts, func(v Verdict) bool { return slices.Contains(codes, v.Reason.Code) }); i >= 0 {
 			return &p.verdicts[i]
@@ -187,23 +187,23 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 		return nil
 	}
 	if why := p.stoppedCloneReason(s); !why.IsZero() {
-		return "stopped", why
+		return state.GroupStopped, why
 	}
 	if v := findVerdict(reason.ReadSourceStopped); v != nil {
-		return "stopped", v.Reason
+		return state.GroupStopped, v.Reason
 	}
 	if v := findVerdict(reason.LeadsNot); v != nil {
 		// The node on which the group failed may be the leader.
 		if findVerdict(reason.StartFailedHere, reason.FailedOften) != nil {
 			return "", reason.Reason{}
 		}
-		return "stopped", reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", describeExclusions(p.verdicts))
+		return state.GroupStopped, reason.New(reason.NobodyLeads, "resource", v.Reason.Get("resource"), "why", describeExclusions(p.verdicts))
 	}
 	if v := findVerdict(reason.PrimaryElsewhere); v != nil {
-		return "held", v.Reason
+		return state.GroupHeld, v.Reason
 	}
 	if v := findVerdict(reason.CopyUnheard, reason.CopyBusy); v != nil {
-		return "starting", v.Reason
+		return state.GroupStarting, v.Reason
 	}
 	fallbacks := p.outdatedReplicaFallbacks(s, views)
 	best, maybeBetter := p.bestFallback(fallbacks)
@@ -212,14 +212,14 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 	}
 	resource, caution := best.resource, uncertaintyNote(best, maybeBetter)
 	if i := slices.IndexFunc(fallbacks, func(f fallback) bool { return f.unreported }); i >= 0 && len(fallbacks) > 1 && !p.reportsOverdue {
-		return "starting", reason.New(reason.CopyUnheard, "node", string(fallbacks[i].behind.Node), "resource", string(resource))
+		return state.GroupStarting, reason.New(reason.CopyUnheard, "node", string(fallbacks[i].behind.Node), "resource", string(resource))
 	}
 	nodes, unreported := s.PromotionCandidates(p.conf, resource)
 	lossID, cost := s.DataLoss(resource, best.behind.Node)
 	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(best.behind.Node),
 		"loss", strconv.FormatUint(lossID, 10), "cost", cost}
 	if len(nodes)+len(unreported) == 0 {
-		return "held", reason.New(reason.DataUnknown, append(args, "why", p.describeUnknownData(s, resource)+caution)...)
+		return state.GroupHeld, reason.New(reason.DataUnknown, append(args, "why", p.describeUnknownData(s, resource)+caution)...)
 	}
 	for _, n := range nodes {
 		// This node is up and has all the data, so no loss needs to be accepted. The real cause is whatever
@@ -235,7 +235,7 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 	for _, v := range p.verdicts {
 		if slices.Contains(nodes, v.Node) || slices.Contains(unreported, v.Node) {
 			if c := s.LatestReplicaReport(resource, v.Node); v.Reason.Code == reason.CopyBehind && c == nil {
-				return "starting", reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
+				return state.GroupStarting, reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
 			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
 				v.Reason = ReplicaReason(p.conf.Resource(resource), *c)
 			} else if x := views.get(v.Node); x != nil && !x.present && slices.Contains(operatorClearableCodes, v.Reason.Code) {
@@ -246,7 +246,7 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 		}
 	}
 	why := cmp.Or(describeExclusions(dataHolders), "the group's list of nodes does not include it") + caution
-	return "held", reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unreported)), "why", why)...)
+	return state.GroupHeld, reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unreported)), "why", why)...)
 }
 
 // HasUsableReplicas reports whether node n has every acknowledged write of the group and has not reported any
@@ -286,7 +286,7 @@ func SoleInSyncReplica(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
 // chosenByScore reports whether the best node has a higher replica score than some other eligible node.
 func (p *placement) chosenByScore(s *state.State) bool {
 	return slices.ContainsFunc(p.verdicts, func(v Verdict) bool {
-		return v.Is == "eligible" && p.replicaScore(s, v.Node) < p.replicaScore(s, p.best.Node)
+		return v.Is == VerdictEligible && p.replicaScore(s, v.Node) < p.replicaScore(s, p.best.Node)
 	})
 }
 

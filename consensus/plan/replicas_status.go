@@ -94,7 +94,7 @@ func NodesRunningClones(s *state.State, g ids.Group, nodes []NodeView) (out []id
 		return nil
 	}
 	for _, n := range nodes {
-		if n.State == "online" && slices.Contains(conf.Nodes, n.Name) && !slices.ContainsFunc(conf.Resources, func(r state.ResourceConfig) bool {
+		if n.Is(state.NodeOnline) && slices.Contains(conf.Nodes, n.Name) && !slices.ContainsFunc(conf.Resources, func(r state.ResourceConfig) bool {
 			c := s.LatestReplicaReport(r.ID, n.Name)
 			return r.Copies != state.Cloned || c == nil || c.Is != state.CopyReady
 		}) {

@@ -13,17 +13,17 @@ import (
 func groupViews(s state.State, f Facts, v nodeViews, placements []placement) []GroupView {
 	out := make([]GroupView, 0, len(placements))
 	for _, p := range placements {
-		gv := GroupView{Name: p.group.Name, Nodes: slices.Clone(p.verdicts)}
-		gv.State, gv.Reason = p.groupStatus(s, f, v)
+		status, why := p.groupStatus(s, f, v)
+		gv := GroupView{Name: p.group.Name, State: string(status), Reason: why, Nodes: slices.Clone(p.verdicts)}
 		for i := range gv.Nodes {
 			if p.group.Epoch != 0 && gv.Nodes[i].Node == p.group.Owner.Node {
-				gv.Nodes[i].Is = "owner"
+				gv.Nodes[i].Is = VerdictOwner
 				if gv.Nodes[i].Reason.IsZero() || !isExclusion(gv.Nodes[i].Reason) {
 					gv.Nodes[i].Reason = p.ownershipReason(&s)
 				}
-			} else if p.group.Epoch != 0 && gv.Nodes[i].Is == "chosen" {
-				gv.Nodes[i].Is = "eligible"
-				if gv.State == "held" {
+			} else if p.group.Epoch != 0 && gv.Nodes[i].Is == VerdictChosen {
+				gv.Nodes[i].Is = VerdictEligible
+				if gv.Is(state.GroupHeld) {
 					gv.Nodes[i].Reason = reason.New(reason.NextAfterFence, "node", string(gv.Nodes[i].Node), "owner", string(p.group.Owner.Node))
 				}
 			}
@@ -40,25 +40,25 @@ func isExclusion(r reason.Reason) bool {
 }
 
 // groupStatus returns the group's GroupView.State and its reason.
-func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, reason.Reason) {
+func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (state.GroupState, reason.Reason) {
 	g := p.group
 	if g.Epoch == 0 {
 		return p.unownedStatus(&s, f, v)
 	}
 	owner := string(g.Owner.Node)
 	if why := detachWaitReason(s, f, v, g); !why.IsZero() {
-		return "held", why
+		return state.GroupHeld, why
 	}
 	if g.LapseAt != 0 {
-		return "held", lapseWaitReason(f, g)
+		return state.GroupHeld, lapseWaitReason(f, g)
 	}
 	x := v.get(g.Owner.Node)
 	if x == nil || g.Owner.Boot != x.node.Up.Boot || s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) {
-		return "held", p.heldReason(s, f, v)
+		return state.GroupHeld, p.heldReason(s, f, v)
 	}
 	if x.lost || x.hasUnannouncedBoot() || (!x.present && x.fact.Ever && !x.renewsLease) {
 		if why := f.divergenceReason(); !why.IsZero() {
-			return "held", why
+			return state.GroupHeld, why
 		}
 		if isBootUnmanaged(s, g.Owner) {
 			why := unmanagedOrMaintenanceReason(s, f, g)
@@ -66,18 +66,18 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 			if p.conf != nil && !hasFailoverTarget(s, f, v, g) {
 				end = "no other node is eligible to run the group; fix the cause that picket why " + string(g.Name) + " shows, then " + end
 			}
-			return "held", reason.New(reason.WaitsForHandsOff, "node", owner, "why", why.Text(), "end", end)
+			return state.GroupHeld, reason.New(reason.WaitsForHandsOff, "node", owner, "why", why.Text(), "end", end)
 		}
 		if x.isTCPBlockedSoleCandidate(s, f, v, g.Owner) {
-			return "held", reason.New(reason.OwnerUnreached, "node", owner)
+			return state.GroupHeld, reason.New(reason.OwnerUnreached, "node", owner)
 		}
 		if x.hasUnannouncedBoot() {
-			return "held", x.rejoinReason()
+			return state.GroupHeld, x.rejoinReason()
 		}
-		return "held", reason.New(reason.WaitsForFence, "node", owner)
+		return state.GroupHeld, reason.New(reason.WaitsForFence, "node", owner)
 	}
 	if why := unmanagedOrMaintenanceReason(s, f, g); !why.IsZero() && g.Phase != state.PhaseRevoked && g.Phase != state.PhaseStopFailed {
-		return "unmanaged", why
+		return state.GroupUnmanaged, why
 	}
 	activity := f.activity(g)
 	switch g.Phase {
@@ -87,10 +87,10 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 			return activity.groupStatus(g)
 		}
 		if !p.releaseWait.IsZero() {
-			return "running", p.releaseWait
+			return state.GroupRunning, p.releaseWait
 		}
 		if kept := s.DiskWaitReason(g); !kept.IsZero() {
-			return "running", kept
+			return state.GroupRunning, kept
 		}
 		if p.conf != nil && !p.conf.Failback && !p.best.IsZero() && p.best.Node != g.Owner.Node && p.releaseReason.IsZero() {
 			why = reason.New(reason.Stays, "node", owner)
@@ -107,25 +107,25 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 		if r := p.clientCheckStatus(&s, f); !r.IsZero() {
 			why = r
 		}
-		return "running", why
+		return state.GroupRunning, why
 	case state.PhaseGranted:
 		if kept := s.DiskWaitReason(g); !kept.IsZero() {
-			return "starting", kept
+			return state.GroupStarting, kept
 		}
-		return "starting", reason.New(reason.Starting, "node", owner)
+		return state.GroupStarting, reason.New(reason.Starting, "node", owner)
 	case state.PhaseStopFailed:
 		if r := stopBlockedReason(s, f, v, g); !r.IsZero() {
-			return "held", r
+			return state.GroupHeld, r
 		}
-		return "held", g.Why
+		return state.GroupHeld, g.Why
 	}
 	if r := stopBlockedReason(s, f, v, g); !r.IsZero() {
-		return "held", r
+		return state.GroupHeld, r
 	}
 	if r := activity.reason(g); r.Code == reason.StopLasts {
-		return "stopping", r
+		return state.GroupStopping, r
 	}
-	return "stopping", reason.New(reason.Releasing, "node", owner, "why", g.Why.Text())
+	return state.GroupStopping, reason.New(reason.Releasing, "node", owner, "why", g.Why.Text())
 }
 
 // ownershipReason returns the reason why the group was granted to its owner. It returns a neutral reason
@@ -133,7 +133,7 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 // or pending power-off has ended.
 func (p *placement) ownershipReason(s *state.State) reason.Reason {
 	owner := p.group.Owner.Node
-	other := func(x Verdict) bool { return x.Is != "excluded" && x.Node != owner }
+	other := func(x Verdict) bool { return x.Is != VerdictExcluded && x.Node != owner }
 	switch code := p.group.Why.Code; {
 	case code == reason.OnlyCandidate && slices.ContainsFunc(p.verdicts, other),
 		code == reason.PowerOffRisked && !s.HasPendingPowerOff(owner),
@@ -157,27 +157,27 @@ func stoppedReason(c *state.Config, g *state.Group) reason.Reason {
 }
 
 // unownedStatus implements groupStatus for a group without an owner.
-func (p *placement) unownedStatus(s *state.State, f Facts, v nodeViews) (string, reason.Reason) {
+func (p *placement) unownedStatus(s *state.State, f Facts, v nodeViews) (state.GroupState, reason.Reason) {
 	g := p.group
 	switch {
 	case g.Unmanaged && p.conf != nil:
-		return "unmanaged", unmanagedReason(f, g)
+		return state.GroupUnmanaged, unmanagedReason(f, g)
 	case g.Stopped:
-		return "stopped", stoppedReason(&s.Config, g)
+		return state.GroupStopped, stoppedReason(&s.Config, g)
 	case p.conf == nil:
-		return "stopped", reason.New(reason.Removed)
+		return state.GroupStopped, reason.New(reason.Removed)
 	case g.Halted != "":
-		return "failed", reason.New(reason.GroupHalted, "group", string(g.Name), "why", g.Halted)
+		return state.GroupFailed, reason.New(reason.GroupHalted, "group", string(g.Name), "why", g.Halted)
 	case p.waitReason.Code == reason.WaitsForLog, p.waitReason.Code == reason.WaitsForCleanup, p.waitReason.Code == reason.CopyUnheard:
-		return "starting", p.waitReason
+		return state.GroupStarting, p.waitReason
 	case !p.waitReason.IsZero():
-		return "held", p.waitReason
+		return state.GroupHeld, p.waitReason
 	case !p.best.IsZero():
-		return "starting", reason.New(reason.Starting, "node", string(p.best.Node))
+		return state.GroupStarting, reason.New(reason.Starting, "node", string(p.best.Node))
 	}
 	for _, n := range p.verdicts { // The group that this one must run with reports the root cause.
 		if n.Reason.Code == reason.WithNowhere {
-			return "held", n.Reason
+			return state.GroupHeld, n.Reason
 		}
 	}
 	if status, why := p.replicaWaitStatus(s, v); status != "" {
@@ -188,9 +188,9 @@ func (p *placement) unownedStatus(s *state.State, f Facts, v nodeViews) (string,
 		failed = failed && (n.Reason.Code == reason.StartFailedHere || n.Reason.Code == reason.FailedOften)
 	}
 	if failed {
-		return "failed", reason.New(reason.GroupFailed, "group", string(g.Name), "why", describeExclusions(p.verdicts))
+		return state.GroupFailed, reason.New(reason.GroupFailed, "group", string(g.Name), "why", describeExclusions(p.verdicts))
 	}
-	return "held", reason.New(reason.NoCandidate, "why", describeExclusions(p.verdicts))
+	return state.GroupHeld, reason.New(reason.NoCandidate, "why", describeExclusions(p.verdicts))
 }
 
 // heldReason returns what a group is waiting for while its owner is marked for fencing or has been replaced by

@@ -180,7 +180,7 @@ func GroupStopObstacle(s state.State, f Facts, q StopQuery) reason.Reason {
 func (p *placement) currentStopObstacle(s *state.State, v nodeViews, views []GroupView, at int, q StopQuery) reason.Reason {
 	g, view := p.group, &views[at]
 	owned := g.Owner.Node == q.Node
-	if owned && (view.State == "unmanaged" || view.State == "held") { // The node could not be made to release it.
+	if owned && view.Is(state.GroupUnmanaged, state.GroupHeld) { // The node could not be made to release it.
 		return unsafeGroupReason(q.Node, g.Name, view.Reason.Text()).With("do", cmp.Or(view.Reason.Advice(), "see: picket why "+string(g.Name)))
 	}
 	if p.conf == nil || !owned && !slices.Contains(p.conf.Nodes, q.Node) || slices.Contains(q.AllowDown, g.Name) {
@@ -191,9 +191,9 @@ func (p *placement) currentStopObstacle(s *state.State, v nodeViews, views []Gro
 		return reason.Reason{}
 	}
 	switch {
-	case view.State == "starting" || view.State == "stopping":
+	case view.Is(state.GroupStarting, state.GroupStopping):
 		return reason.New(reason.UnsafeMoving, "group", string(g.Name), "why", view.Reason.Text())
-	case g.Phase != state.PhaseStarted || view.State == "held":
+	case g.Phase != state.PhaseStarted || view.Is(state.GroupHeld):
 		return unsafeGroupReason(q.Node, g.Name, "it is not running: "+view.Reason.Text())
 	case !p.releaseReason.IsZero():
 		return reason.New(reason.UnsafeMoving, "group", string(g.Name), "why", p.releaseReason.Text())
@@ -224,7 +224,7 @@ func (p *placement) predictedStopObstacle(s *state.State, forecast *Forecast, q 
 	has := func(codes ...reason.Code) bool {
 		return slices.ContainsFunc(others, func(x Verdict) bool { return slices.Contains(codes, x.Reason.Code) })
 	}
-	eligible := slices.IndexFunc(others, func(x Verdict) bool { return x.Is != "excluded" })
+	eligible := slices.IndexFunc(others, func(x Verdict) bool { return x.Is != VerdictExcluded })
 	switch {
 	case view.Name != g.Name:
 		return unsafeGroupReason(q.Node, g.Name, "it depends on group "+string(view.Name)+", which could not run either")

@@ -128,13 +128,13 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 		return Trouble{}
 	}
 	r, outage, activity := gv.Reason, f.outage(g), f.activity(g)
-	inTransition := gv.State == "starting" || gv.State == "stopping"
+	inTransition := gv.Is(state.GroupStarting, state.GroupStopping)
 	switch {
 	case len(NodesRunningClones(&s, g.Name, p.Nodes)) > 0:
 		return Trouble{} // Its clones are serving, regardless of the owner.
 	case r.Code == reason.NobodyLeads && outage.Age >= externalElectionTimeout:
 		return Trouble{Down: true, Cause: r.Text(), Action: "check the service that elects the leader; the group only follows that leader", Code: r.Code}
-	case gv.State == "unmanaged" && (g.Epoch == 0 || g.Phase != state.PhaseStarted && outage.isReportable()):
+	case gv.Is(state.GroupUnmanaged) && (g.Epoch == 0 || g.Phase != state.PhaseStarted && outage.isReportable()):
 		return Trouble{
 			Down:    true,
 			Cause:   fmt.Sprintf("group %s is unmanaged, so picket does not start it", g.Name),
@@ -142,9 +142,9 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 			Code:    r.Code,
 			Ordered: true,
 		}
-	case gv.State == "unmanaged" && activity.checksOldDefinition(&s, g):
+	case gv.Is(state.GroupUnmanaged) && activity.checksOldDefinition(&s, g):
 		return Trouble{}
-	case gv.State == "unmanaged" && activity != nil && (activity.Op == "monitor" || activity.Failed):
+	case gv.Is(state.GroupUnmanaged) && activity != nil && (activity.Op == "monitor" || activity.Failed):
 		return Trouble{
 			Down:    activity.Failed,
 			Silent:  !activity.Failed,
@@ -161,16 +161,16 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 			t.Action = "fix the problem on " + r.Get("node") + ", because a restart of the resource would fail"
 		}
 		return t
-	case gv.State == "starting" && outage.Failed:
+	case gv.Is(state.GroupStarting) && outage.Failed:
 		t := noCandidateTrouble(s, g, gv)
 		if t.Where, t.Action = "", ""; t.Cause != "" {
 			t.Cause += "; "
 		}
 		t.Cause += r.Text()
 		return t
-	case gv.State == "stopping" && !outage.Failed && outage.Age >= briefSwitchover && activity != nil && activity.Op != "start":
+	case gv.Is(state.GroupStopping) && !outage.Failed && outage.Age >= briefSwitchover && activity != nil && activity.Op != "start":
 		return slowStopTrouble(g, activity, r)
-	case gv.State == "starting" && ownOutage.isReportable() && !outage.isReportable():
+	case gv.Is(state.GroupStarting) && ownOutage.isReportable() && !outage.isReportable():
 		cause := "the group is waiting for group " + string(g.Name)
 		if r.Code == reason.Starting {
 			cause += ", which is starting on " + r.Get("node")
@@ -193,9 +193,9 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 			Action: fmt.Sprintf("to see why the daemon exited, run on %s: journalctl -u picket", g.Owner.Node),
 			Code:   r.Code,
 		}
-	case gv.State == "held" || gv.State == "failed":
+	case gv.Is(state.GroupHeld, state.GroupFailed):
 		return downTrouble(s, f, p, g, gv)
-	case gv.State == "running":
+	case gv.Is(state.GroupRunning):
 		if t := unheardOwnerTrouble(s, f, g); t.Cause != "" {
 			return t
 		}
@@ -313,7 +313,7 @@ func downTrouble(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupVi
 		return t
 	}
 	for _, x := range p.Nodes {
-		if x.Name == owner && x.State != "online" && !x.Reason.IsZero() && r.Code == reason.WaitsForFence {
+		if x.Name == owner && !x.Is(state.NodeOnline) && !x.Reason.IsZero() && r.Code == reason.WaitsForFence {
 			t.Node, t.Summary = owner, x.Reason.Brief(string(owner))
 			t.Cause = x.Reason.Brief(string(owner)) + "; fencing of " + string(owner) + " has not begun yet"
 		}

@@ -60,7 +60,7 @@ func classifyExclusions(nodes []Verdict) (failed []failureCause, barred []Verdic
 		case reason.NodeWitness, reason.NodeNotListed:
 			continue
 		default:
-			if x.Is == "excluded" {
+			if x.Is == VerdictExcluded {
 				barred = append(barred, x)
 			}
 			continue
@@ -153,7 +153,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 			nextRetry = "a moment"
 		}
 		then := "picket retries automatically"
-		if gv.State == "running" { // Nothing is retried while the group runs elsewhere.
+		if gv.Is(state.GroupRunning) { // Nothing is retried while the group runs elsewhere.
 			then = "the group may use that node again"
 		}
 		t.Action += fmt.Sprintf("; %s in %s, or immediately if you run: picket group start %s", then, nextRetry, g.Name)

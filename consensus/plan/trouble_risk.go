@@ -34,7 +34,7 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 		}
 		return quorumRiskTrouble(p)
 	}
-	others := GroupView{Name: g.Name, State: "running"}
+	others := GroupView{Name: g.Name, State: string(state.GroupRunning)}
 	others.Nodes = slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == g.Owner.Node })
 	prefix := "no node can take over if " + owner + " fails: "
 	summary := strings.TrimSuffix(prefix, ": ")
@@ -45,7 +45,7 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 			}
 		}
 	}
-	if !slices.ContainsFunc(others.Nodes, func(x Verdict) bool { return x.Is != "excluded" }) {
+	if !slices.ContainsFunc(others.Nodes, func(x Verdict) bool { return x.Is != VerdictExcluded }) {
 		if w := noCandidateTrouble(s, &state.Group{Name: g.Name}, &others); w.Cause != "" {
 			if why := primaryFailureReason(p, g); !why.IsZero() {
 				w.Code, w.Cause, w.Action = why.Code, why.Text()+"; "+w.Cause, why.Advice()
@@ -84,7 +84,7 @@ func quorumRiskTrouble(p Plan) Trouble {
 		return Trouble{} // A planned reboot is not a trouble.
 	}
 	t := Trouble{Code: reason.VoterDown, Cause: next, Action: "bring back the missing nodes"}
-	if !slices.ContainsFunc(p.Nodes, func(x NodeView) bool { return x.State != "online" }) {
+	if !slices.ContainsFunc(p.Nodes, func(x NodeView) bool { return !x.Is(state.NodeOnline) }) {
 		for _, c := range p.Conditions {
 			if c.Reason.Code == reason.WitnessFails || c.Reason.Code == reason.VoteSpent {
 				t = Trouble{Code: c.Reason.Code, Cause: c.Reason.Text(), Action: c.Reason.Advice()}
@@ -92,7 +92,7 @@ func quorumRiskTrouble(p Plan) Trouble {
 		}
 	}
 	for _, x := range p.Nodes {
-		if x.State != "online" && !x.Reason.IsZero() {
+		if !x.Is(state.NodeOnline) && !x.Reason.IsZero() {
 			cause := x.Reason.Brief(string(x.Name))
 			if x.Reason.Code == reason.WaitsForFence { // The text of this code is worded for a waiting group.
 				cause = describeFenceWait(x.Reason, x.Name)

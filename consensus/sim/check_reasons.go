@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // checkReasons checks that the leader can explain every group, node and condition in its current state. Each
@@ -53,7 +54,7 @@ func (w *World) checkPlanReasons(p *process, pl plan.Plan) {
 		}
 	}
 	for _, n := range pl.Nodes {
-		if n.State != "online" || !n.Reason.IsZero() { // An online node needs no reason.
+		if !n.Is(state.NodeOnline) || !n.Reason.IsZero() { // An online node needs no reason.
 			w.checkReason(p, "node "+string(n.Name), n.State, n.Reason)
 		}
 	}

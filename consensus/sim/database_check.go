@@ -142,7 +142,7 @@ func (w *World) checkAcceptLossAdvice(p *process, why reason.Reason, advised *ma
 			len(w.missingWrites(o)) >= len(w.missingWrites(advised)) {
 			continue
 		}
-		online := slices.ContainsFunc(p.core.View().Plan.Nodes, func(n plan.NodeView) bool { return n.Name == o.name && n.State == "online" })
+		online := slices.ContainsFunc(p.core.View().Plan.Nodes, func(n plan.NodeView) bool { return n.Name == o.name && n.Is(state.NodeOnline) })
 		if !strings.Contains(why.Text(), string(o.name)) || online && o.db.lastInSyncAt > advised.db.lastInSyncAt {
 			w.violationf("BAD ADVICE: status recommends the data of %s, which lacks %d acknowledged writes, and %s lacks only %d",
 				advised.name, len(w.missingWrites(advised)), o.name, len(w.missingWrites(o)))

@@ -145,11 +145,11 @@ var safetyMutants = []mutant{
 	{"a blocked group is reported without a reason", []sourceEdit{
 		{
 			"plan/status.go",
-			"\treturn \"held\", reason.New(reason.NoCandidate, \"why\", describeExclusions(p.verdicts))",
-			"	return \"held\", reason.Reason{}",
+			"\treturn state.GroupHeld, reason.New(reason.NoCandidate, \"why\", describeExclusions(p.verdicts))",
+			"	return state.GroupHeld, reason.Reason{}",
 		}}, 8, ""},
 	{"a reason is reported with an unfilled placeholder", []sourceEdit{
-		{"plan/status.go", "return \"held\", reason.New(reason.WaitsForFence, \"node\", owner)", "return \"held\", reason.New(reason.WaitsForFence)"}}, 8, ""},
+		{"plan/status.go", "return state.GroupHeld, reason.New(reason.WaitsForFence, \"node\", owner)", "return state.GroupHeld, reason.New(reason.WaitsForFence)"}}, 8, ""},
 	{"a node that owns no group is fenced", []sourceEdit{
 		{"state/cmd_fence_intent.go", "case cmd.Operator == \"\" && len(c.s.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0:", "case false:"},
 		{"plan/fence.go", "\tfor _, inc := range s.OwningBoots(x.node.Name) {", "	for _, inc := range []ids.Incarnation{x.node.Up} {\n		if inc.Gen == 0 {\n			continue\n		}"},

@@ -181,7 +181,7 @@ func (w *World) acceptAnyLoss(m *machine) {
 	_, lacks := v.State.OutOfSyncResource(gc, m.name)
 	number, _ := v.State.DataLoss(dataResource, m.name)
 	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {
-		return n.State == "online" && plan.HasUsableReplicas(&v.State, gc, n.Name)
+		return n.Is(state.NodeOnline) && plan.HasUsableReplicas(&v.State, gc, n.Name)
 	}) {
 		w.submitOperatorCommand(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: number, Operator: "root"})
 	}

@@ -176,7 +176,7 @@ func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 	}
 	var others []ids.Node
 	for _, n := range v.Plan.Nodes {
-		if n.Name != r.Self() && n.State == "online" {
+		if n.Name != r.Self() && n.Is(state.NodeOnline) {
 			others = append(others, n.Name)
 		}
 	}

@@ -94,7 +94,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 	}
 	snap.Happened = append(snap.Happened, rollbackItems(&v.State, upTo)...)
 	for _, g := range st.Groups {
-		snap.Moving = snap.Moving || g.State == "starting"
+		snap.Moving = snap.Moving || g.Is(state.GroupStarting)
 	}
 	var list []compose.Recovery
 	for _, b := range recoveries {
@@ -127,7 +127,7 @@ func deservesReplicaGracePeriod(st *control.Status, c control.Condition) bool {
 	case reason.CopyFirst:
 		return age < initialSyncGracePeriod
 	case reason.CopyBehind:
-		if slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.State == "lost" || n.State == "fenced" }) {
+		if slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.Is(state.NodeLost, state.NodeFenced) }) {
 			return false
 		}
 		return age < catchUpGracePeriod ||

@@ -175,7 +175,7 @@ func (r *runner) completeNodes(cmd *cobra.Command, _ []string) (out []completion
 	s := fetchForCompletion(cmd, r.client().Status)
 	for _, n := range s.Nodes {
 		description := n.Role + ", " + n.State
-		if n.Mode != "" && n.Mode != "active" {
+		if n.Mode != "" && n.Mode != control.ModeActive {
 			description += ", " + n.Mode
 		}
 		out = append(out, completion{n.Name, description})

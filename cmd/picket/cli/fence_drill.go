@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 const (
@@ -224,7 +225,7 @@ func (r *runner) waitForRejoin(ctx context.Context, node string) error {
 		s, err := r.client().Status(reqCtx)
 		cancel()
 		if err == nil && slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool {
-			return n.Name == node && n.State == "online" && n.Voter
+			return n.Name == node && n.Is(state.NodeOnline) && n.Voter
 		}) {
 			return nil
 		}

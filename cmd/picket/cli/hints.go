@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // From "picket init" until the first failover, each command ends with a hint about the next step. Hints are
@@ -100,7 +101,7 @@ func (r *runner) hintAfterStatus(ctx context.Context, s control.Status) string {
 	case s.Revision == 0:
 		return "\n" + createConfigHint()
 	}
-	at := slices.IndexFunc(s.Groups, func(g control.GroupStatus) bool { return g.State == "running" })
+	at := slices.IndexFunc(s.Groups, func(g control.GroupStatus) bool { return g.Is(state.GroupRunning) })
 	hasDevice := slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool { return len(n.Fence) > 0 || n.Watchdog != nil })
 	if at < 0 || hasDevice || s.State != control.StateOK || s.Survives == nil || !s.Survives.AnyOne {
 		return "" // A cluster with fence devices is tested with drills, which the status already suggests.

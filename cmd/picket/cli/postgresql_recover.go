@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -138,7 +139,7 @@ func (x *replicaOrder) stopForRecovery(cmd *cobra.Command) error {
 	}
 	return x.await(cmd.Context(), func() (string, bool) {
 		if g := x.db.group; g.Owner != "" {
-			return "the group has not stopped: " + g.Reason.Text, g.State != "stopping"
+			return "the group has not stopped: " + g.Reason.Text, !g.Is(state.GroupStopping)
 		}
 		var status postgresql.OrderStatus
 		if err := x.askDatabase(cmd.Context(), x.db, x.node, &status, postgresql.RequestRecoveryStatus); err != nil || !status.Halted {
@@ -167,8 +168,8 @@ func (x *replicaOrder) startRecovered(cmd *cobra.Command) error {
 		}
 	}
 	return x.await(cmd.Context(), func() (string, bool) {
-		if g := x.db.group; g.State != "running" {
-			return "the data has been recovered, but the group has not started: " + g.Reason.Text, g.State != "starting"
+		if g := x.db.group; !g.Is(state.GroupRunning) {
+			return "the data has been recovered, but the group has not started: " + g.Reason.Text, !g.Is(state.GroupStarting)
 		}
 		return "", false
 	})

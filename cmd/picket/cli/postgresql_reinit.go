@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -67,7 +68,7 @@ func (x *replicaOrder) reinitialize(ctx context.Context, o postgresql.ReinitOpti
 	}
 	if err := x.await(ctx, func() (string, bool) {
 		if c := x.replica(); !c.Complete || c.State != "ready" {
-			return x.node + " is not in sync: " + c.Text, c.State != "ready" && c.State != "busy" || x.db.group.State != "running"
+			return x.node + " is not in sync: " + c.Text, c.State != "ready" && c.State != "busy" || !x.db.group.Is(state.GroupRunning)
 		}
 		return "", false
 	}); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -108,7 +109,7 @@ func (x *rollingRestart) plan(ctx context.Context) ([]ids.Node, error) {
 	if x.node != "" && !slices.ContainsFunc(x.db.replicas, func(c control.CopyStatus) bool { return c.Node == x.node }) {
 		return nil, control.Usage("%s is not a node of group %s", sanitizeLine(x.node), g.Name)
 	}
-	if g.State != "running" {
+	if !g.Is(state.GroupRunning) {
 		return nil, control.Refused(g.Reason.Code, fmt.Sprintf("group %s is %s", g.Name, g.State), "to see why, run: picket why "+g.Name)
 	}
 	var err error
@@ -249,7 +250,7 @@ func (x *rollingRestart) refresh(ctx context.Context) string {
 		return err.Error()
 	case db.status.Source != control.SourceLeader || !db.status.Quorum.OK:
 		return "the cluster has no leader"
-	case db.group.State != "running" || db.group.Pending != nil:
+	case !db.group.Is(state.GroupRunning) || db.group.Pending != nil:
 		return fmt.Sprintf("group %s has not settled: %s", db.group.Name, db.group.Reason.Text)
 	}
 	for i, s := range x.servers.Servers {

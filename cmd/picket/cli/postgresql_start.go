@@ -22,7 +22,7 @@ func (r *runner) refuseStartAfterRestore(ctx context.Context, op control.Operati
 	ctx, cancel := context.WithTimeout(ctx, restoreCheckTimeout)
 	defer cancel()
 	db, err := r.findDatabase(ctx, []string{op.Group})
-	if err != nil || db.group.Wanted == "started" {
+	if err != nil || db.group.Wanted == control.WantedStarted {
 		return nil
 	}
 	servers, _ := r.compareServers(ctx, db)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 func (r *runner) simulateCommand() *cobra.Command {
@@ -202,10 +203,10 @@ func renderForecast(f control.Forecast) string {
 	var rows [][]string
 	for _, g := range f.Groups {
 		why := sanitizeLine(g.Reason.Text) + " " + bracketReasonCode(g.Reason.Code)
-		if g.Reason.Action != "" && g.State != "running" {
+		if g.Reason.Action != "" && !g.Is(state.GroupRunning) {
 			why += " -> " + sanitizeLine(g.Reason.Action)
 		}
-		rows = append(rows, []string{orDash(g.Name), orDash(g.Before), orDash(g.Owner), formatGroupState(g.State), why})
+		rows = append(rows, []string{orDash(g.Name), orDash(g.Before), orDash(g.Owner), formatGroupState(state.GroupState(g.State)), why})
 	}
 	b.WriteString("\n")
 	writeTable(&b, []string{"group", "now", "then", "state", "why"}, rows)

@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // maxLogLag is the number of Raft log entries that a node may be behind before the table shows its lag. A few
@@ -18,28 +19,22 @@ const maxLogLag = 16
 
 // filterByOnline returns the nodes that are online if online is true, and the other nodes if it is false.
 func filterByOnline(nodes []control.NodeStatus, online bool) []control.NodeStatus {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n control.NodeStatus) bool { return (n.State == "online") != online })
+	return slices.DeleteFunc(slices.Clone(nodes), func(n control.NodeStatus) bool { return n.Is(state.NodeOnline) != online })
 }
 
 // renderNodes renders the table of nodes, beginning with those that are not online.
 func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 	var rows [][]string
 	for _, n := range slices.Concat(filterByOnline(s.Nodes, false), filterByOnline(s.Nodes, true)) {
-		state := orDash(n.State)
-		switch n.State {
-		case "lost", "fencing", "fenced":
-			state = markAsCritical(strings.ToUpper(state))
-		case "online":
-			state = markAsHealthy(state)
-		}
-		if n.Mode != "" && n.Mode != "active" {
-			state += ", " + markAsWarning(sanitizeLine(n.Mode))
+		cell := formatNodeState(n.TypedState())
+		if n.Mode != "" && n.Mode != control.ModeActive {
+			cell += ", " + markAsWarning(sanitizeLine(n.Mode))
 		}
 		if !n.Voter {
-			state += ", no vote"
+			cell += ", no vote"
 		}
 		lagNote := ""
-		if n.Behind != nil && *n.Behind > maxLogLag && (n.State == "online" || n.State == "joining") {
+		if n.Behind != nil && *n.Behind > maxLogLag && n.Is(state.NodeOnline, state.NodeJoining) {
 			lagNote = fmt.Sprintf("log %d behind", *n.Behind)
 		}
 		lastSeen := faint(formatAgeMS(n.AgeMS))
@@ -50,7 +45,7 @@ func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 			lastSeen += markAsWarning(" STALE")
 		}
 		devices := deviceCells(n, s.Leader != "")
-		rows = append(rows, []string{orDash(n.Name), orDash(n.Role), state, linkCell(n), lastSeen,
+		rows = append(rows, []string{orDash(n.Name), orDash(n.Role), cell, linkCell(n), lastSeen,
 			faint(formatSince(n.Since, now)), devices[0]})
 		if lagNote != "" && len(devices) == 1 {
 			devices = append(devices, "")
@@ -125,13 +120,27 @@ func watchdogCell(w control.WatchdogStatus) string {
 	return fmt.Sprintf("watchdog %s, bound %.1fs", markAsHealthy("ok"), w.BoundS)
 }
 
+// formatNodeState returns the marked state of a node. States that need an operator's attention are in uppercase.
+func formatNodeState(st state.NodeState) string {
+	text := orDash(string(st))
+	switch st {
+	case state.NodeLost, state.NodeFencing, state.NodeFenced:
+		return markAsCritical(strings.ToUpper(text))
+	case state.NodeOnline:
+		return markAsHealthy(text)
+	case state.NodeJoining, state.NodeLeft:
+	}
+	return text
+}
+
 // groupSortRank returns a sort key that puts the groups that need attention first.
 func groupSortRank(g control.GroupStatus) int {
-	switch g.State {
-	case "held", "failed":
+	switch g.TypedState() {
+	case state.GroupHeld, state.GroupFailed:
 		return 0
-	case "running", "stopped":
+	case state.GroupRunning, state.GroupStopped:
 		return 2
+	case state.GroupStarting, state.GroupStopping, state.GroupUnmanaged:
 	}
 	return 1
 }
@@ -155,7 +164,7 @@ type groupRow struct {
 // newGroupRow returns the row for g. If one of the displayed headlines already explains the group's state, the
 // row refers to it instead of repeating the reason.
 func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.Headline) groupRow {
-	r := groupRow{groups: []control.GroupStatus{g}, state: formatGroupState(g.State), reason: sanitizeLine(g.Reason.Text)}
+	r := groupRow{groups: []control.GroupStatus{g}, state: formatGroupState(g.TypedState()), reason: sanitizeLine(g.Reason.Text)}
 	ordinary := reason.Explain(reason.Code(g.Reason.Code)).Severity == reason.Info
 	if !ordinary {
 		r.reason += " " + bracketReasonCode(g.Reason.Code)
@@ -163,13 +172,13 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 	if g.Reason.Code == string(reason.LastKnown) && g.Owner != s.Node && !s.Quorum.OK {
 		r.state, r.reason = markAsWarning("UNKNOWN"), sanitizeLine(g.State)+": "+r.reason
 	}
-	inHeadline := g.State != "running" && g.Reason.Code != string(reason.LastKnown) && !s.LacksLeaderOrQuorum() &&
+	inHeadline := !g.Is(state.GroupRunning) && g.Reason.Code != string(reason.LastKnown) && !s.LacksLeaderOrQuorum() &&
 		slices.ContainsFunc(headlines, func(h control.Headline) bool { return h.Act != control.ActSoon && slices.Contains(h.Groups, g.Name) })
 	if inHeadline {
 		r.reason = "see above"
 	}
 	if len(g.RunsOn) > 0 {
-		r.groups[0].Owner, r.state, r.reason, ordinary = strings.Join(g.RunsOn, ","), formatGroupState("running"), "the group consists only of clones", true
+		r.groups[0].Owner, r.state, r.reason, ordinary = strings.Join(g.RunsOn, ","), formatGroupState(state.GroupRunning), "the group consists only of clones", true
 	} else if g.Proof != "" {
 		r.reason += "; proof: " + sanitizeLine(g.Proof)
 	}
@@ -183,7 +192,7 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 		}
 		r.reason, ordinary = r.reason+markAsWarning(" ("+mark+")"), false
 	}
-	r.healthy = ordinary && g.State == "running"
+	r.healthy = ordinary && g.Is(state.GroupRunning)
 	return r
 }
 
@@ -272,15 +281,16 @@ func renderGroups(b *strings.Builder, s control.Status, all bool) {
 }
 
 // formatGroupState returns the marked state of a group. States that need an operator's attention are in uppercase.
-func formatGroupState(state string) string {
-	switch s := orDash(state); state {
-	case "held", "failed":
-		return markAsCritical(strings.ToUpper(s))
-	case "running":
-		return markAsHealthy(s)
-	default:
-		return s
+func formatGroupState(st state.GroupState) string {
+	text := orDash(string(st))
+	switch st {
+	case state.GroupHeld, state.GroupFailed:
+		return markAsCritical(strings.ToUpper(text))
+	case state.GroupRunning:
+		return markAsHealthy(text)
+	case state.GroupStarting, state.GroupStopping, state.GroupStopped, state.GroupUnmanaged:
 	}
+	return text
 }
 
 // replicasToShow selects the replicas that the status lists: all replicas of promotable resources, failed
@@ -288,7 +298,7 @@ func formatGroupState(state string) string {
 func replicasToShow(groups []control.GroupStatus, all bool) (out []control.CopyStatus) {
 	for _, g := range groups {
 		for _, c := range g.Copies {
-			if all || c.Kind == "promoted" || c.State == "failed" || c.Kind == "cloned" && c.State != "ready" && g.Wanted != "stopped" {
+			if all || c.Kind == "promoted" || c.State == "failed" || c.Kind == "cloned" && c.State != "ready" && g.Wanted != control.WantedStopped {
 				out = append(out, c)
 			}
 		}

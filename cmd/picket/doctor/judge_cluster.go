@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // checkClockSkew compares each peer's clock with this node's. Only the part of an offset that exceeds the
@@ -72,7 +73,7 @@ func (j *checker) checkVersions() {
 	}
 	nodesByVersion := map[string][]string{}
 	for _, n := range j.facts.Status.Nodes {
-		if n.Version != "" && n.State != "left" {
+		if n.Version != "" && !n.Is(state.NodeLeft) {
 			nodesByVersion[n.Version] = append(nodesByVersion[n.Version], n.Name)
 		}
 	}

@@ -126,7 +126,7 @@ func findIncompleteNodes(s state.State, v core.View, self ids.Node, seeds []stri
 	for _, n := range v.Plan.Nodes {
 		if slices.Contains(v.Servers, core.Server{Name: n.Name, Voter: true}) {
 			voters = append(voters, n.Name)
-		} else if n.State == "online" {
+		} else if n.Is(state.NodeOnline) {
 			waiting = append(waiting, n.Name)
 		}
 	}
@@ -136,7 +136,7 @@ func findIncompleteNodes(s state.State, v core.View, self ids.Node, seeds []stri
 	isSpare := len(waiting) == 1 && len(voters)%2 == 1 && !storeVotes
 	for _, name := range names {
 		switch {
-		case !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.Name == name && n.State == "online" }):
+		case !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.Name == name && n.Is(state.NodeOnline) }):
 			out = append(out, fmt.Sprintf("%s has joined the cluster, but is not online; see: picket why %[1]s", name))
 		case !slices.Contains(voters, name) && !isSpare:
 			out = append(out, fmt.Sprintf("%s does not vote yet; see: picket status", name))

@@ -180,7 +180,7 @@ func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[i
 		case s.Node(name) == nil:
 			out.unanswered[name] = "it has not joined yet"
 			continue
-		case name != r.Self() && st != "" && st != "online":
+		case name != r.Self() && st != "" && state.NodeState(st) != state.NodeOnline:
 			out.unanswered[name] = "it is " + st
 			continue
 		}

@@ -71,7 +71,7 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 			return r.answerUnchanged(ctx, op, fmt.Sprintf("the data loss of group %s has already been accepted, and %s is in sync", name, node)), nil
 		}
 		for _, n := range v.Plan.Nodes {
-			if behind != nil && n.State == "online" && plan.HasUsableReplicas(&s, g, n.Name) {
+			if behind != nil && n.Is(state.NodeOnline) && plan.HasUsableReplicas(&s, g, n.Name) {
 				return control.Answer{}, unnecessaryLossError(v.Plan, s.Group(name), g, n.Name)
 			}
 		}

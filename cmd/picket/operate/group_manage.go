@@ -28,7 +28,7 @@ demote it and discard the writes that only it has.`,
 	already: func(op control.Operation) string { return "group " + op.Group + " is already managed" },
 	waits: func(o *prediction, op control.Operation) []wait {
 		name := ids.Group(op.Group)
-		if findGroupView(o.forecast.Groups, name).State == "unmanaged" {
+		if findGroupView(o.forecast.Groups, name).Is(state.GroupUnmanaged) {
 			return o.groupWait(name, "is still left alone")
 		}
 		return o.settleWaits(name)

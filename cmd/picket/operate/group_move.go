@@ -85,7 +85,7 @@ func wouldStayOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
 	conf, view := s.Config.Group(g.Name), findGroupView(p.Groups, g.Name)
 	revokes := func(op plan.Op) bool { r, ok := op.Cmd.(state.Revoke); return ok && r.Group == g.Name }
 	switch {
-	case conf == nil || g.Owner.Node != n || g.Phase == state.PhaseRevoked || view.State == "held":
+	case conf == nil || g.Owner.Node != n || g.Phase == state.PhaseRevoked || view.Is(state.GroupHeld):
 		return false
 	case s.IsUnmanaged(g):
 		return true
@@ -262,7 +262,7 @@ func nextBestNode(p plan.Plan, g *state.Group) ids.Node {
 		for _, x := range gv.Nodes {
 			switch {
 			case gv.Name != g.Name || x.Node == g.Owner.Node:
-			case x.Is != "excluded":
+			case x.Is != plan.VerdictExcluded:
 				return x.Node
 			case x.Reason.Code == reason.CannotStartThere && blocked == "":
 				blocked = x.Node
@@ -276,7 +276,7 @@ func nextBestNode(p plan.Plan, g *state.Group) ids.Node {
 func exclusionReason(p plan.Plan, g ids.Group, n ids.Node) reason.Reason {
 	for _, gv := range p.Groups {
 		for _, x := range gv.Nodes {
-			if gv.Name == g && x.Node == n && x.Is == "excluded" {
+			if gv.Name == g && x.Node == n && x.Is == plan.VerdictExcluded {
 				return x.Reason
 			}
 		}

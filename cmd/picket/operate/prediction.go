@@ -137,7 +137,7 @@ func assumedFacts(v core.View, cmd state.Command) plan.Facts {
 	// lost its lease.
 	f.Nodes = slices.Clone(f.Nodes)
 	for i, n := range f.Nodes {
-		if !n.Silent && findNodeView(v.Plan.Nodes, n.Name).State == "online" {
+		if !n.Silent && findNodeView(v.Plan.Nodes, n.Name).Is(state.NodeOnline) {
 			f.Nodes[i].TickAge = 0
 		}
 	}

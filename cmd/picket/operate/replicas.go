@@ -25,7 +25,7 @@ func otherInSyncNodes(g control.GroupStatus, replica control.CopyStatus) (out []
 func pinnedByReplicasReason(g control.GroupStatus, node string) string {
 	for _, c := range g.Copies {
 		switch {
-		case c.Node != node || g.Wanted != "started":
+		case c.Node != node || g.Wanted != control.WantedStarted:
 		case c.Complete && len(otherInSyncNodes(g, c)) == 0:
 			return fmt.Sprintf("only %s has every write of %s, and no other replica can catch up while the group is down", node, c.Resource)
 		case c.Kind == string(state.Followed) && c.Primary:

@@ -53,7 +53,7 @@ func (o *prediction) groupWait(g ids.Group, what string) []wait {
 // runsOn returns the node on which a group is predicted to run, or "".
 func (o *prediction) runsOn(name ids.Group) ids.Node {
 	g := o.forecast.State.Group(name)
-	if g == nil || g.Phase != state.PhaseStarted || findGroupView(o.forecast.Groups, name).State == "held" {
+	if g == nil || g.Phase != state.PhaseStarted || findGroupView(o.forecast.Groups, name).Is(state.GroupHeld) {
 		return ""
 	}
 	return g.Owner.Node
@@ -106,7 +106,7 @@ func groupSettleWaits(o *prediction, op control.Operation) []wait {
 // waits that keep its groups from failing over.
 func fenceWaits(o *prediction, op control.Operation) []wait {
 	n := ids.Node(op.Node)
-	if v := findNodeView(o.forecast.Nodes, n); v.State == "fencing" {
+	if v := findNodeView(o.forecast.Nodes, n); v.Is(state.NodeFencing) {
 		return []wait{{node: n, effect: fmt.Sprintf("fencing of %s is not expected to succeed yet", n), cause: v.Reason}}
 	}
 	return evacuationWaits(o, op)
@@ -173,7 +173,7 @@ func (o *prediction) groupsLeftDown(verb Verb, op control.Operation) (out []ids.
 		if g == nil || conf == nil || g.Epoch != 0 || g.Stopped || g.Unmanaged {
 			continue
 		}
-		wasUp := slices.Contains([]string{"running", "starting", "stopping"}, findGroupView(o.plan.Groups, v.Name).State)
+		wasUp := findGroupView(o.plan.Groups, v.Name).Is(state.GroupRunning, state.GroupStarting, state.GroupStopping)
 		losesNode := verb.excludesNode && slices.Contains(conf.Nodes, ids.Node(op.Node)) && (verb.Object != "group" || op.Group == string(v.Name))
 		if wasUp || losesNode {
 			out = append(out, v.Name)

@@ -97,7 +97,7 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 		return control.Answer{}, cluster.RefusalError(v.State.MissingRuleReason("an external witness", state.RuleWitnessStore))
 	}
 	pair := core.VotingPair(v.Servers)
-	if address == "" && v.Vote.IsInRaftConfig() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {
+	if address == "" && v.Vote.IsInRaftConfig() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return !n.Is(state.NodeOnline) }) {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen), "the witness cannot be removed because this node needs its vote while the other node is down",
 			"choose another witness, bring the other node back first, or remove that node with: picket node remove NODE")
 	}

@@ -333,7 +333,7 @@ func snapshotGroup(v core.View, gc state.GroupConfig, observations map[ids.Node]
 		out.Lost = g.Owner.Node
 	}
 	online := slices.ContainsFunc(v.Plan.Nodes, func(x plan.NodeView) bool {
-		return x.Name == g.Owner.Node && x.State == "online"
+		return x.Name == g.Owner.Node && x.Is(state.NodeOnline)
 	})
 	if g.Phase == state.PhaseStarted && online {
 		out.Picket, out.PicketFor = g.Owner.Node, max(time.Since(time.UnixMilli(g.Since)), 0)
@@ -346,7 +346,7 @@ func snapshotGroup(v core.View, gc state.GroupConfig, observations map[ids.Node]
 // placementDifferenceReason returns picket's reason for not placing a group where it is really running.
 func placementDifferenceReason(gv plan.GroupView, g *state.Group, snapshot GroupSnapshot) string {
 	for _, x := range gv.Nodes {
-		if x.Is == "excluded" && slices.Contains(snapshot.Real, x.Node) {
+		if x.Is == plan.VerdictExcluded && slices.Contains(snapshot.Real, x.Node) {
 			return x.Reason.Text()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // collectTroubleCauseMetrics emits the leader's conditions and the nodes that cause each group's trouble. Alerting rules use
@@ -48,7 +49,7 @@ func isTroubleCause(v core.View, t control.Trouble, group ids.Group, n control.N
 		return false
 	}
 	g, name, code := v.State.Group(gv.Name), ids.Node(n.Name), reason.Code(t.Code)
-	offline, owns := n.State != "online", g.Epoch != 0 && g.Owner.Node == name
+	offline, owns := !n.Is(state.NodeOnline), g.Epoch != 0 && g.Owner.Node == name
 	isCandidate := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Node == name })
 	switch {
 	case t.State != control.TroubleDanger && g.Epoch != 0:
@@ -67,6 +68,6 @@ func isTroubleCause(v core.View, t control.Trouble, group ids.Group, n control.N
 		return owns
 	}
 	// The trouble has the code of the first node that is excluded from taking over.
-	barred := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Is == "excluded" && x.Reason.Code == code })
-	return barred && isCandidate && !owns && (offline || n.Mode == "standby" || n.Mode == "maintenance")
+	barred := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Is == plan.VerdictExcluded && x.Reason.Code == code })
+	return barred && isCandidate && !owns && (offline || n.Mode == control.ModeStandby || n.Mode == control.ModeMaintenance)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
@@ -122,8 +123,8 @@ var (
 		metricTerm, metricLastIndex, metricCommitIndex, metricAppliedIndex, metricLogEntries, metricLogBytes, metricSnapshotBytes, metricStoreStall, metricTroubleCause, metricCondition, metricElections,
 		metricClientCheckState, metricClientCheckMoves,
 		metricReplicaState, metricReplicaInSync, metricReplicaBehind, metricReplicaLag, metricConfirmLeft, metricRolledBack, metricNodeDrain, metricSafeToStop}
-	nodeStates    = []string{"online", "joining", "lost", "fencing", "fenced", "left"}
-	groupStates   = []string{"running", "starting", "stopping", "stopped", "held", "failed", "unmanaged"}
+	nodeStates    = ids.Strings(state.NodeStates())
+	groupStates   = ids.Strings(state.GroupStates())
 	replicaStates = []string{"ready", "busy", "failed", "lost", "stopped", replicaStateUnknown}
 	troubleStates = []string{control.TroubleDown, control.TroubleUnknown, control.TroubleDanger}
 	clusterStates = []string{control.StateOK, control.StateDegraded, control.StateNoQuorum}

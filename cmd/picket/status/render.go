@@ -86,24 +86,24 @@ func (r *Status) Render(v core.View) control.Status {
 func localNodeViews(v core.View) []plan.NodeView {
 	var out []plan.NodeView
 	for _, x := range v.State.Nodes {
-		st := "joining"
-		for _, p := range v.Peers {
-			if p.Peer != x.Name || !p.Ever {
-				continue
-			}
-			if st = "online"; p.Silent {
-				st = "lost"
-			}
-		}
-		if x.Left {
-			st = "left"
-		}
-		if x.Name == v.Inc.Node {
-			st = "online"
-		}
-		out = append(out, plan.NodeView{Name: x.Name, State: st})
+		out = append(out, plan.NodeView{Name: x.Name, State: string(localNodeState(v, &x))})
 	}
 	return out
+}
+
+func localNodeState(v core.View, n *state.Node) state.NodeState {
+	peer := slices.IndexFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == n.Name && p.Ever })
+	switch {
+	case n.Name == v.Inc.Node:
+		return state.NodeOnline
+	case n.Left:
+		return state.NodeLeft
+	case peer < 0:
+		return state.NodeJoining
+	case v.Peers[peer].Silent:
+		return state.NodeLost
+	}
+	return state.NodeOnline
 }
 
 // followerStateSourceAndAge returns the source of the state on a node that is not the leader, and the age of the leader's
@@ -152,8 +152,8 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 	out := control.NodeStatus{
 		Name:        string(x.Name),
 		Role:        string(x.Role),
-		State:       "joining",
-		Mode:        "active",
+		State:       string(state.NodeJoining),
+		Mode:        control.ModeActive,
 		Incarnation: x.Up.String(),
 		BootID:      string(x.Up.Boot),
 		Links:       []control.LinkStatus{},
@@ -168,16 +168,16 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		out.AddressDeadline = renderAddressDeadline(&v.State, &x)
 	}
 	if x.Quarantined != 0 {
-		out.Mode = "quarantined"
+		out.Mode = control.ModeQuarantined
 	}
 	if x.Maintenance {
-		out.Mode = "maintenance"
+		out.Mode = control.ModeMaintenance
 	} else if x.Standby {
-		out.Mode = "standby"
+		out.Mode = control.ModeStandby
 	} else if out.Drained {
-		out.Mode = "drained"
+		out.Mode = control.ModeDrained
 	} else if v.State.Drain.Excludes(x.Name) {
-		out.Mode = "draining"
+		out.Mode = control.ModeDraining
 	}
 	for _, p := range v.Plan.Nodes {
 		if p.Name == x.Name {
@@ -246,7 +246,7 @@ func renderFenceDevice(v core.View, node ids.Node, d state.FenceDevice) control.
 		Text:   "the device has not been checked yet",
 	}
 	isOnline := func(n ids.Node) bool {
-		return slices.ContainsFunc(v.Plan.Nodes, func(x plan.NodeView) bool { return x.Name == n && x.State == "online" })
+		return slices.ContainsFunc(v.Plan.Nodes, func(x plan.NodeView) bool { return x.Name == n && x.Is(state.NodeOnline) })
 	}
 	for _, f := range v.Facts.Devices {
 		if f.Node != node || f.Device != d.ID || f.Executor == node || (out.State == "failed" && f.OK) ||
@@ -301,8 +301,8 @@ func (r *Status) lastWatchdogDrillMS(n ids.Node) int64 {
 func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus {
 	out := control.GroupStatus{
 		Name:      string(g.Name),
-		Wanted:    "started",
-		State:     "stopped",
+		Wanted:    control.WantedStarted,
+		State:     string(loggedGroupState(g)),
 		Owner:     string(g.Owner.Node),
 		Epoch:     uint64(g.Epoch),
 		Resources: []control.ResourceStatus{},
@@ -311,7 +311,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 		Reason:    ReasonText(g.Why),
 	}
 	if g.Stopped || v.State.Config.Group(g.Name) == nil {
-		out.Wanted = "stopped"
+		out.Wanted = control.WantedStopped
 	}
 	conf := v.State.Config.Group(g.Name)
 	if conf != nil {
@@ -319,18 +319,9 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 			out.Proof = proofName(conf.IsFencedByReplication())
 		}
 	}
-	switch g.Phase {
-	case state.PhaseStarted:
-		out.State = "running"
-	case state.PhaseGranted:
-		out.State = "starting"
-	case state.PhaseRevoked:
-		out.State = "stopping"
-	case state.PhaseStopFailed:
-		out.State = "held"
-	}
 	if v.Leader == "" && g.Epoch != 0 {
-		out.State, out.Reason = groupStateWithoutLeader(v, g, out.State)
+		st, why := groupStateWithoutLeader(v, g)
+		out.State, out.Reason = string(st), why
 	}
 	for _, p := range v.Plan.Groups {
 		if p.Name == g.Name {
@@ -345,9 +336,9 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 		list = c.Resources
 	}
 	out.Addresses = virtualIPs(list)
-	failing, failure := failingResource(v, g, out.State)
+	failing, failure := failingResource(v, g, out.TypedState())
 	for _, r := range list {
-		x := renderResource(v, g.Name, r, out.State)
+		x := renderResource(v, g.Name, r, out.TypedState())
 		if r.ID == failing {
 			x.Failure = failure
 		}
@@ -356,31 +347,46 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	return out
 }
 
+// loggedGroupState returns the state of a group according to the Raft log alone.
+func loggedGroupState(g *state.Group) state.GroupState {
+	switch g.Phase {
+	case state.PhaseStarted:
+		return state.GroupRunning
+	case state.PhaseGranted:
+		return state.GroupStarting
+	case state.PhaseRevoked:
+		return state.GroupStopping
+	case state.PhaseStopFailed:
+		return state.GroupHeld
+	}
+	return state.GroupStopped
+}
+
 // groupStateWithoutLeader returns the state and reason of an assigned group while there is no leader. If this node
-// is the owner and has stopped the group, it reports that. Otherwise it returns loggedState as the last known
-// state.
-func groupStateWithoutLeader(v core.View, g *state.Group, loggedState string) (string, control.ReasonText) {
+// is the owner and has stopped the group, it reports that. Otherwise it returns the state in the Raft log as
+// the last known one.
+func groupStateWithoutLeader(v core.View, g *state.Group) (state.GroupState, control.ReasonText) {
 	if g.Owner.Node != v.Inc.Node {
-		return loggedState, ReasonText(reason.New(reason.LastKnown))
+		return loggedGroupState(g), ReasonText(reason.New(reason.LastKnown))
 	}
 	for _, l := range v.Local {
 		if l.Name == g.Name && l.Phase != resources.PhaseStopped {
-			return loggedState, ReasonText(reason.New(reason.LastKnown))
+			return loggedGroupState(g), ReasonText(reason.New(reason.LastKnown))
 		}
 	}
 	if g.Owner.Boot != v.Inc.Boot {
-		return "stopped", ReasonText(reason.New(reason.OwnerRebooted, "node", string(g.Owner.Node)))
+		return state.GroupStopped, ReasonText(reason.New(reason.OwnerRebooted, "node", string(g.Owner.Node)))
 	}
-	return "stopped", ReasonText(reason.New(reason.LeaseLost, "node", string(g.Owner.Node)))
+	return state.GroupStopped, ReasonText(reason.New(reason.LeaseLost, "node", string(g.Owner.Node)))
 }
 
 // renderResource returns the state of a resource as observed on this node, or else derives it from the state of
 // its group.
-func renderResource(v core.View, g ids.Group, r state.ResourceConfig, groupState string) control.ResourceStatus {
-	out := control.ResourceStatus{ID: string(r.ID), Kind: r.Kind(), State: groupState}
-	if groupState == "held" || groupState == "failed" {
+func renderResource(v core.View, g ids.Group, r state.ResourceConfig, groupState state.GroupState) control.ResourceStatus {
+	out := control.ResourceStatus{ID: string(r.ID), Kind: r.Kind(), State: string(groupState)}
+	if groupState == state.GroupHeld || groupState == state.GroupFailed {
 		out.State = "stopped"
-		if groupState == "held" && v.State.Group(g).Epoch != 0 {
+		if groupState == state.GroupHeld && v.State.Group(g).Epoch != 0 {
 			out.State, out.Text = "unknown", "the resource may still be running on its previous node"
 		}
 	}
@@ -402,7 +408,7 @@ func renderResource(v core.View, g ids.Group, r state.ResourceConfig, groupState
 func movingGroupConditions(p plan.Plan) []plan.Condition {
 	var names []ids.Group
 	for _, g := range p.Groups {
-		if g.State == "starting" || g.State == "stopping" {
+		if g.Is(state.GroupStarting, state.GroupStopping) {
 			names = append(names, g.Name)
 		}
 	}

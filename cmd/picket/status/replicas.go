@@ -39,7 +39,7 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 	detail := ""
 	at := slices.IndexFunc(v.Plan.Nodes, func(p plan.NodeView) bool { return p.Name == n })
 	switch c := v.State.LatestReplicaReport(r.ID, n); {
-	case at >= 0 && v.Plan.Nodes[at].State != "online":
+	case at >= 0 && !v.Plan.Nodes[at].Is(state.NodeOnline):
 		detail = string(n) + " is not online"
 	case c == nil:
 		detail = "the replica has not been checked yet"

@@ -27,7 +27,7 @@ func virtualIPs(list []state.ResourceConfig) (out []string) {
 
 // failingResource returns the resource whose failure currently affects a group, or "" if none is known. It ignores
 // failures from which the group has recovered. groupState is the state that the status reports for the group.
-func failingResource(v core.View, g *state.Group, groupState string) (ids.Resource, *control.ResourceFailure) {
+func failingResource(v core.View, g *state.Group, groupState state.GroupState) (ids.Resource, *control.ResourceFailure) {
 	recorded := func(f state.Failure) (ids.Resource, *control.ResourceFailure) {
 		return f.Resource, &control.ResourceFailure{Node: string(f.Node), Text: f.Why}
 	}
@@ -47,7 +47,7 @@ func failingResource(v core.View, g *state.Group, groupState string) (ids.Resour
 	if id := g.Why.Get("resource"); id != "" && (g.Phase == state.PhaseStopFailed || g.Phase == state.PhaseRevoked) {
 		return ids.Resource(id), &control.ResourceFailure{Node: string(g.Owner.Node), Text: g.Why.Get("why")}
 	}
-	if len(g.Failures) > 0 && (groupState == "failed" || g.Halted != "") {
+	if len(g.Failures) > 0 && (groupState == state.GroupFailed || g.Halted != "") {
 		return recorded(slices.MaxFunc(g.Failures, func(a, b state.Failure) int { return cmp.Compare(a.Index, b.Index) }))
 	}
 	return "", nil

@@ -111,7 +111,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 			}
 		}
 		for _, c := range v.Plan.Conditions { // The node is not excluded, so picket would still try to start the group there.
-			if r := c.Reason; r.Code == reason.CannotStartThere && r.Get("group") == e.Subject && r.Get("node") == l.Name && x.Is != "excluded" {
+			if r := c.Reason; r.Code == reason.CannotStartThere && r.Get("group") == e.Subject && r.Get("node") == l.Name && x.Is != plan.VerdictExcluded {
 				l.Code, l.Text = string(r.Code), l.Text+", but "+r.Text()
 			}
 		}
@@ -231,7 +231,7 @@ const (
 // explainHeldResources explains, for each resource that the lost owner of a held group may still be running,
 // why it is harmless or what it is waiting for.
 func explainHeldResources(v core.View, g *state.Group, gv *plan.GroupView) (out []control.WhyLine) {
-	if g.Epoch == 0 || gv.State != "held" {
+	if g.Epoch == 0 || !gv.Is(state.GroupHeld) {
 		return nil
 	}
 	_, allExpire := g.ExpiresAfter()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Command is an operation that the cluster has accepted. Each of its methods returns the condition that the effect
@@ -31,10 +32,10 @@ func failedIf(failures, missing []Finding) Result {
 // startFailures explains why a group that should run will not do so without a repair, or returns nil. picket
 // retries a failed group, but with growing delays and on nodes where it has already failed.
 func startFailures(o Observation, g control.GroupStatus) []Finding {
-	if g.Wanted == "stopped" {
+	if g.Wanted == control.WantedStopped {
 		return nil
 	}
-	if g.State == "failed" || reason.Code(g.Reason.Code) == reason.FailedIgnored {
+	if g.Is(state.GroupFailed) || reason.Code(g.Reason.Code) == reason.FailedIgnored {
 		return []Finding{{g.Name, g.Reason}}
 	}
 	return findConditions(o.Status, g.Name, reason.AddedFailed)
@@ -42,7 +43,7 @@ func startFailures(o Observation, g control.GroupStatus) []Finding {
 
 // runFailures is like startFailures for a command that is pointless once the group is set to stop.
 func runFailures(o Observation, g control.GroupStatus) []Finding {
-	if g.Wanted == "stopped" {
+	if g.Wanted == control.WantedStopped {
 		return whyNotRunning(o, g)
 	}
 	return startFailures(o, g)
@@ -70,7 +71,7 @@ func (c Command) GroupStarted() Condition {
 func (c Command) GroupStopped() Condition {
 	return c.groupCondition("is stopped", func(o Observation, g control.GroupStatus) Result {
 		missing := whyNotStopped(o, g)
-		if g.Wanted != "stopped" { // Somebody has started the group again.
+		if g.Wanted != control.WantedStopped { // Somebody has started the group again.
 			return failedIf(missing, nil)
 		}
 		return metUnless(missing)
@@ -139,7 +140,7 @@ func whyNotMovedOff(o Observation, g control.GroupStatus, node string) []Finding
 	switch {
 	case len(missing) > 0 || g.Owner != node:
 		return missing
-	case g.State == "unmanaged":
+	case g.Is(state.GroupUnmanaged):
 		return []Finding{{g.Name, g.Reason}}
 	}
 	return []Finding{runsOnOwner(g)}
@@ -150,7 +151,7 @@ func whyInTransition(g control.GroupStatus) []Finding {
 	switch {
 	case g.Pending != nil:
 		return []Finding{{g.Name, *g.Pending}}
-	case g.State == "starting" || g.State == "stopping" || reason.Code(g.Reason.Code) == reason.WaitsForAfterStop:
+	case g.Is(state.GroupStarting, state.GroupStopping) || reason.Code(g.Reason.Code) == reason.WaitsForAfterStop:
 		return []Finding{{g.Name, g.Reason}}
 	}
 	return nil
@@ -176,7 +177,7 @@ func (c Command) NodeEvacuated() Condition {
 	node := c.Operation.Node
 	return Condition{Description: "all groups have moved off " + node, Check: func(o Observation) Result {
 		failures, missing := c.checkDisplacedGroups(o, func(g control.GroupStatus) []Finding { return whyNotMovedOff(o, g, node) })
-		if n := findNode(o.Status, node); n != nil && n.Mode == "active" {
+		if n := findNode(o.Status, node); n != nil && n.Mode == control.ModeActive {
 			f := newFinding(node, reason.Eligible, "node", node)
 			f.Text = node + " is no longer on standby"
 			failures = append(failures, f)
@@ -192,7 +193,7 @@ func (c Command) NodeFenced() Condition {
 	return Condition{Description: node + " is fenced and its groups have failed over", Check: func(o Observation) Result {
 		failures, missing := c.checkDisplacedGroups(o, func(g control.GroupStatus) []Finding { return whyNotAsRequested(o, g) })
 		// The node has this state from the command's Raft log entry until it is confirmed down.
-		if n := findNode(o.Status, node); n != nil && n.State == "fencing" {
+		if n := findNode(o.Status, node); n != nil && n.Is(state.NodeFencing) {
 			missing = append(whyAbsent(o, *n), missing...)
 		}
 		return failedIf(failures, missing)

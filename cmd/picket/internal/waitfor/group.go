@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // GroupRunning is the condition that a group is running and passes its health checks, with no stop, restart or
@@ -55,11 +56,11 @@ var unsettledRunningCodes = []reason.Code{reason.MonitorUnsure, reason.FailedIgn
 // as running if it is assigned to a node and the status reports no outage.
 func whyNotRunning(o Observation, g control.GroupStatus) []Finding {
 	switch {
-	case g.State != "running" && g.State != "unmanaged", g.Owner == "", slices.Contains(unsettledRunningCodes, reason.Code(g.Reason.Code)):
+	case !g.Is(state.GroupRunning, state.GroupUnmanaged), g.Owner == "", slices.Contains(unsettledRunningCodes, reason.Code(g.Reason.Code)):
 		return []Finding{{g.Name, g.Reason}}
 	case g.Pending != nil:
 		return []Finding{{g.Name, *g.Pending}}
-	case g.Wanted == "stopped":
+	case g.Wanted == control.WantedStopped:
 		return []Finding{newFinding(g.Name, reason.GroupStopped, "group", g.Name, "by", "an operator")}
 	}
 	out := findConditions(o.Status, g.Name, reason.AddedFailed)
@@ -98,15 +99,15 @@ func whyNotStopped(o Observation, g control.GroupStatus) (out []Finding) {
 	switch {
 	case g.Pending != nil:
 		return []Finding{{g.Name, *g.Pending}}
-	case g.State == "running" && g.Wanted != "stopped":
+	case g.Is(state.GroupRunning) && g.Wanted != control.WantedStopped:
 		return []Finding{runsOnOwner(g)}
-	case g.Wanted != "stopped" || g.Owner != "":
+	case g.Wanted != control.WantedStopped || g.Owner != "":
 		return []Finding{{g.Name, g.Reason}}
 	}
 	// Each node stops its clones after the group has been released, unless the node is in maintenance mode.
 	for _, c := range g.Copies {
 		n := findNode(o.Status, c.Node)
-		if c.Kind == "cloned" && (c.State == "ready" || c.State == "busy") && n != nil && n.Mode != "maintenance" {
+		if c.Kind == "cloned" && (c.State == "ready" || c.State == "busy") && n != nil && n.Mode != control.ModeMaintenance {
 			out = append(out, newFinding(g.Name, reason.Releasing, "node", c.Node, "why", "its clone of "+c.Resource+" is still running"))
 		}
 	}
@@ -117,9 +118,9 @@ func whyNotStopped(o Observation, g control.GroupStatus) (out []Finding) {
 // has taken over an unmanaged group, so only an outage of such a group counts.
 func whyNotAsRequested(o Observation, g control.GroupStatus) []Finding {
 	switch {
-	case g.State == "unmanaged" && (g.Wanted == "stopped" || len(findConditions(o.Status, g.Name, reason.GroupByHand)) > 0):
+	case g.Is(state.GroupUnmanaged) && (g.Wanted == control.WantedStopped || len(findConditions(o.Status, g.Name, reason.GroupByHand)) > 0):
 		return nil
-	case g.Wanted == "stopped":
+	case g.Wanted == control.WantedStopped:
 		return whyNotStopped(o, g)
 	}
 	return whyNotRunning(o, g)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // standingWarnings are the warnings that do not keep a cluster from being healthy, because waiting would not end
@@ -90,14 +91,14 @@ func whyDrainInProgress(s control.Status) []Finding {
 // on a node that runs no groups, which may be stopped there, and the instances of a service that elects its own
 // leader, of which picket knows only whether they lead.
 func whyReplicasNotReady(s control.Status, g control.GroupStatus) (out []Finding) {
-	if g.Wanted == "stopped" || g.State == "unmanaged" {
+	if g.Wanted == control.WantedStopped || g.Is(state.GroupUnmanaged) {
 		return nil
 	}
 	for _, c := range g.Copies {
 		n := findNode(s, c.Node)
 		switch {
-		case n == nil || n.State != "online": // The node itself is reported as missing.
-		case c.Kind == "followed", c.Kind == "cloned" && n.Mode != "active":
+		case n == nil || !n.Is(state.NodeOnline): // The node itself is reported as missing.
+		case c.Kind == "followed", c.Kind == "cloned" && n.Mode != control.ModeActive:
 		case c.State != "ready" || c.Kind == "promoted" && !c.Complete:
 			why := "its state is " + c.State
 			if c.State == "ready" {

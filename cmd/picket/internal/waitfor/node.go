@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // maxEntriesBehind is how many Raft log entries an online node may lack. A few are always in transit.
@@ -39,7 +40,7 @@ func whyNotSafeToStop(o Observation, n control.NodeStatus) (out []Finding) {
 	}
 	// The leader's verdict counts on the nodes that it considers online, one of which may have just failed.
 	for _, other := range o.Nodes {
-		if other.Name != n.Name && other.State == "online" {
+		if other.Name != n.Name && other.Is(state.NodeOnline) {
 			out = append(out, whyAbsent(o, other)...)
 		}
 	}
@@ -89,7 +90,7 @@ func whyNotOnline(o Observation, n control.NodeStatus) []Finding {
 // isSpareVoter reports whether non-voter n is to remain one. The cluster adds voters only in such a way that their
 // number becomes odd, so the second of two nodes without a witness, or the fourth of four, gets no vote.
 func isSpareVoter(s control.Status, n control.NodeStatus) bool {
-	hasPartner := slices.ContainsFunc(s.Nodes, func(x control.NodeStatus) bool { return x.Name != n.Name && !x.Voter && x.State == "online" })
+	hasPartner := slices.ContainsFunc(s.Nodes, func(x control.NodeStatus) bool { return x.Name != n.Name && !x.Voter && x.Is(state.NodeOnline) })
 	return countVotingNodes(s)%2 == 1 && !hasPartner && (s.Witness == nil || len(s.Nodes) > 2)
 }
 
@@ -110,15 +111,16 @@ func whyAbsent(o Observation, n control.NodeStatus) []Finding {
 		return []Finding{f}
 	}
 	switch {
-	case n.State != "online":
+	case !n.Is(state.NodeOnline):
 		if known := findConditions(o.Status, n.Name, absenceCodes...); len(known) > 0 {
 			return known
 		}
-		switch n.State {
-		case "fencing":
+		switch n.TypedState() {
+		case state.NodeFencing:
 			return []Finding{newFinding(n.Name, reason.NodeFencing, "node", n.Name)}
-		case "joining":
+		case state.NodeJoining:
 			return []Finding{newFinding(n.Name, reason.NodeNotUp, "node", n.Name)}
+		case state.NodeOnline, state.NodeLost, state.NodeFenced, state.NodeLeft:
 		}
 		return lost(fmt.Sprintf("%s is not online: its state is %s", n.Name, n.State))
 	case n.AgeMS < 0: // A leader that has just started shows a node as online on the strength of its last lease.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // AddToStatus computes the headlines of s, and marks the entries of s.Brief that the headlines already cover.
@@ -111,8 +112,7 @@ func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
 	}
 	h.Impact = reason.WithDuration(describeGroups(t.Groups, t.Impact), time.Duration(t.ForMS)*time.Millisecond)
 	h.Detail = t.Cause
-	state := nodeState(s, t.Node)
-	absent := state != "" && state != "online"
+	absent := isNodeAbsent(s, t.Node)
 	if absent || t.Summary != "" {
 		h.Node = t.Node
 	}
@@ -132,7 +132,7 @@ func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
 			addQuorumWarning(&h)
 		}
 		if !rewriteAfterFailover(s, &h) && h.Cause == "" {
-			h.Cause = DescribeNodeState(h.Node, state)
+			h.Cause = DescribeNodeState(h.Node, nodeState(s, t.Node))
 		}
 	case t.State == control.TroubleDanger:
 		h.QuorumAtRisk = slices.Contains([]reason.Code{reason.VoterDown, reason.LogUnreached, reason.LogStands}, reason.Code(t.Code))
@@ -154,6 +154,12 @@ func addQuorumWarning(h *control.Headline) {
 	if !h.QuorumAtRisk {
 		h.Detail, h.QuorumAtRisk = joinClauses(h.Detail, QuorumWarning), true
 	}
+}
+
+// isNodeAbsent reports whether the status lists a node as anything other than online.
+func isNodeAbsent(s *control.Status, node string) bool {
+	st := state.NodeState(nodeState(s, node))
+	return st != "" && st != state.NodeOnline
 }
 
 // nodeState returns the state of a node, or "" if the status does not list it.
@@ -178,7 +184,7 @@ func TextNamesCause(h control.Headline) bool {
 func rewriteAfterFailover(s *control.Status, h *control.Headline) bool {
 	node := s.Nodes[slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == h.Node })]
 	groups, incident := failedOverGroups(s, h.Node, node.Since)
-	if len(groups) == 0 || node.State == "left" {
+	if len(groups) == 0 || node.Is(state.NodeLeft) {
 		return false
 	}
 	wasOff := slices.ContainsFunc(s.Conditions, func(c control.Condition) bool {
@@ -218,7 +224,7 @@ func forCondition(s *control.Status, c control.Condition) control.Headline {
 		h.Detail = ""
 		addQuorumWarning(&h)
 	}
-	if state := nodeState(s, c.Subject); state != "" && state != "online" && !s.LacksLeaderOrQuorum() {
+	if isNodeAbsent(s, c.Subject) && !s.LacksLeaderOrQuorum() {
 		h.Node = c.Subject
 		rewriteAfterFailover(s, &h)
 	}
@@ -253,7 +259,7 @@ func ConditionText(s *control.Status, c control.Condition) string {
 func LostNodeText(s *control.Status, c control.Condition) string {
 	remaining := 0
 	for _, n := range s.Nodes {
-		if n.Voter && n.State == "online" && n.Name != c.Subject {
+		if n.Voter && n.Is(state.NodeOnline) && n.Name != c.Subject {
 			remaining++
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Versions up to 0.2.0 report troubles and headlines only as sentences. This file recovers the structured fields from
@@ -31,7 +32,7 @@ func fillLegacyFields(t control.Trouble, nodes []control.NodeStatus) control.Tro
 	}
 	first, _ := CutFirstClause(cause)
 	words := namePattern.FindAllString(first, -1)
-	if i := slices.IndexFunc(nodes, func(n control.NodeStatus) bool { return n.State != "online" && slices.Contains(words, n.Name) }); i >= 0 {
+	if i := slices.IndexFunc(nodes, func(n control.NodeStatus) bool { return !n.Is(state.NodeOnline) && slices.Contains(words, n.Name) }); i >= 0 {
 		t.Node, t.Summary = nodes[i].Name, first
 	}
 	return t

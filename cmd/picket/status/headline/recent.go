@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // sameCauseWindow is the maximum time between incidents that may have a common cause. sameIncidentWindow is the
@@ -94,7 +95,7 @@ func failedOverGroups(s *control.Status, node string, since time.Time) (groups [
 // runningOn returns the node on which the status shows a group as running, or "".
 func runningOn(s *control.Status, group string) string {
 	for _, g := range s.Groups {
-		if g.Name == group && g.State == "running" {
+		if g.Name == group && g.Is(state.GroupRunning) {
 			return g.Owner
 		}
 	}

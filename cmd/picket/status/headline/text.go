@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // maxNamedGroups is the maximum number of groups that a headline names. More groups are only counted.
@@ -44,18 +46,19 @@ func describeGroups[T ~string](groups []T, state string) string {
 	return Names(groups) + " are " + state
 }
 
-// DescribeNodeState returns a sentence that gives the state of a node. state is a value of
+// DescribeNodeState returns a sentence that gives the state of a node. nodeState is a value of
 // control.NodeStatus.State.
-func DescribeNodeState(node, state string) string {
-	switch state {
-	case "fencing":
+func DescribeNodeState(node, nodeState string) string {
+	switch state.NodeState(nodeState) {
+	case state.NodeFencing:
 		return node + " is being fenced"
-	case "fenced":
+	case state.NodeFenced:
 		return node + " was fenced"
-	case "left":
+	case state.NodeLeft:
 		return node + " is offline"
+	case state.NodeOnline, state.NodeJoining, state.NodeLost:
 	}
-	return node + " is " + state
+	return node + " is " + nodeState
 }
 
 // RunAgain returns a sentence stating that groups are running again after an outage. downtime is the formatted

@@ -74,3 +74,38 @@ func selectedName(e ast.Expr) string {
 	}
 	return ""
 }
+
+// TestInvariantsAreIndependent checks that state.Check and state.CheckStep do not reach the table of restrictions, which they
+// are meant to verify. It matches functions by name, so it errs on the side of finding a path.
+func TestInvariantsAreIndependent(t *testing.T) {
+	uses := map[string][]string{}
+	inspectProduct(t, func(f sourceFile, n ast.Node) {
+		fn, ok := n.(*ast.FuncDecl)
+		if !ok || f.dir != "consensus/state" || strings.HasSuffix(f.path, "deprecated.go") {
+			return
+		}
+		ast.Inspect(fn.Body, func(n ast.Node) bool {
+			if name, ok := n.(*ast.Ident); ok {
+				uses[fn.Name.Name] = append(uses[fn.Name.Name], name.Name)
+			}
+			return true
+		})
+	})
+	paths := map[string]string{"Check": "Check", "CheckStep": "CheckStep"}
+	for queue := []string{"Check", "CheckStep"}; len(queue) > 0; queue = queue[1:] {
+		for _, name := range uses[queue[0]] {
+			if paths[name] == "" {
+				paths[name] = paths[queue[0]] + ", " + name
+				queue = append(queue, name)
+			}
+		}
+	}
+	if paths["checkStepDrain"] == "" || !slices.Contains(uses["Forbids"], "restrictionTable") {
+		t.Fatal("the search no longer matches the source")
+	}
+	for _, name := range []string{"restrictionTable", "NodeRestrictions"} {
+		if paths[name] != "" {
+			t.Errorf("an invariant check uses the restrictions through %s", paths[name])
+		}
+	}
+}

@@ -42,7 +42,8 @@ func (x *executor) powerOnPeersIfLeaderless() {
 	known := x.withoutIneffectivePowerOffs()
 	for i := range x.st.Nodes {
 		n := &x.st.Nodes[i]
-		if n.Name == x.opt.Self || n.Left || n.Maintenance || x.peers.isReachable(n.Name) || !x.isVoter(n.Name) {
+		leftAlone := n.Left || x.st.NodeRestrictions(n).Forbids(state.ActFence)
+		if n.Name == x.opt.Self || leftAlone || x.peers.isReachable(n.Name) || !x.isVoter(n.Name) {
 			continue
 		}
 		if fe, dev := plan.PowerToRestore(&known, n.Name); fe != nil {

@@ -77,7 +77,7 @@ func (d *leader) idleSuccessor() ids.Node {
 	var best *state.Node
 	for i := range d.st.Nodes {
 		n := &d.st.Nodes[i]
-		if d.isIdleCandidate(n) && (best == nil || idleRank(n) < idleRank(best)) {
+		if d.isIdleCandidate(n) && (best == nil || idleRank(&d.st, n) < idleRank(&d.st, best)) {
 			best = n
 		}
 	}
@@ -89,11 +89,11 @@ func (d *leader) idleSuccessor() ids.Node {
 
 // idleRank ranks a node that owns no group by how likely it is to own one later. A lower rank is better, and a
 // witness never owns a group. Among nodes of equal rank, idleSuccessor chooses the first by name.
-func idleRank(n *state.Node) int {
+func idleRank(s *state.State, n *state.Node) int {
 	switch {
 	case n.Role == state.Witness:
 		return 0
-	case n.Standby:
+	case s.NodeRestrictions(n).Forbids(state.ActKeep):
 		return 1
 	}
 	return 2
@@ -117,7 +117,7 @@ func RankSuccessors(s state.State, nodes []ids.Node) []ids.Node {
 		case len(s.OwningBoots(name)) > 0:
 			return numIdleRanks
 		}
-		return idleRank(n)
+		return idleRank(&s, n)
 	}
 	list := slices.Clone(nodes)
 	slices.SortStableFunc(list, func(a, b ids.Node) int { return rank(a) - rank(b) })

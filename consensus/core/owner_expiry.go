@@ -96,7 +96,7 @@ func (o *owner) addressExpiredFor(l *localGroup) time.Duration {
 	}
 	var expired time.Duration
 	for _, r := range l.held {
-		if r.IP != nil && r.RenewalLifetime() > 0 {
+		if r.IsExpiringAddress() {
 			expired = max(expired, o.now-l.extendedAt-r.RenewalLifetime())
 		}
 	}
@@ -129,8 +129,7 @@ func hasExpiringResource(l *localGroup) bool {
 
 // endsByExpiry reports whether the group has an expiring resource, and every resource that it may be running
 // either expires or is harmless. A failover of such a group does not need this machine to be down.
-// A primary that is fenced by replication does not count as harmless here, because it serves outdated data until it stops.
 func endsByExpiry(l *localGroup) bool {
-	persists := func(r state.ResourceConfig) bool { _, ok := r.ExpiresAfter(); return !ok || r.IsFencedByReplication() }
+	persists := func(r state.ResourceConfig) bool { return !r.Proof().NeedsOnlyTime() }
 	return hasExpiringResource(l) && !slices.ContainsFunc(l.held, persists) && !slices.ContainsFunc(l.dropped, persists)
 }

@@ -72,7 +72,7 @@ type servingState struct {
 	status ServiceStatus
 	// owned is true if the log assigns the group to this incarnation, and address expiry has not begun.
 	owned bool
-	// lifetime is the result of state.Group.ExpiresAfter, or zero if the group does not expire.
+	// lifetime is the lifetime of the group's proof, or zero if the group needs fencing.
 	lifetime time.Duration
 	// drain is the group's connection_drain. It is kept because the group may be removed from the configuration.
 	drain time.Duration
@@ -146,7 +146,7 @@ func (o *owner) updateServing(l *localGroup) {
 	}
 	s.owned, s.lifetime = g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.LapseAt == 0, 0
 	if s.owned {
-		s.lifetime, _ = g.ExpiresAfter()
+		s.lifetime = g.Proof().Lifetime
 	}
 	was := s.status
 	switch {

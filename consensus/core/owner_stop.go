@@ -323,7 +323,7 @@ func (o *owner) stopStrays() {
 		own := o.st.Group(g.Name)
 		if own != nil && own.Epoch != 0 && own.Owner.SameBoot(o.inc) {
 			right, held, dropped = resources.RightOwner, mergeResources(own.Held, held), own.Dropped
-		} else if own != nil && own.Unmanaged || o.st.Node(o.opt.Self).Maintenance {
+		} else if o.st.Restrictions(o.st.Node(o.opt.Self), own).Forbids(state.ActManage) {
 			continue // An operator is responsible for the group's resources.
 		}
 		o.stopStray(RunEntry{

@@ -93,7 +93,7 @@ func (p ReplicaPlan) MustStop() bool {
 func WithdrawsReplicas(s *state.State, self ids.Node, group ids.Group) bool {
 	n, g, conf := s.Node(self), s.Group(group), s.Config.Group(group)
 	return n == nil || g == nil || conf == nil || !slices.Contains(conf.Nodes, self) ||
-		g.Stopped || n.Leaving || n.Standby || s.Drain.StopsClonesOn(self)
+		g.Stopped || n.Leaving || s.Restrictions(n, g).Forbids(state.ActRunClones)
 }
 
 // MustDemote reports whether a check has found a primary that the cluster did not promote and will not adopt.

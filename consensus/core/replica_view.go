@@ -85,8 +85,8 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 	}
 	v.Founded, v.Version, v.Accepted = x.Version != 0, x.Version, x.Accepted
 	// A group that was added in the stopped state may still be run by another cluster manager.
-	v.Passive = g.Unmanaged || me.Maintenance || g.Stopped && g.LastEpoch == 0
-	v.Standby = me.Standby || s.Drain.StopsClonesOn(self)
+	v.Passive = s.Restrictions(me, g).Forbids(state.ActManage) || g.Stopped && g.LastEpoch == 0
+	v.Standby = s.Restrictions(me, g).Forbids(state.ActRunClones)
 	v.Config, _ = wantedReplica(s, self, id)
 	start, stop := time.Minute, time.Minute
 	var names []ids.Node

@@ -46,18 +46,19 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, 
 	}
 	for _, x := range v {
 		name := string(x.node.Name)
-		if st := x.state(); st == state.NodeFencing {
+		if x.state() == state.NodeFencing {
 			continue // Its open fence has already been reported.
-		} else if st != state.NodeOnline && !x.reason(f).IsZero() {
+		}
+		absent := x.state() != state.NodeOnline && !x.reason(f).IsZero()
+		if absent {
 			add(name, x.conditionReason(f))
-		} else if x.node.Standby && !x.node.Maintenance {
-			add(name, standbyReason(f, x.node))
 		}
-		if x.node.Maintenance {
-			add(name, maintenanceReason(f, x.node))
+		shown := x.restrictions.WithoutDrain() // drainConditions reports a drain.
+		if absent || shown.Forbids(state.ActManage) {
+			shown = shown.Allowing(state.ActKeep) // The order to give up the groups has no effect for now.
 		}
-		if x.node.Quarantined != 0 {
-			add(name, s.QuarantineReason(x.node))
+		for r := range shown.All() {
+			add(name, x.restrictionReason(&f, r, nil))
 		}
 	}
 	for _, c := range deviceConditions(s, f, v) {

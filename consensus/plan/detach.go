@@ -14,7 +14,7 @@ import (
 
 // canDetach reports whether node n can be expected to detach its standby of r, provided that the node is up.
 func canDetach(s *state.State, r ids.Resource, n ids.Node) bool {
-	return !s.Node(n).Maintenance && !isReplicaBroken(s.LatestReplicaReport(r, n))
+	return !s.NodeRestrictions(s.Node(n)).Forbids(state.ActManage) && !isReplicaBroken(s.LatestReplicaReport(r, n))
 }
 
 // detachObstacle explains why no standby is expected to fence the owner of g. It returns "" if one is, or if none is needed.

@@ -133,7 +133,7 @@ func deviceConditions(s state.State, f Facts, v nodeViews) []Condition {
 	var out []Condition
 	owners := map[ids.Node]bool{}
 	for _, g := range s.Config.Groups {
-		if _, lapses := g.ExpiresAfter(); lapses {
+		if !g.Proof().NeedsFencing() {
 			continue // The group can fail over without fencing.
 		}
 		for _, n := range g.Nodes {

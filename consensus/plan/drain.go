@@ -54,7 +54,7 @@ func describeUnfinishedReturn(s *state.State, x *nodeView) string {
 		for j := range gc.Resources {
 			r := &gc.Resources[j]
 			switch c := s.LatestReplicaReport(r.ID, n); {
-			case r.Copies == "", r.Copies == state.Cloned && x.node.Standby:
+			case r.Copies == "", r.Copies == state.Cloned && x.restrictions.WithoutDrain().Forbids(state.ActRunClones):
 			case r.Copies != state.Cloned && g.Epoch == 0: // There is no primary to catch up with.
 			case c == nil:
 				return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID)).Text()
@@ -69,40 +69,28 @@ func describeUnfinishedReturn(s *state.State, x *nodeView) string {
 }
 
 // isKeptDownByDrain reports whether the group, which has no eligible node, could run on the drained node.
-// otherExclusion is as in chooseNode. A group waits for a replica that is about to become ready, because that
-// is normal during a switchover.
-func (p *placement) isKeptDownByDrain(s *state.State, f Facts, v nodeViews, otherExclusion func(ids.Node) reason.Reason) bool {
-	g, n := p.group, s.Drain.Node
-	if g.Epoch != 0 || g.Stopped || g.Unmanaged || g.Halted != "" || slices.Contains(s.Drain.AllowDown, g.Name) || !p.quorumShutdown.IsZero() {
+// A group waits for a replica that is about to become ready, because that is normal during a switchover.
+func (c *situation) isKeptDownByDrain() bool {
+	g, n := c.group, c.s.Drain.Node
+	awaitsGrant := g.Epoch == 0 && !g.Stopped && g.Halted == "" && !g.Restrictions(n).Forbids(state.ActManage)
+	if !awaitsGrant || slices.Contains(c.s.Drain.AllowDown, g.Name) || !c.quorumShutdown.IsZero() {
 		return false
 	}
 	drained := false
-	for _, x := range p.verdicts {
-		if (x.Reason.Code == reason.CopyUnheard || x.Reason.Code == reason.CopyBusy) && !p.reportsOverdue {
+	for _, x := range c.verdicts {
+		if (x.Reason.Code == reason.CopyUnheard || x.Reason.Code == reason.CopyBusy) && !c.reportsOverdue {
 			return false
 		}
 		drained = drained || x.Reason.Code == reason.NodeDrained
 	}
-	if !drained || !f.failureExclusion(p.conf, g, n).IsZero() || !v.get(n).groupLimitExclusion(g).IsZero() {
+	if !drained || !c.excludeAfterFailure(n).IsZero() || !c.excludeAtGroupLimit(n).IsZero() {
 		return false
 	}
-	why := otherExclusion(n)
-	if c := s.LatestReplicaReport(ids.Resource(why.Get("resource")), n); why.Code == reason.CopyBusy && c != nil {
-		return c.Is == state.CopyStopped // The drain has stopped this clone.
+	why := c.furtherExclusion(n)
+	if report := c.s.LatestReplicaReport(ids.Resource(why.Get("resource")), n); why.Code == reason.CopyBusy && report != nil {
+		return report.Is == state.CopyStopped // The drain has stopped this clone.
 	}
 	return why.IsZero() || why.Code == reason.NodeQuarantined || why.Code == reason.NoRoom
-}
-
-// drainReleaseReason returns the reason why a drained owner must release the group, or the zero Reason. Unlike a node
-// on standby, it keeps a group that has nowhere else to go, unless the operator allows that group to be down.
-func (p *placement) drainReleaseReason(s *state.State) reason.Reason {
-	owner := p.group.Owner.Node
-	canMove := !p.best.IsZero() && p.waitReason.IsZero()
-	mayBeDown := slices.Contains(s.Drain.AllowDown, p.group.Name) && p.waitReason.Code != reason.WaitsForLog
-	if !s.Drain.Excludes(owner) || !canMove && !mayBeDown {
-		return reason.Reason{}
-	}
-	return reason.New(reason.NodeDrained, "node", string(owner))
 }
 
 // drainConditions reports the holder of the drain lock, and warns if it is no longer safe for that node to go down or

@@ -53,12 +53,21 @@ func fenceIntentOps(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 		if x.lost && inc.Boot == x.node.Up.Boot {
 			why = x.lostReason
 		}
-		if why.IsZero() || isBootUnmanaged(s, inc) || reliesOnlyOnExpiry(s, f, v, inc) || x.mayReconnectAfterSharedOutage(s, f, v, inc) || x.isTCPBlockedSoleCandidate(s, f, v, inc) {
+		if why.IsZero() || x.isExemptFromFencing(s, f, v, inc) {
 			continue
 		}
 		ops = append(ops, Op{"intent/" + string(inc.Node) + "/" + string(inc.Boot), state.FenceIntent{Target: inc, Reason: why}})
 	}
 	return ops
+}
+
+// isExemptFromFencing reports whether a boot that is lost, or has failed to stop a group, is left alone for now. Fencing it
+// would move no group, is not needed to move its groups, or would hit a node that only its network has cut off.
+func (x *nodeView) isExemptFromFencing(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
+	return isBootUnmanaged(s, inc) ||
+		reliesOnlyOnExpiry(s, f, v, inc) ||
+		x.mayReconnectAfterSharedOutage(s, f, v, inc) ||
+		x.isTCPBlockedSoleCandidate(s, f, v, inc)
 }
 
 // isTCPBlockedSoleCandidate reports whether an owner is still sending heartbeats, has lost its lease because TCP

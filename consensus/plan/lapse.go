@@ -52,7 +52,14 @@ func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 // its whole lease. The result is zero if the owner has started one of the expiring resources.
 func unawareOwnerWait(s state.State, g *state.Group) time.Duration {
 	isKnown := func(r state.ResourceConfig) bool {
-		return r.IsFencedByReplication() || r.RenewalLifetime() > 0 && g.FindAdded(r.ID) == nil
+		switch r.Proof().Kind {
+		case state.ProofReplication:
+			return true
+		case state.ProofReservation, state.ProofAddress:
+			return g.FindAdded(r.ID) == nil
+		case state.ProofFencing, state.ProofNone:
+		}
+		return false
 	}
 	if slices.ContainsFunc(g.Held, isKnown) || !slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.Twice }) {
 		return 0
@@ -64,12 +71,21 @@ func unawareOwnerWait(s state.State, g *state.Group) time.Duration {
 // if everything that the owner may be running expires automatically, and the owner is lost, is being fenced or
 // cannot stop the group.
 func addressLapseReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
-	if _, ok := g.ExpiresAfter(); !ok || !s.Has(state.RuleAddressExpiry) || s.IsUnmanaged(g) {
+	if !s.Has(state.RuleAddressExpiry) || s.IsUnmanaged(g) {
 		return reason.Reason{}
 	}
-	if g.IsFencedByReplication() {
+	switch g.Proof().Kind {
+	case state.ProofReplication:
 		return detachReason(s, f, v, g)
+	case state.ProofReservation, state.ProofAddress, state.ProofNone:
+		return ownerFailureReason(s, f, v, g)
+	case state.ProofFencing:
 	}
+	return reason.Reason{}
+}
+
+// ownerFailureReason returns why the owner of g is lost, is being fenced or cannot stop the group, or the zero Reason.
+func ownerFailureReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
 	x := v.get(g.Owner.Node)
 	if x != nil && x.lost && g.Owner.SameBoot(x.node.Up) {
 		return x.lostReason

@@ -64,52 +64,6 @@ func (v nodeViews) logReplicationExclusion(s state.State, g *state.Group, n ids.
 	return v.get(n).replicationProblem(timingOf(s))
 }
 
-// chooseLastResort picks an excluded node for an unowned group that has no eligible node. In order of
-// preference, it accepts:
-//
-//   - a node that is low on disk space, or one that lags by less than half a lease but is storing entries and
-//     will therefore learn of the grant in time (a node that lags by more than a lease could not hold one);
-//   - a quarantined node, which may fail again, but without which the group would not run at all;
-//   - after restartLimitRetryDelay, a node on which the group exceeded its restart limit, because the cause may have gone
-//     away;
-//   - a node with a start blocker, because only a start can show whether the blocker is real;
-//   - for a group without data, a node that a delayed command may still power off.
-func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherExclusion func(ids.Node) reason.Reason) {
-	if p.group.Epoch != 0 || !p.best.IsZero() {
-		return
-	}
-	for i, verdict := range p.verdicts {
-		x := v.get(verdict.Node)
-		if verdict.Reason.Code == reason.NoRoom || verdict.Reason.Code == reason.LogBehind && x.fact.Lag < timingOf(s).Lease/2 {
-			p.best, p.verdicts[i].Is = x.node.Up, VerdictChosen
-			return
-		}
-	}
-	for i, verdict := range p.verdicts {
-		if verdict.Reason.Code == reason.NodeQuarantined && s.Has(state.RuleLastResort) {
-			p.best, p.verdicts[i].Is = v.get(verdict.Node).node.Up, VerdictChosen
-			return
-		}
-	}
-	mayRetry := s.Has(state.RuleLastResort) && f.restartLimitRetryDelay(p.group) == 0
-	for i, verdict := range p.verdicts {
-		if !mayRetry || verdict.Reason.Code != reason.FailedOften {
-			continue
-		}
-		if x, excluded := v.get(verdict.Node), otherExclusion(verdict.Node); x.groupLimitExclusion(p.group).IsZero() && (excluded.IsZero() || excluded.Code == reason.CannotStartThere) {
-			p.best, p.verdicts[i].Is = x.node.Up, VerdictChosen
-			return
-		}
-	}
-	for i, verdict := range p.verdicts {
-		if verdict.Reason.Code == reason.CannotStartThere {
-			p.best, p.verdicts[i].Is = v.get(verdict.Node).node.Up, VerdictChosen
-			return
-		}
-	}
-	p.chooseDespitePowerOff(&s, f, v, otherExclusion)
-}
-
 // livenessWaitReason returns a reason to wait if the best node has yet to show that it is alive and stores
 // the Raft log, and otherwise the zero Reason.
 //

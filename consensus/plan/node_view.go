@@ -61,8 +61,8 @@ type nodeView struct {
 	logUnreachable bool
 	// hasWitnessVote is true if the node holds the witness vote of a two-node cluster or could take it.
 	hasWitnessVote bool
-	// drained is true if a drain keeps groups off the node.
-	drained bool
+	// restrictions holds the modes of the node, such as standby.
+	restrictions state.Restrictions
 }
 
 type nodeViews []nodeView
@@ -91,7 +91,7 @@ func assessNodes(s state.State, f Facts) nodeViews {
 			storesLog:      n.Name == f.Self || fact.IsReplicating(t),
 			fenceOpen:      s.OpenFence(n.Name, n.Up.Boot) != nil,
 			hasWitnessVote: f.Vote.IsAvailableTo(n.Name),
-			drained:        s.Drain.Excludes(n.Name),
+			restrictions:   s.NodeRestrictions(n),
 		}
 		if v.boot = fact.Boot; v.self {
 			v.boot = f.Boot
@@ -329,15 +329,7 @@ func (x nodeView) reason(f Facts) reason.Reason {
 		return reason.New(reason.NodeNotUp, "node", name)
 	case state.NodeOnline:
 	}
-	switch {
-	case x.node.Maintenance:
-		return maintenanceReason(f, x.node)
-	case x.node.Standby:
-		return standbyReason(f, x.node)
-	case x.drained:
-		return reason.New(reason.NodeDrained, "node", name)
-	}
-	return reason.Reason{}
+	return x.restrictionReason(&f, x.restrictions.Forbidding(state.ActLastResort).Dominant(), nil)
 }
 
 // conditionReason returns the node's reason for use in a condition. A node that is probably just rebooting gets

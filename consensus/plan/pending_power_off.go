@@ -4,29 +4,11 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
 // agentDeviceKind is the kind of a fence device that runs an external fence agent.
 const agentDeviceKind = "agent"
-
-// chooseDespitePowerOff picks, for a group that would otherwise not run, a node that is excluded only because a
-// delayed command may still power it off (rule 16).
-func (p *placement) chooseDespitePowerOff(s *state.State, f Facts, v nodeViews, otherExclusion func(ids.Node) reason.Reason) {
-	for i, verdict := range p.verdicts {
-		n := verdict.Node
-		if verdict.Reason.Code != reason.LateAttempt || s.IsBarredByPowerOff(n, p.conf.Resources) || !isPowerOffWorthRisking(s, f, n) {
-			continue
-		}
-		x := v.get(n)
-		if !x.drained && !x.markedForFencing && !s.IsPoweredOff(x.node) && f.failureExclusion(p.conf, p.group, n).IsZero() &&
-			x.groupLimitExclusion(p.group).IsZero() && otherExclusion(n).IsZero() {
-			p.best, p.verdicts[i].Is = x.node.Up, VerdictChosen
-			return
-		}
-	}
-}
 
 // isPowerOffWorthRisking reports whether using node n now is better than waiting for its pending power-offs.
 //

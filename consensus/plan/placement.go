@@ -51,39 +51,45 @@ type placement struct {
 func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Group) []placement {
 	v.computeExclusions(s, f)
 	v.fillGroupCounts(s)
-	out := make([]placement, len(groups))
-	cache := new(connectivityCache)
 	if len(groups) == 0 {
 		return nil
 	}
-	reserved, quorumShutdown := s.Contested(), quorumShutdownReason(s, f)
+	out := make([]placement, len(groups))
+	cache, quorumShutdown := new(connectivityCache), quorumShutdownReason(s, f)
 	for i, g := range groups {
 		out[i] = placement{group: g, conf: s.Config.Group(g.Name), quorumShutdown: quorumShutdown, connectivityCache: cache}
 	}
-	r := buildConstraints(out)
-	for _, i := range r.order {
-		p := &out[i]
-		if p.conf != nil {
-			p.reportsOverdue = len(s.Replicas) > 0 && p.group.Epoch == 0 && f.outage(p.group).Unowned >= ReplicaReportTimeout
-			if p.conf.ClientCheck != nil {
-				p.clients = tallyClientCheck(&s, f, v, p.group)
-			}
-			r.fillAvoidedAndDisplaced(out, i)
-			p.rankReadNodes(&s, out)
-			p.chooseNode(s, &f, v, reserved, r, out, i)
-			if p.checksWaivedOn = p.nodeLeftInVain(&s); p.checksWaivedOn != "" {
-				p.verdicts, p.needsDrainedNode = nil, false
-				p.chooseNode(s, &f, v, reserved, r, out, i)
-			}
-		}
-		if g := p.group; (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && v.canRevoke(g) {
-			p.releaseReason = p.findReleaseReason(s, f, v, reserved, r, out, i)
-		}
-		p.idle = r.wouldNotStartNow(out, i)
-		p.reserveSlot(v)
+	c := &situation{s: s, f: f, v: v, reserved: s.Contested(), constraints: buildConstraints(out), all: out}
+	for _, i := range c.constraints.order {
+		c.placement, c.at = &out[i], i
+		c.place()
 	}
-	r.delayReleasesForDependents(v, out)
+	c.constraints.delayReleasesForDependents(v, out)
 	return out
+}
+
+// place fills in the placement of one group. The groups on which it depends must have been placed.
+func (c *situation) place() {
+	g := c.group
+	if c.conf != nil {
+		c.reportsOverdue = len(c.s.Replicas) > 0 && g.Epoch == 0 && c.f.outage(g).Unowned >= ReplicaReportTimeout
+		if c.conf.ClientCheck != nil {
+			c.clients = tallyClientCheck(&c.s, c.f, c.v, g)
+		}
+		c.constraints.fillAvoidedAndDisplaced(c.all, c.at)
+		c.rankReadNodes(&c.s, c.all)
+		c.chooseNode()
+		c.checksWaivedOn = c.nodeLeftInVain(&c.s)
+		if c.checksWaivedOn != "" {
+			c.verdicts, c.needsDrainedNode = nil, false
+			c.chooseNode()
+		}
+	}
+	if (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && c.v.canRevoke(g) {
+		c.releaseReason = c.findReleaseReason(c.s, c.f, c.v, c.reserved, c.constraints, c.all, c.at)
+	}
+	c.idle = c.constraints.wouldNotStartNow(c.all, c.at)
+	c.reserveSlot(c.v)
 }
 
 // candidateOrder returns the group's nodes in order of preference, ignoring connectivity. The target of an
@@ -111,120 +117,6 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	return order
 }
 
-// chooseNode gives each of the group's nodes a verdict, selects the best one, and determines whether the grant
-// must wait. at is the index of p in all.
-func (p *placement) chooseNode(s state.State, facts *Facts, v nodeViews, reserved state.Reserved, r constraints, all []placement, at int) {
-	f := *facts // The ranking keeps the pointer, so that the facts are not allocated for each group.
-	// otherExclusion covers the exclusions that groupExclusion does not.
-	otherExclusion := func(n ids.Node) reason.Reason {
-		excluded := banReason(f, p.group, n)
-		if excluded.IsZero() && len(s.Replicas) > 0 {
-			excluded = p.replicaExclusion(&s, n)
-		}
-		if excluded.IsZero() {
-			excluded = r.exclusion(all, at, n)
-		}
-		if excluded.IsZero() {
-			excluded = p.addressProbeExclusion(&s, f, n)
-		}
-		if excluded.IsZero() {
-			excluded = v.logReplicationExclusion(s, p.group, n)
-		}
-		if excluded.IsZero() { // Checked this late so that it implies that the Raft log has no other objection to the node.
-			excluded = v.get(n).quarantine
-		}
-		if excluded.IsZero() {
-			excluded = v.get(n).diskSpaceExclusion(p.group)
-		}
-		if excluded.IsZero() {
-			excluded = p.startBlockerReason(f, n)
-		}
-		return excluded
-	}
-	anyExclusion := func(n ids.Node) reason.Reason {
-		if excluded := groupExclusion(f, v, p.conf, p.group, n); !excluded.IsZero() {
-			return excluded
-		}
-		return otherExclusion(n)
-	}
-	order := p.candidateOrder(&s)
-	p.connectivity = p.rankByConnectivity(&s, facts, order, r.nics[at], func(n ids.Node) bool { excluded := anyExclusion(n); return excluded.IsZero() })
-	order = moveToFront(order, p.connectivity.bestNode(p.group))
-	eligible := 0
-	p.verdicts = slices.Grow(p.verdicts, len(order))
-	for _, name := range order {
-		excluded := anyExclusion(name)
-		verdict := Verdict{Node: name, Is: VerdictEligible, Reason: excluded}
-		if !excluded.IsZero() {
-			verdict.Is = VerdictExcluded
-		} else {
-			eligible++
-			if p.best.IsZero() {
-				p.best = v.get(name).node.Up
-				verdict.Is = VerdictChosen
-			}
-		}
-		p.verdicts = append(p.verdicts, verdict)
-	}
-	if p.chooseLastResort(s, f, v, otherExclusion); p.best.IsZero() {
-		p.needsDrainedNode = p.isKeptDownByDrain(&s, f, v, otherExclusion)
-		return
-	}
-	p.bestReason, p.failbackPending = p.choiceReason(&s, v, eligible), p.missingFailbackEvidence(&s, f.Inspection)
-	switch p.waitReason = p.grantWaitReason(s, f, v, order, reserved); {
-	case p.group.Epoch != 0:
-	case p.group.Unmanaged:
-		p.waitReason = unmanagedReason(f, p.group)
-	case p.waitReason.IsZero():
-		if p.waitReason = r.startWaitReason(s, v, all, at); p.waitReason.IsZero() {
-			p.waitReason = p.replicaReportWaitReason(&s)
-		}
-	}
-	for i := range p.verdicts {
-		if p.verdicts[i].Is != VerdictExcluded {
-			p.verdicts[i].Reason = v.get(p.verdicts[i].Node).eligible
-			if at := slices.IndexFunc(p.group.Failures, penalizesNodeFunc(p.verdicts[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.verdicts[i].Node) {
-				p.verdicts[i].Reason = failureReason(&s, p.group, p.group.Failures[at])
-			}
-			if why := p.clientFailureReason(p.verdicts[i].Node); !why.IsZero() {
-				p.verdicts[i].Reason = why
-			}
-			if worse := p.connectivity.deficitReasonAgainstBest(p.verdicts[i].Node); !worse.IsZero() {
-				p.verdicts[i].Reason = worse
-			}
-		}
-		if p.verdicts[i].Is == VerdictChosen {
-			p.verdicts[i].Reason = p.bestReason
-		}
-	}
-}
-
-// choiceReason explains why the best node was chosen. eligible is the number of eligible nodes.
-func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reason.Reason {
-	best := p.best.Node
-	switch {
-	case !v.get(best).quarantine.IsZero():
-		return v.lastResortReason(best)
-	case v.get(best).excluded.Code == reason.LateAttempt:
-		return reason.New(reason.PowerOffRisked, "node", string(best))
-	case best == p.group.MoveTo && p.group.Why.Code == reason.RanAlready && p.group.Why.Get("node") == string(best):
-		return p.group.Why
-	case best == p.group.MoveTo:
-		return reason.New(reason.Moved, "node", string(best))
-	case p.chosenByScore(s):
-		return reason.New(reason.BestCopy, "node", string(best))
-	case eligible > 1 && p.connectivity.nodes != nil && p.connectivity.nodes[0] != best:
-		worse := p.connectivity.deficitReasonAgainstBest(p.connectivity.nodes[0])
-		if worse.IsZero() {
-			worse = p.group.Why // The difference that caused the release may no longer exist.
-		}
-		return reason.New(reason.ReachesMore, "node", string(best), "instead", string(p.connectivity.nodes[0]), "why", worse.Text())
-	case eligible > 1:
-		return reason.New(reason.PreferredNode, "node", string(best))
-	}
-	return reason.New(reason.OnlyCandidate, "node", string(best))
-}
-
 // failurePenalty returns 1 if the group left node n or is excluded from it because of a failure, and 0
 // otherwise.
 func failurePenalty(g *state.Group, n ids.Node) int {
@@ -237,67 +129,6 @@ func failurePenalty(g *state.Group, n ids.Node) int {
 // penalizesNodeFunc returns a function that reports whether a failure ranks node n after the other nodes.
 func penalizesNodeFunc(n ids.Node) func(state.Failure) bool {
 	return func(f state.Failure) bool { return f.Node == n && (f.Away || f.ExcludesNode()) }
-}
-
-// grantWaitReason returns the reason why the group must not be granted to its best node yet, or the zero
-// Reason. For example, one of its nodes has not joined, a more preferred node may still be booting, a node is
-// still stopping a leftover instance, or a resource is still reserved.
-func (p *placement) grantWaitReason(s state.State, f Facts, v nodeViews, order []ids.Node, reserved state.Reserved) reason.Reason {
-	if why := f.divergenceReason(); !why.IsZero() {
-		return why
-	}
-	if !p.quorumShutdown.IsZero() {
-		return p.quorumShutdown
-	}
-	if !s.Config.SingleNode {
-		for _, name := range p.conf.Nodes {
-			if s.Node(name) == nil {
-				return reason.New(reason.NodeNotAdmitted, "node", string(name), "group", string(p.group.Name))
-			}
-		}
-	}
-	t := timingOf(s)
-	for _, name := range order {
-		x := v.get(name)
-		if name == p.best.Node || x == nil {
-			break
-		}
-		// Wait for a preferred node only before the group's first start. After that, availability matters more
-		// than preference.
-		if p.group.LastEpoch == 0 && x.node.Up.Gen == 0 && f.Uptime < t.InitialDead {
-			return reason.New(reason.WaitsForInitial, "node", string(name), "left", formatDuration((t.InitialDead - f.Uptime).Round(time.Second)))
-		}
-	}
-	for i := range v {
-		if _, stops := slices.BinarySearch(v[i].fact.Cleans, p.group.Name); stops && p.group.Epoch == 0 {
-			return reason.New(reason.WaitsForCleanup, "node", string(v[i].node.Name))
-		}
-	}
-	for i := range p.conf.Resources {
-		if why := reserved.ConflictReason(&s, p.group.Name, &p.conf.Resources[i]); !why.IsZero() {
-			return why
-		}
-	}
-	if nic := p.connectivity.nicDownEverywhere(); nic != "" {
-		return reason.New(reason.CarrierWaits, "interface", nic)
-	}
-	return p.livenessWaitReason(s, v)
-}
-
-// groupExclusion returns the reason why the named node may not own the group because of the node's own state,
-// the group's failures there, or the node's group limit. It returns the zero Reason if none of these applies.
-func groupExclusion(f Facts, v nodeViews, conf *state.GroupConfig, g *state.Group, name ids.Node) reason.Reason {
-	x := v.get(name)
-	if x == nil {
-		return reason.New(reason.NodeNotAdmitted, "node", string(name), "group", string(g.Name))
-	}
-	if !x.excluded.IsZero() {
-		return x.excluded
-	}
-	if excluded := f.failureExclusion(conf, g, name); !excluded.IsZero() {
-		return excluded
-	}
-	return x.groupLimitExclusion(g)
 }
 
 // computeExclusions fills in each node's excluded, eligible and quarantine reasons, which are the same for all
@@ -313,6 +144,7 @@ func (v nodeViews) computeExclusions(s state.State, f Facts) {
 func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 	name := x.node.Name
 	n := string(name)
+	barring := x.restrictions.Forbidding(state.ActLastResort)
 	switch {
 	case x.node.Role != state.Member:
 		return reason.New(reason.NodeWitness, "node", n)
@@ -326,10 +158,8 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 		return reason.New(reason.NodeLeft, "node", n)
 	case x.node.Up.Gen == 0:
 		return reason.New(reason.NodeNotUp, "node", n)
-	case x.node.Maintenance:
-		return maintenanceReason(f, x.node)
-	case x.node.Standby:
-		return standbyReason(f, x.node)
+	case barring.WithoutDrain() != 0:
+		return x.restrictionReason(&f, barring.WithoutDrain().Dominant(), nil)
 	case !x.present || x.lost:
 		return reason.New(reason.NodeLost, "node", n, "why", x.describeAbsence())
 	case lacksRequiredWatchdog(s, x.node):
@@ -338,10 +168,8 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 		return reason.New(reason.LateAttempt, "node", n)
 	case x.markedForFencing || hasOpenFenceWithDevice(s, name):
 		return reason.New(reason.NodeFencing, "node", n)
-	case x.drained: // Checked last so that it implies that nothing else excludes the node.
-		return reason.New(reason.NodeDrained, "node", n)
 	}
-	return reason.Reason{}
+	return x.restrictionReason(&f, barring.First(), nil) // A drain comes last, so that it implies that nothing else excludes the node.
 }
 
 // hasOpenFenceWithDevice reports whether the node has an open fence with a fence device. The machine may still have to
@@ -416,6 +244,7 @@ func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reserved state.Reserved, r constraints, all []placement, at int) reason.Reason {
 	x := v.get(p.group.Owner.Node)
 	owner := string(x.node.Name)
+	evicting := s.Restrictions(x.node, p.group).Forbidding(state.ActKeep).First()
 	switch {
 	case p.conf == nil:
 		return reason.New(reason.Removed)
@@ -425,12 +254,12 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 		return stoppedReason(&s.Config, p.group)
 	case x.node.Leaving:
 		return reason.New(reason.CleanStop, "node", owner)
-	case x.node.Standby:
-		return standbyReason(f, x.node)
+	case evicting != state.Unrestricted && !evicting.IsOfGroup():
+		return x.restrictionReason(&f, evicting, p.group)
 	case !p.quorumShutdown.IsZero():
 		return p.quorumShutdown
-	case p.group.BanFrom(x.node.Name) != nil:
-		return banReason(f, p.group, x.node.Name)
+	case evicting != state.Unrestricted:
+		return x.restrictionReason(&f, evicting, p.group)
 	case !slices.Contains(p.conf.Nodes, x.node.Name):
 		return reason.New(reason.NodeNotListed, "node", owner)
 	case !state.SameResources(p.group.Held, p.conf.Resources) && !s.AwaitsResourceRelease(p.group, reserved):
@@ -445,7 +274,7 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 	if why := p.replicaReleaseReason(&s); !why.IsZero() {
 		return why
 	}
-	if why := p.drainReleaseReason(&s); !why.IsZero() {
+	if why := p.evacuationReason(&s, &f, x); !why.IsZero() {
 		return why
 	}
 	switch {

@@ -46,7 +46,7 @@ func (p *placement) outstays(o *placement) bool {
 		return p.group.Why.Code == reason.Moved
 	}
 	isBarredFrom := func(n ids.Node) bool {
-		return !slices.Contains(o.conf.Nodes, n) || o.group.BanFrom(n) != nil || failurePenalty(o.group, n) > 0
+		return !slices.Contains(o.conf.Nodes, n) || barringRestriction(o.group, n) != state.Unrestricted || failurePenalty(o.group, n) > 0
 	}
 	return o.group.MoveTo == "" && o.group.Why.Code != reason.Moved && o.conf.ReplicaOf.MaxLag >= p.conf.ReplicaOf.MaxLag &&
 		!slices.ContainsFunc(p.conf.Nodes, isBarredFrom)

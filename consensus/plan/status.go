@@ -12,8 +12,11 @@ import (
 // the two always agree.
 func groupViews(s state.State, f Facts, v nodeViews, placements []placement) []GroupView {
 	out := make([]GroupView, 0, len(placements))
-	for _, p := range placements {
-		status, why := p.groupStatus(s, f, v)
+	c := &situation{s: s, f: f, v: v}
+	for i := range placements {
+		p := &placements[i]
+		c.placement = p
+		status, why := c.groupStatus()
 		gv := GroupView{Name: p.group.Name, State: string(status), Reason: why, Nodes: slices.Clone(p.verdicts)}
 		for i := range gv.Nodes {
 			if p.group.Epoch != 0 && gv.Nodes[i].Node == p.group.Owner.Node {
@@ -39,93 +42,163 @@ func isExclusion(r reason.Reason) bool {
 		r.Code != reason.BestCopy
 }
 
-// groupStatus returns the group's GroupView.State and its reason.
-func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (state.GroupState, reason.Reason) {
-	g := p.group
-	if g.Epoch == 0 {
-		return p.unownedStatus(&s, f, v)
+// A statusRule gives the state of a group and its reason, or an empty state if it does not apply.
+type statusRule func(*situation) (state.GroupState, reason.Reason)
+
+// ownedStatusRules describe a group that has an owner. The first rule that applies wins, and the last one always applies.
+var ownedStatusRules = []statusRule{
+	(*situation).heldForDetach,
+	(*situation).heldForExpiry,
+	(*situation).heldForFence,
+	(*situation).heldForAbsentOwner,
+	(*situation).leftToOperator,
+	(*situation).statusOfStarted,
+	(*situation).statusOfGranted,
+	(*situation).statusOfRevoked,
+}
+
+// runningReasons explain why a running group is where it is. The first rule that applies wins, and the last one always applies.
+var runningReasons = []func(*situation) reason.Reason{
+	(*situation).awaitsDependents,
+	(*situation).awaitsDisk,
+	(*situation).failsClientCheck,
+	(*situation).awaitsMove,
+	(*situation).lacksHealthCheck,
+	(*situation).followsReplica,
+	(*situation).staysWithoutFailback,
+	(*situation).staysAsGranted,
+}
+
+// groupStatus returns the group's state and its reason.
+func (c *situation) groupStatus() (status state.GroupState, why reason.Reason) {
+	if c.group.Epoch == 0 {
+		return c.unownedStatus(&c.s, c.f, c.v)
 	}
+	for _, rule := range ownedStatusRules {
+		status, why = rule(c)
+		if status != "" {
+			break
+		}
+	}
+	return status, why
+}
+
+// heldIf returns the result of a rule that holds the group for the given reason, and does not apply if that is zero.
+func heldIf(why reason.Reason) (state.GroupState, reason.Reason) {
+	if why.IsZero() {
+		return "", why
+	}
+	return state.GroupHeld, why
+}
+
+func (c *situation) heldForDetach() (state.GroupState, reason.Reason) {
+	return heldIf(detachWaitReason(c.s, c.f, c.v, c.group))
+}
+
+func (c *situation) heldForExpiry() (state.GroupState, reason.Reason) {
+	if c.group.LapseAt == 0 {
+		return "", reason.Reason{}
+	}
+	return state.GroupHeld, lapseWaitReason(c.f, c.group)
+}
+
+func (c *situation) heldForFence() (state.GroupState, reason.Reason) {
+	owner := c.group.Owner
+	if x := c.v.get(owner.Node); x != nil && owner.Boot == x.node.Up.Boot && !c.s.IsMarkedForFencing(owner.Node, owner.Boot) {
+		return "", reason.Reason{}
+	}
+	return state.GroupHeld, c.heldReason(c.s, c.f, c.v)
+}
+
+func (c *situation) heldForAbsentOwner() (state.GroupState, reason.Reason) {
+	g, x := c.group, c.v.get(c.group.Owner.Node)
 	owner := string(g.Owner.Node)
-	if why := detachWaitReason(s, f, v, g); !why.IsZero() {
+	hasFallenSilent := !x.present && x.fact.Ever && !x.renewsLease
+	if !x.lost && !x.hasUnannouncedBoot() && !hasFallenSilent {
+		return "", reason.Reason{}
+	}
+	switch diverged := c.f.divergenceReason(); {
+	case !diverged.IsZero():
+		return state.GroupHeld, diverged
+	case isBootUnmanaged(c.s, g.Owner):
+		why := unmanagedOrMaintenanceReason(c.s, c.f, g)
+		end := "run: " + resumeCommand(why)
+		if c.conf != nil && !hasFailoverTarget(c.s, c.f, c.v, g) {
+			end = "no other node is eligible to run the group; fix the cause that picket why " + string(g.Name) + " shows, then " + end
+		}
+		return state.GroupHeld, reason.New(reason.WaitsForHandsOff, "node", owner, "why", why.Text(), "end", end)
+	case x.isTCPBlockedSoleCandidate(c.s, c.f, c.v, g.Owner):
+		return state.GroupHeld, reason.New(reason.OwnerUnreached, "node", owner)
+	case x.hasUnannouncedBoot():
+		return state.GroupHeld, x.rejoinReason()
+	}
+	return state.GroupHeld, reason.New(reason.WaitsForFence, "node", owner)
+}
+
+func (c *situation) leftToOperator() (state.GroupState, reason.Reason) {
+	g := c.group
+	if !c.s.IsUnmanaged(g) || g.Phase == state.PhaseRevoked || g.Phase == state.PhaseStopFailed {
+		return "", reason.Reason{}
+	}
+	return state.GroupUnmanaged, unmanagedOrMaintenanceReason(c.s, c.f, g)
+}
+
+func (c *situation) statusOfStarted() (status state.GroupState, why reason.Reason) {
+	if c.group.Phase != state.PhaseStarted {
+		return "", why
+	}
+	if activity := c.f.activity(c.group); activity != nil && !c.clients.unreachable {
+		return activity.groupStatus(c.group)
+	}
+	for _, rule := range runningReasons {
+		why = rule(c)
+		if !why.IsZero() {
+			break
+		}
+	}
+	return state.GroupRunning, why
+}
+
+func (c *situation) statusOfGranted() (state.GroupState, reason.Reason) {
+	if c.group.Phase != state.PhaseGranted {
+		return "", reason.Reason{}
+	}
+	if why := c.awaitsDisk(); !why.IsZero() {
+		return state.GroupStarting, why
+	}
+	return state.GroupStarting, reason.New(reason.Starting, "node", string(c.group.Owner.Node))
+}
+
+// statusOfRevoked describes a group that is stopping, or whose stop has failed.
+func (c *situation) statusOfRevoked() (state.GroupState, reason.Reason) {
+	g := c.group
+	if why := stopBlockedReason(c.s, c.f, c.v, g); !why.IsZero() {
 		return state.GroupHeld, why
 	}
-	if g.LapseAt != 0 {
-		return state.GroupHeld, lapseWaitReason(f, g)
-	}
-	x := v.get(g.Owner.Node)
-	if x == nil || g.Owner.Boot != x.node.Up.Boot || s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) {
-		return state.GroupHeld, p.heldReason(s, f, v)
-	}
-	if x.lost || x.hasUnannouncedBoot() || (!x.present && x.fact.Ever && !x.renewsLease) {
-		if why := f.divergenceReason(); !why.IsZero() {
-			return state.GroupHeld, why
-		}
-		if isBootUnmanaged(s, g.Owner) {
-			why := unmanagedOrMaintenanceReason(s, f, g)
-			end := "run: " + resumeCommand(why)
-			if p.conf != nil && !hasFailoverTarget(s, f, v, g) {
-				end = "no other node is eligible to run the group; fix the cause that picket why " + string(g.Name) + " shows, then " + end
-			}
-			return state.GroupHeld, reason.New(reason.WaitsForHandsOff, "node", owner, "why", why.Text(), "end", end)
-		}
-		if x.isTCPBlockedSoleCandidate(s, f, v, g.Owner) {
-			return state.GroupHeld, reason.New(reason.OwnerUnreached, "node", owner)
-		}
-		if x.hasUnannouncedBoot() {
-			return state.GroupHeld, x.rejoinReason()
-		}
-		return state.GroupHeld, reason.New(reason.WaitsForFence, "node", owner)
-	}
-	if why := unmanagedOrMaintenanceReason(s, f, g); !why.IsZero() && g.Phase != state.PhaseRevoked && g.Phase != state.PhaseStopFailed {
-		return state.GroupUnmanaged, why
-	}
-	activity := f.activity(g)
-	switch g.Phase {
-	case state.PhaseStarted:
-		why := p.ownershipReason(&s)
-		if activity != nil && !p.clients.unreachable {
-			return activity.groupStatus(g)
-		}
-		if !p.releaseWait.IsZero() {
-			return state.GroupRunning, p.releaseWait
-		}
-		if kept := s.DiskWaitReason(g); !kept.IsZero() {
-			return state.GroupRunning, kept
-		}
-		if p.conf != nil && !p.conf.Failback && !p.best.IsZero() && p.best.Node != g.Owner.Node && p.releaseReason.IsZero() {
-			why = reason.New(reason.Stays, "node", owner)
-		}
-		if r := p.readStatus(&s); !r.IsZero() {
-			why = r
-		}
-		if r := p.failedTrialReason(); !r.IsZero() {
-			why = r
-		}
-		if r := p.pendingMoveReason(x.node.Name); !r.IsZero() {
-			why = r
-		}
-		if r := p.clientCheckStatus(&s, f); !r.IsZero() {
-			why = r
-		}
-		return state.GroupRunning, why
-	case state.PhaseGranted:
-		if kept := s.DiskWaitReason(g); !kept.IsZero() {
-			return state.GroupStarting, kept
-		}
-		return state.GroupStarting, reason.New(reason.Starting, "node", owner)
-	case state.PhaseStopFailed:
-		if r := stopBlockedReason(s, f, v, g); !r.IsZero() {
-			return state.GroupHeld, r
-		}
+	if g.Phase == state.PhaseStopFailed {
 		return state.GroupHeld, g.Why
 	}
-	if r := stopBlockedReason(s, f, v, g); !r.IsZero() {
-		return state.GroupHeld, r
+	if why := c.f.activity(g).reason(g); why.Code == reason.StopLasts {
+		return state.GroupStopping, why
 	}
-	if r := activity.reason(g); r.Code == reason.StopLasts {
-		return state.GroupStopping, r
+	return state.GroupStopping, reason.New(reason.Releasing, "node", string(g.Owner.Node), "why", g.Why.Text())
+}
+
+func (c *situation) awaitsDependents() reason.Reason { return c.releaseWait }
+func (c *situation) awaitsDisk() reason.Reason       { return c.s.DiskWaitReason(c.group) }
+func (c *situation) failsClientCheck() reason.Reason { return c.clientCheckStatus(&c.s, c.f) }
+func (c *situation) awaitsMove() reason.Reason       { return c.pendingMoveReason(c.group.Owner.Node) }
+func (c *situation) lacksHealthCheck() reason.Reason { return c.failedTrialReason() }
+func (c *situation) followsReplica() reason.Reason   { return c.readStatus(&c.s) }
+func (c *situation) staysAsGranted() reason.Reason   { return c.ownershipReason(&c.s) }
+
+func (c *situation) staysWithoutFailback() reason.Reason {
+	owner := c.group.Owner.Node
+	prefersOther := !c.best.IsZero() && c.best.Node != owner
+	if c.conf == nil || c.conf.Failback || !prefersOther || !c.releaseReason.IsZero() {
+		return reason.Reason{}
 	}
-	return state.GroupStopping, reason.New(reason.Releasing, "node", owner, "why", g.Why.Text())
+	return reason.New(reason.Stays, "node", string(owner))
 }
 
 // ownershipReason returns the reason why the group was granted to its owner. It returns a neutral reason

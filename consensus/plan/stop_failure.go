@@ -32,7 +32,7 @@ func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarna
 		if g.Epoch == 0 || !g.Owner.SameBoot(inc) {
 			continue
 		}
-		if _, lapses := g.ExpiresAfter(); lapses && s.Has(state.RuleAddressExpiry) && !g.IsFencedByReplication() {
+		if g.Proof().NeedsOnlyTime() && s.Has(state.RuleAddressExpiry) {
 			continue // Address expiry ends the ownership without fencing.
 		}
 		if why := stopFailureReason(s, f, g); !why.IsZero() && fenceExemptionReason(s, f, v, g) == "" {
@@ -116,7 +116,7 @@ func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool
 	conf := s.Config.Group(g.Name)
 	return slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
 		x := v.get(n)
-		if n == g.Owner.Node || x == nil || !x.storesLog || g.BanFrom(n) != nil {
+		if n == g.Owner.Node || x == nil || !x.storesLog || barringRestriction(g, n) != state.Unrestricted {
 			return false
 		}
 		excluded := x.exclusion(s, f)

@@ -35,10 +35,10 @@ var expiryMutants = []mutant{
 		caughtByCore,
 	},
 	{"expiry ignores resources that were dropped from the group but may still run", []sourceEdit{
-		{"state/lapse.go", "return expiresAfter(append(slices.Clip(g.Held), g.Dropped...))", "return expiresAfter(g.Held)"}}, 0, caughtByState},
+		{"state/proof.go", "return combinedProof(append(slices.Clip(g.Held), g.Dropped...))", "return combinedProof(g.Held)"}}, 0, caughtByState},
 	{"a resource without a lifetime is assumed to expire", []sourceEdit{
-		{"state/lapse.go", "\treturn 0, r.Twice || r.needsNoProof()\n", "	return 0, true\n"}}, 0, caughtByState},
+		{"state/proof.go", "case r.Twice, r.needsNoProof():", "case true:"}}, 0, caughtByState},
 	{"a file system without a disk reservation is assumed to expire", []sourceEdit{
-		{"state/lapse.go", "		return t, t > 0\n", "		return t, true\n"},
-		{"state/lapse.go", "r.Filesystem != nil && r.RenewalLifetime() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, caughtByState},
+		{"state/proof.go", "on two nodes.\n\t\treturn RequiredProof{Kind: ProofFencing}", "on two nodes.\n\t\treturn RequiredProof{Kind: ProofNone}"},
+		{"state/proof.go", "r.Proof().Kind == ProofReservation && r.ID", "r.Filesystem != nil && r.ID"}}, 0, caughtByState},
 }

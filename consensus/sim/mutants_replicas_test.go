@@ -18,7 +18,7 @@ var replicaMutants = []mutant{
 	{"replicas: an owner cannot return to the in-sync set", []sourceEdit{
 		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.has(RuleOwnerRejoinsInSyncSet)", "false"}}, 1000, caughtByReplicas},
 	{"replicas: a failover waits for every replica report without a timeout", []sourceEdit{
-		{"plan/placement.go", "f.outage(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, caughtByReplicas},
+		{"plan/placement.go", "c.f.outage(g).Unowned >= ReplicaReportTimeout", "false"}}, 1000, caughtByReplicas},
 	{"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive", []sourceEdit{
 		{"core/leader_witness.go", "\t\td.beginPartnerLivenessRound()\n\t\treturn\n", "\t\tnext = vote.Vote{Epoch: d.newVoteEpoch()}\n"}}, 2000, caughtByReplicas},
 	{"replicas: status ranks replicas only by when they left the in-sync set", []sourceEdit{
@@ -34,5 +34,5 @@ var divergenceMutants = []mutant{
 	{"divergence: nodes are still fenced while the states differ", []sourceEdit{
 		{"plan/divergence.go", "	if len(f.Diverged) == 0 {\n		return ops", "	if true {\n		return ops"}}, 1, caughtByDivergence},
 	{"divergence: groups are still granted while the states differ", []sourceEdit{
-		{"plan/placement.go", "if why := f.divergenceReason(); !why.IsZero() {", "if why := f.divergenceReason(); false {"}}, 1, caughtByDivergence},
+		{"plan/choice.go", "if why := f.divergenceReason(); !why.IsZero() {", "if why := f.divergenceReason(); false {"}}, 1, caughtByDivergence},
 }

@@ -140,7 +140,7 @@ var safetyMutants = []mutant{
 	{"a release is reported before the stop is verified", []sourceEdit{
 		{"core/owner_stop.go", "	case resources.PhaseStopped, resources.PhaseStartFailed:\n		l.state = localReleased", "	case resources.PhaseStopped, resources.PhaseStartFailed, resources.PhaseStopping:\n		l.state = localReleased"}}, 8, ""},
 	{"a group is granted to a node that is not storing the log", []sourceEdit{
-		{"plan/placement.go", "excluded = v.logReplicationExclusion(s, p.group, n)", "excluded = reason.Reason{}"},
+		{"plan/choice.go", "return c.v.logReplicationExclusion(c.s, c.group, n)", "return reason.Reason{}"},
 		{"plan/log_replication.go", "x.fact.Still < t.Lease:", "true:"}}, 64, ""},
 	{"a blocked group is reported without a reason", []sourceEdit{
 		{
@@ -153,7 +153,7 @@ var safetyMutants = []mutant{
 	{"a node that owns no group is fenced", []sourceEdit{
 		{"state/cmd_fence_intent.go", "case cmd.Operator == \"\" && len(c.s.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0:", "case false:"},
 		{"plan/fence.go", "\tfor _, inc := range s.OwningBoots(x.node.Name) {", "	for _, inc := range []ids.Incarnation{x.node.Up} {\n		if inc.Gen == 0 {\n			continue\n		}"},
-		{"plan/fence.go", "why.IsZero() || isBootUnmanaged(s, inc)", "why.IsZero()"}}, 32, ""},
+		{"plan/fence.go", "return isBootUnmanaged(s, inc) ||", "return false ||"}}, 32, ""},
 }
 
 // TestMutantsFollowTheSource checks that every mutant still applies to the current source. Unlike TestMutants,

@@ -13,7 +13,7 @@ var timeWindowMutants = []mutant{
 		{"state/crash.go", "		alone = false\n", ""},
 		{"state/crash.go", "		o.Falls[last].Alone = false\n", ""}}, 64, ""},
 	{"a quarantined node is not used as the last resort", []sourceEdit{
-		{"plan/log_replication.go", "verdict.Reason.Code == reason.NodeQuarantined && s.Has(state.RuleLastResort)", "false"}}, 64, ""},
+		{"plan/last_resort.go", "verdict.Reason.Code == reason.NodeQuarantined && c.s.Has(state.RuleLastResort)", "false"}}, 64, ""},
 	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{
 		{"core/leader_facts.go", "Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, caughtByCore},
 	{"an unconfirmed configuration waits again from the start after every restart", []sourceEdit{

@@ -50,13 +50,24 @@ func checkAddressDeadline(t Timing) error {
 }
 
 // IsExpiringAddress reports whether the resource is a virtual IP that only lease grants keep alive.
-func (r ResourceConfig) IsExpiringAddress() bool { return r.IP != nil && r.IP.Lifetime > 0 }
+func (r ResourceConfig) IsExpiringAddress() bool { return r.Proof().Kind == ProofAddress }
 
 // canUseDeadline reports whether an address deadline shortens the failover of the given expiring resources. A file
 // system rules that out, because the deadline does not prevent a late registration with its disk.
 func canUseDeadline(list []ResourceConfig) bool {
-	return slices.ContainsFunc(list, ResourceConfig.IsExpiringAddress) &&
-		!slices.ContainsFunc(list, func(r ResourceConfig) bool { return r.Filesystem != nil })
+	hasAddress := false
+	for i := range list {
+		switch list[i].Proof().Kind {
+		case ProofAddress:
+			hasAddress = true
+		case ProofReservation, ProofFencing:
+			if list[i].Filesystem != nil {
+				return false
+			}
+		case ProofReplication, ProofNone:
+		}
+	}
+	return hasAddress
 }
 
 // BenefitsFromAddressDeadline reports whether node n may run a group whose failover an address deadline would shorten.

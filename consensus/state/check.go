@@ -270,9 +270,9 @@ func CheckStep(old, new State, cmd Command) []Violation {
 			violate("rule 2", "group %s went from epoch %d to %d without a release", o.Name, o.Epoch, n.Epoch)
 		case o.Epoch != 0 && !n.Owner.SameBoot(o.Owner):
 			violate("rule 2", "group %s went from %s to %s in one epoch", o.Name, o.Owner, n.Owner)
-		case o.Epoch != 0 && o.Phase != n.Phase && n.Phase == PhaseRevoked && old.IsUnmanaged(o) && old.Config.Group(o.Name) != nil:
+		case o.Epoch != 0 && o.Phase != n.Phase && n.Phase == PhaseRevoked && isLeftToOperator(&old, o) && old.Config.Group(o.Name) != nil:
 			violate("orders", "group %s is revoked by %T although it is unmanaged or its node is in maintenance mode", o.Name, cmd)
-		case o.Epoch == 0 && n.Epoch != 0 && (old.Node(n.Owner.Node).Maintenance || o.Unmanaged || o.BanFrom(n.Owner.Node) != nil):
+		case o.Epoch == 0 && n.Epoch != 0 && isAgainstOrders(old.Node(n.Owner.Node), o):
 			violate("orders", "group %s is granted to %s against an operator's order", o.Name, n.Owner)
 		case o.Epoch == 0 && n.Epoch != 0 && old.Node(n.Owner.Node).Quarantined != 0 && (!old.Has(RuleLastResort) || n.Why.Code != reason.LastResort):
 			violate("orders", "group %s is granted to %s, which is quarantined", o.Name, n.Owner)
@@ -355,4 +355,16 @@ func checkHistory(s State) string {
 		return fmt.Sprintf("%d revisions of %d bytes exceed the history limit", len(s.History), size)
 	}
 	return ""
+}
+
+// isLeftToOperator reports whether the owned group g must not be revoked. It repeats State.IsUnmanaged, because the checks
+// must not rely on restrictionTable.
+func isLeftToOperator(s *State, g *Group) bool {
+	n := s.Node(g.Owner.Node)
+	return n != nil && !n.Leaving && (g.Unmanaged || n.Maintenance)
+}
+
+// isAgainstOrders reports whether an operator has forbidden a grant of group g to node n.
+func isAgainstOrders(n *Node, g *Group) bool {
+	return n.Standby || n.Maintenance || g.Unmanaged || g.BanFrom(n.Name) != nil
 }

@@ -108,7 +108,7 @@ func (s *State) NewBootOwnsGroups(f *Fence) bool {
 // fence.
 func (s *State) IsFenceSuspended(f *Fence) bool {
 	n := s.Node(f.Target.Node)
-	return f.IsOpen() && f.Operator == "" && n != nil && n.Maintenance
+	return f.IsOpen() && f.Operator == "" && n != nil && s.NodeRestrictions(n).Forbids(ActFence)
 }
 
 // trimAttempts removes the oldest attempts in excess of MaxAttempts. It keeps unsettled attempts, the attempt

@@ -34,8 +34,9 @@ func (cmd FenceIntent) apply(c applyContext) Result {
 		return refuse(reason.RefusedFenced, "node", string(cmd.Target.Node))
 	case cmd.Operator == "" && len(c.s.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0:
 		return refuse(reason.RefusedIdle, "node", string(cmd.Target.Node))
-	case cmd.Operator == "" && n.Maintenance:
-		return refuse(reason.RefusedMaintenance, "node", string(cmd.Target.Node))
+	}
+	if r := c.s.NodeRestrictions(n).Forbidding(ActFence).First(); cmd.Operator == "" && r != Unrestricted {
+		return Result{Refused: r.refusal("", n.Name)}
 	}
 	if r := c.checkDrill(n, cmd); !r.OK() {
 		return r

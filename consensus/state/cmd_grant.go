@@ -35,7 +35,11 @@ func (cmd Grant) apply(c applyContext) Result {
 	deny := func(why string) Result {
 		return refuse(reason.RefusedNotAllowed, "node", string(cmd.To.Node), "group", string(cmd.Group), "why", why)
 	}
-	n := c.s.Node(cmd.To.Node)
+	n, act := c.s.Node(cmd.To.Node), ActGrant
+	if c.has(RuleLastResort) && cmd.Why.Code == reason.LastResort {
+		act = ActLastResort
+	}
+	restriction := c.s.Restrictions(n, g).Forbidding(act).First()
 	switch {
 	case n.Role != Member:
 		return deny("a witness does not run groups")
@@ -47,18 +51,10 @@ func (cmd Grant) apply(c applyContext) Result {
 		return deny("an operator stopped the group")
 	case g.Halted != "":
 		return deny("the group was stopped after a failure and needs a cleanup")
-	case n.Standby || n.Leaving:
+	case n.Leaving:
 		return deny("it is on standby or shutting down")
-	case c.s.Drain.Excludes(n.Name):
-		return deny("it is drained")
-	case n.Maintenance:
-		return deny("it is in maintenance mode")
-	case n.Quarantined != 0 && !(c.has(RuleLastResort) && cmd.Why.Code == reason.LastResort):
-		return deny("it is quarantined because it was fenced too often")
-	case g.Unmanaged:
-		return deny("the group is unmanaged")
-	case g.BanFrom(cmd.To.Node) != nil:
-		return deny("an operator banned the group from it")
+	case restriction != Unrestricted:
+		return deny(restrictionTable[restriction].grantRefusal)
 	case c.s.IsBarredByPowerOff(cmd.To.Node, gc.Resources):
 		return deny("a power command sent to it may still take effect")
 	}

@@ -24,8 +24,8 @@ func (cmd Lapse) apply(c applyContext) Result {
 	if g.LapseAt != 0 {
 		return refuse(reason.RefusedExists, "what", "a wait for address expiry in group", "name", string(cmd.Group))
 	}
-	life, ok := g.ExpiresAfter()
-	if !ok {
+	proof := g.Proof()
+	if proof.NeedsFencing() {
 		return refuse(reason.RefusedEvidence, "node", string(g.Owner.Node), "why",
 			"some resources of group "+string(cmd.Group)+" that it may be running do not expire automatically")
 	}
@@ -36,8 +36,8 @@ func (cmd Lapse) apply(c applyContext) Result {
 		return r
 	}
 	g = c.mutableGroup(cmd.Group)
-	g.LapseDeadline = c.s.armedDeadline(g, life)
-	g.LapseAt, g.LapseFor = c.index, g.lapseWait(life)
+	g.LapseDeadline = c.s.armedDeadline(g, proof.Lifetime)
+	g.LapseAt, g.LapseFor = c.index, g.lapseWait(proof.Lifetime)
 	if g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 		g.Phase, g.RevokeAt, g.RevokeFor = PhaseRevoked, c.index, g.HeldStop
 		g.Why, g.Since = clipReason(cmd.Why), c.at

@@ -46,11 +46,10 @@ func (cmd Lapsed) apply(c applyContext) Result {
 // whyUnproven explains why the wait does not prove that the resources of g have expired. It returns "" if the
 // wait does prove it.
 func (cmd Lapsed) whyUnproven(g *Group) string {
-	_, ok := g.ExpiresAfter()
 	switch {
 	case g.LapseAt == 0 || cmd.At != g.LapseAt:
 		return fmt.Sprintf("the wait was measured from entry %d, but renewal of the addresses stopped at entry %d", cmd.At, g.LapseAt)
-	case !ok:
+	case g.Proof().NeedsFencing():
 		return "some resources that it may be running do not expire automatically"
 	case cmd.Waited < g.LapseFor:
 		return fmt.Sprintf("only %v of %v = %s have passed", cmd.Waited, g.LapseFor, g.LapseFormula())

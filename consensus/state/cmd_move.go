@@ -34,47 +34,11 @@ func (cmd Move) apply(c applyContext) Result {
 	}
 	if cmd.To != "" {
 		n := c.s.Node(cmd.To)
-		deny := func(why string) Result {
-			return refuse(reason.RefusedNotAllowed, "node", string(cmd.To), "group", string(cmd.Group), "why", why)
-		}
-		switch {
-		case n == nil:
+		if n == nil {
 			return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.To))
-		case !slices.Contains(gc.Nodes, cmd.To):
-			return deny("it is not in the group's list of nodes")
-		case n.Role != Member:
-			return deny("a witness does not run groups")
-		case n.Standby:
-			return deny("it is on standby; run: picket node online " + string(cmd.To))
-		case c.s.Drain.Node == cmd.To:
-			return deny("it holds the drain lock; run: picket node undrain " + string(cmd.To))
-		case n.Maintenance:
-			return deny("it is in maintenance mode; run: picket node online " + string(cmd.To))
-		case n.Quarantined != 0:
-			return deny("it is quarantined because it was fenced too often; run: picket node clear " + string(cmd.To))
-		case len(gc.With) > 0:
-			return deny(
-				"the group is colocated with group " + string(gc.With[0]) + "; run: picket group move " + string(
-					gc.With[0],
-				) + " --to " + string(cmd.To),
-			)
-		case c.s.Group(cmd.Group).BanFrom(cmd.To) != nil:
-			return deny("the group is banned from it; run: picket group unban " + string(cmd.Group))
-		case n.Up.IsZero() || n.Left || slices.Contains(n.Condemned, n.Up.Boot):
-			return deny("it is not online")
 		}
-		if r, b := c.s.OutOfSyncResource(gc, cmd.To); b != nil {
-			return deny("it may lack acknowledged writes of " + string(r) + "; for details, run: picket why " + string(cmd.Group))
-		}
-		if why := c.s.whyReadGroupCannotMove(gc, cmd); why != "" {
-			return deny(why)
-		}
-		for r := range c.s.Config.RequiredReplicas(gc) {
-			if x := c.s.LatestReplicaReport(r.ID, cmd.To); r.Copies == Followed && (x == nil || x.Is != CopyReady) {
-				return deny("the group follows " + string(r.ID) + "; make that node the leader of that service, and the group moves automatically")
-			} else if x != nil && x.Is != CopyReady && x.Is != CopyStopped {
-				return deny("its replica of " + string(r.ID) + " is " + string(x.Is) + ": " + x.Why)
-			}
+		if why := cmd.whyTargetRefused(c.s, gc, n); why != "" {
+			return refuse(reason.RefusedNotAllowed, "node", string(cmd.To), "group", string(cmd.Group), "why", why)
 		}
 	}
 	g := c.mutableGroup(cmd.Group)
@@ -90,6 +54,41 @@ func (cmd Move) apply(c applyContext) Result {
 		g.ClientFailures.retain(func(n ids.Node) bool { return n != cmd.To })
 	}
 	return Result{}
+}
+
+// whyTargetRefused explains why the group cannot move to its target n, or returns "" if it can.
+func (cmd Move) whyTargetRefused(s *State, gc *GroupConfig, n *Node) string {
+	restriction := s.Restrictions(n, s.Group(cmd.Group)).Forbidding(ActMove).First()
+	switch {
+	case !slices.Contains(gc.Nodes, cmd.To):
+		return "it is not in the group's list of nodes"
+	case n.Role != Member:
+		return "a witness does not run groups"
+	case restriction != Unrestricted && !restriction.IsOfGroup():
+		return restriction.moveRefusal(cmd.Group, cmd.To)
+	case len(gc.With) > 0:
+		anchor := string(gc.With[0])
+		return "the group is colocated with group " + anchor + "; run: picket group move " + anchor + " --to " + string(cmd.To)
+	case restriction != Unrestricted:
+		return restriction.moveRefusal(cmd.Group, cmd.To)
+	case n.Up.IsZero() || n.Left || slices.Contains(n.Condemned, n.Up.Boot):
+		return "it is not online"
+	}
+	if r, b := s.OutOfSyncResource(gc, cmd.To); b != nil {
+		return "it may lack acknowledged writes of " + string(r) + "; for details, run: picket why " + string(cmd.Group)
+	}
+	if why := s.whyReadGroupCannotMove(gc, cmd); why != "" {
+		return why
+	}
+	for r := range s.Config.RequiredReplicas(gc) {
+		switch x := s.LatestReplicaReport(r.ID, cmd.To); {
+		case r.Copies == Followed && (x == nil || x.Is != CopyReady):
+			return "the group follows " + string(r.ID) + "; make that node the leader of that service, and the group moves automatically"
+		case x != nil && x.Is != CopyReady && x.Is != CopyStopped:
+			return "its replica of " + string(r.ID) + " is " + string(x.Is) + ": " + x.Why
+		}
+	}
+	return ""
 }
 
 func (cmd Move) describe() string { return "move of group " + string(cmd.Group) }

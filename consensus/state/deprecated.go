@@ -607,17 +607,17 @@ func (r *Revision) WentBack() bool { return r.IsRollback() }
 
 // Lapses is the former name of [ResourceConfig.ExpiresAfter].
 //
-// Deprecated: Use [ResourceConfig.ExpiresAfter] instead.
+// Deprecated: Use [ResourceConfig.Proof] instead.
 func (r ResourceConfig) Lapses() (time.Duration, bool) { return r.ExpiresAfter() }
 
 // Lapses is the former name of [Group.ExpiresAfter].
 //
-// Deprecated: Use [Group.ExpiresAfter] instead.
+// Deprecated: Use [Group.Proof] instead.
 func (g *Group) Lapses() (time.Duration, bool) { return g.ExpiresAfter() }
 
 // Lapses is the former name of [GroupConfig.ExpiresAfter].
 //
-// Deprecated: Use [GroupConfig.ExpiresAfter] instead.
+// Deprecated: Use [GroupConfig.Proof] instead.
 func (g *GroupConfig) Lapses() (time.Duration, bool) { return g.ExpiresAfter() }
 
 // Life is the former name of [ResourceConfig.RenewalLifetime].
@@ -817,4 +817,28 @@ func (t *AlertTarget) KeepsIncidents() bool { return t.TracksOpenIncidents() }
 // Deprecated: Use [Watchdog.IsAdmissibleEvidence] instead.
 func (w *Watchdog) Admissible(acceptAny bool) (bool, []reason.Code) {
 	return w.IsAdmissibleEvidence(acceptAny)
+}
+
+// ExpiresAfter returns the lifetime of the resource's proof, and whether that proof is anything but fencing.
+//
+// Deprecated: Use [ResourceConfig.Proof] instead.
+func (r ResourceConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
+	proof := r.Proof()
+	return proof.Lifetime, !proof.NeedsFencing()
+}
+
+// ExpiresAfter returns the lifetime of the group's proof, and whether that proof is anything but fencing.
+//
+// Deprecated: Use [Group.Proof] instead.
+func (g *Group) ExpiresAfter() (lifetime time.Duration, ok bool) {
+	proof := g.Proof()
+	return proof.Lifetime, !proof.NeedsFencing()
+}
+
+// ExpiresAfter returns the lifetime of the group's proof, and whether that proof is anything but fencing.
+//
+// Deprecated: Use [GroupConfig.Proof] instead.
+func (g *GroupConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
+	proof := g.Proof()
+	return proof.Lifetime, !proof.NeedsFencing()
 }

@@ -12,7 +12,7 @@ import (
 // every standby of the in-sync set, so it is harmless once one of them has detached from it.
 
 // IsFencedByReplication reports whether a detached standby is accepted as proof against a former primary of the resource.
-func (r ResourceConfig) IsFencedByReplication() bool { return r.ProofLife > 0 }
+func (r ResourceConfig) IsFencedByReplication() bool { return r.Proof().Kind == ProofReplication }
 
 // IsFencedByReplication reports whether the group has 'proof: replication'.
 func (g *GroupConfig) IsFencedByReplication() bool {
@@ -35,11 +35,7 @@ func (g *Group) ResourcesFencedByReplication() iter.Seq[ids.Resource] {
 
 // IsFencedByReplication reports whether the group's ownership can lapse, and needs a detached standby for that.
 func (g *Group) IsFencedByReplication() bool {
-	for range g.ResourcesFencedByReplication() {
-		_, ok := g.ExpiresAfter()
-		return ok
-	}
-	return false
+	return g.Proof().Kind == ProofReplication
 }
 
 // InSyncStandbys returns the nodes of the in-sync set of r other than the owner of g.
@@ -96,7 +92,7 @@ func checkStepDetached(old, new *State, cmd Command) (v []Violation) {
 		proves := func(c Copy) bool {
 			return c.Detached == g.Epoch && c.Node != g.Owner.Node && slices.Contains(x.Complete, c.Node)
 		}
-		if r.Copies == Promoted && !(r.IsFencedByReplication() && slices.ContainsFunc(x.Copies, proves)) {
+		if r.Copies == Promoted && !(r.ProofLife > 0 && slices.ContainsFunc(x.Copies, proves)) {
 			v = append(v, Violation{"rule 28", fmt.Sprintf("%s lost %s, but may still acknowledge writes of %s", g.Owner, g.Name, r.ID)})
 		}
 	}

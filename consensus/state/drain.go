@@ -70,8 +70,9 @@ func (s *State) StopObstacle(n ids.Node) reason.Reason {
 		return reason.New(reason.RefusedUnknown, "what", "node", "name", clip(string(n)))
 	case !s.Drain.IsZero() && s.Drain.Node != n:
 		return s.Drain.HeldReason()
-	case node.Maintenance:
-		return reason.New(reason.RefusedMaintenance, "node", string(n))
+	}
+	if r := s.NodeRestrictions(node).Forbidding(ActManage).First(); r != Unrestricted {
+		return r.refusal("", n)
 	}
 	for i := range s.Fences {
 		if f := &s.Fences[i]; f.IsOpen() || slices.ContainsFunc(f.Attempts, Attempt.MayStillPowerOff) {
@@ -120,8 +121,7 @@ func (c applyContext) checkSurvivors(cmd NodeDrain, allowDown []ids.Group) Resul
 // couldTakeOver reports whether the log allows node n to own group g, apart from constraints between groups.
 func (s *State) couldTakeOver(n *Node, g *Group, gc *GroupConfig) bool {
 	_, lacks := s.OutOfSyncResource(gc, n.Name)
-	return n.Role == Member && slices.Contains(gc.Nodes, n.Name) && !n.Standby && !n.Maintenance && n.Quarantined == 0 &&
-		!g.Unmanaged && g.BanFrom(n.Name) == nil && lacks == nil
+	return n.Role == Member && slices.Contains(gc.Nodes, n.Name) && !s.Restrictions(n, g).Forbids(ActGrant) && lacks == nil
 }
 
 // recordReturnFromDrain notes that the holder of the drain lock has been down. previous is the node before its

@@ -71,12 +71,15 @@ func (s *State) OverrideExpiries() []OverrideExpiry {
 // IsUnmanaged reports whether g has an owner and picket must currently not start, stop or fence anything for
 // it, because g is in unmanaged mode or its owner is in maintenance mode. It returns false if the owner is
 // shutting down, because such a node releases its groups regardless.
-func (s *State) IsUnmanaged(g *Group) bool {
+func (s *State) IsUnmanaged(g *Group) bool { return s.UnmanagedBy(g) != Unrestricted }
+
+// UnmanagedBy returns the restriction because of which [State.IsUnmanaged] is true, or Unrestricted.
+func (s *State) UnmanagedBy(g *Group) Restriction {
 	n := s.Node(g.Owner.Node)
 	if g.Epoch == 0 || n == nil || n.Leaving {
-		return false
+		return Unrestricted
 	}
-	return g.Unmanaged || n.Maintenance
+	return s.Restrictions(n, g).Forbidding(ActManage).Dominant()
 }
 
 // overrideExpiry returns the time limit for an override of duration d that the current entry creates. It
@@ -97,20 +100,17 @@ func checkOverrideDuration(d time.Duration) Result {
 
 // requireManaged refuses the command if State.IsUnmanaged is true for g.
 func (c applyContext) requireManaged(g *Group) Result {
-	switch {
-	case !c.s.IsUnmanaged(g):
-		return Result{}
-	case g.Unmanaged:
-		return refuse(reason.RefusedUnmanaged, "group", string(g.Name))
+	if r := c.s.UnmanagedBy(g); r != Unrestricted {
+		return Result{Refused: r.refusal(g.Name, g.Owner.Node)}
 	}
-	return refuse(reason.RefusedMaintenance, "node", string(g.Owner.Node))
+	return Result{}
 }
 
 // requireControllable is like requireManaged, but also refuses an unmanaged group that has no owner. It guards
 // an operator's start, stop and move requests, which would otherwise stay pending and take effect later.
 func (c applyContext) requireControllable(g *Group) Result {
-	if g.Unmanaged {
-		return refuse(reason.RefusedUnmanaged, "group", string(g.Name))
+	if r := g.Restrictions(g.Owner.Node).Forbidding(ActManage).First(); r != Unrestricted {
+		return Result{Refused: r.refusal(g.Name, g.Owner.Node)}
 	}
 	return c.requireManaged(g)
 }

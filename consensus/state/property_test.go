@@ -334,7 +334,7 @@ func (g generator) ownershipCommand() state.Command {
 		kind = 17
 	}
 	for _, gr := range g.s.Groups {
-		if _, ends := gr.ExpiresAfter(); ends && g.oneIn(6) {
+		if !gr.Proof().NeedsFencing() && g.oneIn(6) {
 			kind, name, epoch = 15, gr.Name, gr.Epoch
 		}
 		if n := len(gr.Held); n > 0 && gr.Held[n-1].Device() != "" && len(gr.Disks) == 0 && g.oneIn(4) {

@@ -21,7 +21,7 @@ func (p Primary) Reason(code reason.Code) reason.Reason {
 
 // IsPrimaryUnmanaged reports whether unmanaged mode or maintenance mode keeps picket from demoting p.
 func (s *State) IsPrimaryUnmanaged(p Primary) bool {
-	return s.Group(p.Group).Unmanaged || s.Node(p.Node).Maintenance
+	return s.Restrictions(s.Node(p.Node), s.Group(p.Group)).Forbids(ActManage)
 }
 
 // UnexpectedPrimaries lists the result of UnexpectedPrimary for every resource and node.

@@ -64,7 +64,7 @@ func TestChecksNeedNoFencing(t *testing.T) {
 			t.Fatal(err)
 		}
 		g := c.Config.Groups[0]
-		if _, ok := g.ExpiresAfter(); !ok || slices.ContainsFunc(g.Resources, state.ResourceConfig.NeedsDrain) {
+		if g.Proof().NeedsFencing() || slices.ContainsFunc(g.Resources, state.ResourceConfig.NeedsDrain) {
 			t.Errorf("the group needs fencing or a drain time:\n%s", text)
 		}
 	}

@@ -91,7 +91,7 @@ const maxGroupsInWarning = 4
 func (r *clusterReader) warnUnfencedNodes() {
 	groupsByNode, hasDatabase := map[ids.Node][]string{}, map[ids.Node]bool{}
 	for _, g := range r.cfg.Groups {
-		if _, expires := g.ExpiresAfter(); expires {
+		if !g.Proof().NeedsFencing() {
 			continue // This group fails over without fencing.
 		}
 		for _, n := range g.Nodes {

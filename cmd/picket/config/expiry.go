@@ -39,7 +39,7 @@ func (r *clusterReader) applyExpiryProof() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
 		at := r.astNodes["proof/"+string(g.Name)]
-		if _, expires := g.ExpiresAfter(); at == nil || r.rejectProofWithoutPrimary(g) || expires { // A group that has only clones needs no proof.
+		if at == nil || r.rejectProofWithoutPrimary(g) || !g.Proof().NeedsFencing() { // A group that has only clones needs no proof.
 			continue
 		}
 		reserved := slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {

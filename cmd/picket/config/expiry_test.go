@@ -51,9 +51,9 @@ func TestProofByReservation(t *testing.T) {
 			continue
 		}
 		g := got.Config.Groups[0]
-		life, expires := g.ExpiresAfter()
+		life, expires := g.Proof().Lifetime, !g.Proof().NeedsFencing()
 		if expires != c.proof || c.proof && life != got.Config.Timing.AddressLifetime() {
-			t.Errorf("%s: ExpiresAfter() = %v, %v, which is not the expected expiry", c.name, life, expires)
+			t.Errorf("%s: the lifetime is %v and expiry is %v, which is not as expected", c.name, life, expires)
 		}
 		if format, _ := state.RequiredFormat(&got.Config); format < 6 {
 			t.Errorf("%s: RequiredFormat = %d, want at least 6", c.name, format)

@@ -30,7 +30,7 @@ func TestReplicatedResourcesAreParsed(t *testing.T) {
 	}
 	c, warnings := parseValid(t, replicatedPreamble+"proof: expiry\n    "+resourcesLine(followResource, "{systemd: redis, clone: true}", vipResource))
 	g := c.Group("web")
-	if _, expires := g.ExpiresAfter(); !expires || g.Resources[0].Copies != state.Followed || g.Resources[0].Monitor != minMonitorInterval {
+	if g.Proof().NeedsFencing() || g.Resources[0].Copies != state.Followed || g.Resources[0].Monitor != minMonitorInterval {
 		t.Errorf("%+v", g)
 	}
 	if len(warnings) != 1 || strings.Contains(warnings[0], "two nodes at once") {

@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // TestProofByReplication checks that "proof: replication" is accepted only where standbys can stop every write.
@@ -35,7 +37,7 @@ func TestProofByReplication(t *testing.T) {
 		}
 		if err == nil {
 			g := &got.Config.Groups[0]
-			if _, expires := g.ExpiresAfter(); !expires || !g.IsFencedByReplication() {
+			if g.Proof().Kind != state.ProofReplication || !g.IsFencedByReplication() {
 				t.Errorf("%+v: the group still needs a fence device", c)
 			}
 		}

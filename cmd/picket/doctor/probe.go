@@ -146,9 +146,10 @@ func probeVIPInterfaces(cl config.Cluster, self string) []ServiceNIC {
 func collectFenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 	owns, held := map[ids.Node]bool{}, map[ids.Node][]string{}
 	for _, g := range cl.Config.Groups {
-		_, expires := g.ExpiresAfter()
+		needsFencing := g.Proof().NeedsFencing()
 		for _, n := range g.Nodes {
-			if owns[n] = true; !expires {
+			owns[n] = true
+			if needsFencing {
 				held[n] = append(held[n], string(g.Name))
 			}
 		}

@@ -94,8 +94,11 @@ func (d *DuplicateDetector) RunChecks(ctx context.Context) error {
 // Otherwise it returns nil.
 func groupRunningElsewhere(s *state.State, self ids.Node, gc *state.GroupConfig) *state.Group {
 	g, n := s.Group(gc.Name), s.Node(self)
-	if g == nil || n == nil || n.Maintenance || g.Phase != state.PhaseStarted || g.Owner.Node == self || s.IsUnmanaged(g) ||
-		!slices.Contains(gc.Nodes, self) {
+	if g == nil || n == nil || !slices.Contains(gc.Nodes, self) {
+		return nil
+	}
+	runsElsewhere := g.Phase == state.PhaseStarted && g.Owner.Node != self
+	if !runsElsewhere || s.IsUnmanaged(g) || s.NodeRestrictions(n).Forbids(state.ActManage) {
 		return nil
 	}
 	return g
@@ -106,7 +109,8 @@ func groupRunningElsewhere(s *state.State, self ids.Node, gc *state.GroupConfig)
 // it first.
 func mayStartHereNext(s *state.State, self ids.Node, gc *state.GroupConfig) bool {
 	g, n := s.Group(gc.Name), s.Node(self)
-	return g != nil && n != nil && !n.Maintenance && g.Phase != state.PhaseStarted && !g.Unmanaged && slices.Contains(gc.Nodes, self)
+	return g != nil && n != nil && g.Phase != state.PhaseStarted && !s.Restrictions(n, g).Forbids(state.ActManage) &&
+		slices.Contains(gc.Nodes, self)
 }
 
 // groupsToCheck returns the groups to check in this round: those with a known duplicate, and the next batch of

@@ -53,9 +53,11 @@ type earlyLogin struct {
 func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 	s := d.opts.State()
 	n, nc := s.Node(node), s.Config.Node(node)
-	if n == nil || nc == nil || len(nc.Fence) == 0 || s.Config.Timing.Warn > earlyLoginMaxWarn || n.Left || n.Maintenance ||
-		len(s.OwnedGroups(node, n.Up.Boot)) == 0 ||
-		!isLikelyLeader(s, d.opts.Self, node, leader) {
+	if n == nil || nc == nil || len(nc.Fence) == 0 || s.Config.Timing.Warn > earlyLoginMaxWarn {
+		return
+	}
+	wouldBeFenced := !n.Left && !s.NodeRestrictions(n).Forbids(state.ActFence) && len(s.OwnedGroups(node, n.Up.Boot)) > 0
+	if !wouldBeFenced || !isLikelyLeader(s, d.opts.Self, node, leader) {
 		return
 	}
 	x := slices.MinFunc(nc.Fence, func(a, b state.FenceDevice) int { return a.Level - b.Level })

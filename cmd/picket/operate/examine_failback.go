@@ -69,7 +69,7 @@ func inspectionScopeOf(s *state.State) (scope inspectionScope, needed bool) {
 	scope.revision = s.Revision
 	for _, n := range s.Nodes {
 		scope.generations += n.Up.Gen
-		if n.Standby || n.Maintenance {
+		if s.NodeRestrictions(&n).WithoutDrain().Forbids(state.ActLastResort) {
 			scope.excludedNodes++
 		}
 	}

@@ -148,12 +148,31 @@ func clearPowerCutHistory(nodes []control.NodeStatus) {
 	}
 }
 
+// nodeMode returns the value of control.NodeStatus.Mode.
+func nodeMode(s *state.State, n *state.Node) string {
+	switch s.NodeRestrictions(n).Forbidding(state.ActGrant).Dominant() {
+	case state.RestrictionMaintenance:
+		return control.ModeMaintenance
+	case state.RestrictionStandby:
+		return control.ModeStandby
+	case state.RestrictionDrain, state.RestrictionReturnedDrain:
+		if s.IsDrained(n.Name) {
+			return control.ModeDrained
+		}
+		return control.ModeDraining
+	case state.RestrictionQuarantine:
+		return control.ModeQuarantined
+	case state.Unrestricted, state.RestrictionSuspendedDrain, state.RestrictionUnmanaged, state.RestrictionBan:
+	}
+	return control.ModeActive
+}
+
 func (r *Status) renderNode(v core.View, x state.Node, source string) control.NodeStatus {
 	out := control.NodeStatus{
 		Name:        string(x.Name),
 		Role:        string(x.Role),
 		State:       string(state.NodeJoining),
-		Mode:        control.ModeActive,
+		Mode:        nodeMode(&v.State, &x),
 		Incarnation: x.Up.String(),
 		BootID:      string(x.Up.Boot),
 		Links:       []control.LinkStatus{},
@@ -166,18 +185,6 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 	}
 	if !r.Shadow {
 		out.AddressDeadline = renderAddressDeadline(&v.State, &x)
-	}
-	if x.Quarantined != 0 {
-		out.Mode = control.ModeQuarantined
-	}
-	if x.Maintenance {
-		out.Mode = control.ModeMaintenance
-	} else if x.Standby {
-		out.Mode = control.ModeStandby
-	} else if out.Drained {
-		out.Mode = control.ModeDrained
-	} else if v.State.Drain.Excludes(x.Name) {
-		out.Mode = control.ModeDraining
 	}
 	for _, p := range v.Plan.Nodes {
 		if p.Name == x.Name {
@@ -315,9 +322,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	}
 	conf := v.State.Config.Group(g.Name)
 	if conf != nil {
-		if _, expires := conf.ExpiresAfter(); expires {
-			out.Proof = proofName(conf.IsFencedByReplication())
-		}
+		out.Proof = proofName(conf.Proof().Kind)
 	}
 	if v.Leader == "" && g.Epoch != 0 {
 		st, why := groupStateWithoutLeader(v, g)

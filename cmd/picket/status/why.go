@@ -234,29 +234,38 @@ func explainHeldResources(v core.View, g *state.Group, gv *plan.GroupView) (out 
 	if g.Epoch == 0 || !gv.Is(state.GroupHeld) {
 		return nil
 	}
-	_, allExpire := g.ExpiresAfter()
 	for _, r := range slices.Concat(g.Held, g.Dropped) {
-		l := control.WhyLine{Name: string(r.ID), Verdict: verdictWaits, Source: control.SourceLeader, AgeMS: -1}
-		switch _, expires := r.ExpiresAfter(); {
-		case !expires, r.IsFencedByReplication() && !allExpire:
-			l.Text = fmt.Sprintf("%s must be fenced, or report that it has stopped the resource", g.Owner.Node)
-		case r.IsFencedByReplication():
-			l.Verdict, l.Text = detachVerdict(&v.State, g, r.ID)
-		case r.IP != nil && g.LapseAt != 0:
-			l.Verdict, l.Text = addressExpiryVerdict(v, g)
-		case r.IP != nil:
-			l.Text = fmt.Sprintf("the address expires after %s is declared lost", g.Owner.Node)
-			if !allExpire {
-				l.Text += ", but the group must also wait for its other resources"
-			}
-		case r.Filesystem != nil:
-			l.Verdict, l.Text = verdictHarmless, "the disk is reserved against the previous node before the next node mounts it"
-		default:
-			l.Verdict, l.Text = verdictHarmless, "the resource is allowed to run on two nodes at once (proof: "+proofName(g.IsFencedByReplication())+")"
-		}
+		l := control.WhyLine{Name: string(r.ID), Source: control.SourceLeader, AgeMS: -1}
+		l.Verdict, l.Text = heldResourceVerdict(v, g, r)
 		out = append(out, l)
 	}
 	return out
+}
+
+func heldResourceVerdict(v core.View, g *state.Group, r state.ResourceConfig) (verdict, text string) {
+	groupProof := g.Proof()
+	switch r.Proof().Kind {
+	case state.ProofReplication:
+		if !groupProof.NeedsFencing() {
+			return detachVerdict(&v.State, g, r.ID)
+		}
+	case state.ProofAddress:
+		if g.LapseAt != 0 {
+			return addressExpiryVerdict(v, g)
+		}
+		text = fmt.Sprintf("the address expires after %s is declared lost", g.Owner.Node)
+		if groupProof.NeedsFencing() {
+			text += ", but the group must also wait for its other resources"
+		}
+		return verdictWaits, text
+	case state.ProofReservation:
+		return verdictHarmless, "the disk is reserved against the previous node before the next node mounts it"
+	case state.ProofNone:
+		name := cmp.Or(proofName(groupProof.Kind), proofName(state.ProofNone))
+		return verdictHarmless, "the resource is allowed to run on two nodes at once (proof: " + name + ")"
+	case state.ProofFencing:
+	}
+	return verdictWaits, fmt.Sprintf("%s must be fenced, or report that it has stopped the resource", g.Owner.Node)
 }
 
 // addressExpiryVerdict states whether the addresses of a group have expired, or how long that will still take.

@@ -18,10 +18,14 @@ func detachVerdict(s *state.State, g *state.Group, r ids.Resource) (verdict, tex
 	return verdictWaits, fmt.Sprintf("%s must return or be fenced, because it has no in-sync standby", g.Owner.Node)
 }
 
-// proofName returns the value of the key "proof" for a group that fails over without fencing.
-func proofName(byReplication bool) string {
-	if byReplication {
+// proofName returns the value of the key "proof" that gives a group the given kind of proof, or "" for fencing.
+func proofName(kind state.ProofKind) string {
+	switch kind {
+	case state.ProofReplication:
 		return "replication"
+	case state.ProofReservation, state.ProofAddress, state.ProofNone:
+		return "expiry"
+	case state.ProofFencing:
 	}
-	return "expiry"
+	return ""
 }

@@ -82,7 +82,7 @@ type world struct {
 func Check(o Options) (search.Stats, []string) {
 	w := world{log: &o.Log}
 	w.incs[0], w.views[0].announced = o.Log.Group(o.Group).Owner, true
-	lifetime, _ := o.Log.Group(o.Group).ExpiresAfter()
+	lifetime := o.Log.Group(o.Group).Proof().Lifetime
 	seed := maphash.MakeSeed()
 	return schedule(search.Graph[world, string]{
 		Next: func(w world, _ bool, yield func(string, world)) { o.logSteps(w, yield); o.ownerSteps(w, yield) },

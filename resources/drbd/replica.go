@@ -257,7 +257,9 @@ func (r *replica) emptyActivityLog(ctx context.Context, s snapshot) error {
 			_, refused := runTool(ctx, "drbdsetup", "disk-options", minor, "--al-extents="+size)
 			err = cmp.Or(err, refused)
 		}
-		if err = cmp.Or(err, r.runDrbdadmAdjust(ctx, true)); err == nil || ctx.Err() != nil || time.Since(begin) > promoteRetryLimit {
+		adjustErr := r.runDrbdadmAdjust(ctx, true) // This restores the configured options, so it runs even after an error.
+		err = cmp.Or(err, adjustErr)
+		if err == nil || ctx.Err() != nil || time.Since(begin) > promoteRetryLimit {
 			return err
 		}
 	}

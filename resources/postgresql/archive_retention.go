@@ -41,7 +41,8 @@ func (s *diskState) linkUnarchivedWAL(l archiveLedger) error {
 			continue
 		}
 		if root.Mkdir(linkedWALName, 0o750) == nil {
-			err = cmp.Or(err, chownToPostgres(s.linkedWALDir()))
+			chownErr := chownToPostgres(s.linkedWALDir())
+			err = cmp.Or(err, chownErr)
 		}
 		if e := root.Link(name, filepath.Join(linkedWALName, name)); !errors.Is(e, fs.ErrExist) && !errors.Is(e, fs.ErrNotExist) {
 			err = cmp.Or(err, e)
@@ -81,7 +82,9 @@ func (s *diskState) settleOwnArchive(v resources.View) {
 			r.NextSegment = f.segment + 1 // The archiver works in order.
 		}
 	}
-	s.warnIfNotRetained(cmp.Or(err, s.linkUnarchivedWAL(l), s.updateRecord(func(rec *replicaRecord) { rec.Archived = r })))
+	linkErr := s.linkUnarchivedWAL(l)
+	recordErr := s.updateRecord(func(rec *replicaRecord) { rec.Archived = r })
+	s.warnIfNotRetained(cmp.Or(err, linkErr, recordErr))
 }
 
 // takeOverArchiveBacklog prepares a promotion. It withdraws the waiting files from the server's archiver, because another
@@ -101,7 +104,8 @@ func (s *diskState) takeOverArchiveBacklog(v resources.View, st serverStatus) {
 	for _, name := range ready {
 		if _, tracked := l.parse(name); tracked || !s.wasLastPrimary() {
 			status := filepath.Join(s.archiveStatusDir(), name)
-			err = cmp.Or(err, os.Rename(status+".ready", status+".done"))
+			renameErr := os.Rename(status+".ready", status+".done")
+			err = cmp.Or(err, renameErr)
 		}
 	}
 	s.warnIfNotRetained(err)
@@ -143,8 +147,11 @@ func (m *resyncJob) saveUnarchivedWAL(ctx context.Context) error {
 		if size, free := diskSpace(filepath.Dir(m.dataDir)); free < max(8*l.SegmentSize, min(size/10, 2*lowSpaceBytes)) {
 			return errors.New("the disk is almost full")
 		}
-		if e := cmp.Or(makePostgresDir(m.savedWALDir(), 0o700), m.runScript(ctx, `cp "$1" "$2.new"; sync "$2.new"; mv "$2.new" "$2"`,
-			filepath.Join(m.linkedWALDir(), name), filepath.Join(m.savedWALDir(), name))); e != nil {
+		if e := makePostgresDir(m.savedWALDir(), 0o700); e != nil {
+			return e
+		}
+		if e := m.runScript(ctx, `cp "$1" "$2.new"; sync "$2.new"; mv "$2.new" "$2"`,
+			filepath.Join(m.linkedWALDir(), name), filepath.Join(m.savedWALDir(), name)); e != nil {
 			return e
 		}
 	}
@@ -183,7 +190,8 @@ func (s *diskState) pruneRetainedWAL(l archiveLedger) (err error) {
 		}
 		for _, name := range listDir(dir) {
 			if f, ok := l.parse(name); !ok || !l.mayLack(f) || f.segment != historySegment && f != l.fileOf(f.segment, h) {
-				err = cmp.Or(err, parent.Remove(filepath.Join(filepath.Base(dir), name)))
+				removeErr := parent.Remove(filepath.Join(filepath.Base(dir), name))
+				err = cmp.Or(err, removeErr)
 			}
 		}
 		_ = parent.Remove(filepath.Base(dir)) // This fails while files remain.

@@ -100,7 +100,10 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 		return d.tendLostReplica(ctx, v, why)
 	}
 	if !d.node.Shadow {
-		if err := cmp.Or(d.recordCheckpointPosition(ctx, v), d.maintainStamp(), d.recordWALDir()); err != nil {
+		positionErr := d.recordCheckpointPosition(ctx, v)
+		stampErr := d.maintainStamp()
+		dirErr := d.recordWALDir()
+		if err := cmp.Or(positionErr, stampErr, dirErr); err != nil {
 			d.node.Log.Warn("failed to record the WAL position of the replica",
 				"code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 		}

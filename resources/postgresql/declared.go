@@ -89,7 +89,9 @@ func (d *Database) applyDeclared(ctx context.Context, v resources.View, st serve
 	declared, err := decodeDeclared(v.Config)
 	if err == nil {
 		d.declared = declared
-		err = cmp.Or(d.applyParameters(ctx), d.applyHBA(ctx, v, st))
+		parametersErr := d.applyParameters(ctx)
+		hbaErr := d.applyHBA(ctx, v, st) // Rejected parameters must not hold back the access rules.
+		err = cmp.Or(parametersErr, hbaErr)
 	}
 	if ctx.Err() == nil {
 		d.rejected = rejection{encoded, time.Now(), err}
@@ -168,8 +170,14 @@ func (s *diskState) validateParameters(ctx context.Context, parameters settings)
 		return "", err
 	}
 	defer os.RemoveAll(dir)
+	if err := appendFileIn(dir, "postgresql.conf", parameters.format()); err != nil {
+		return "", err
+	}
 	// Without postgresql.auto.conf, the server would add a message with the temporary path.
-	if err := cmp.Or(appendFileIn(dir, "postgresql.conf", parameters.format()), appendFileIn(dir, autoConfFile, ""), os.Chmod(dir, 0o755)); err != nil {
+	if err := appendFileIn(dir, autoConfFile, ""); err != nil {
+		return "", err
+	}
+	if err := os.Chmod(dir, 0o755); err != nil {
 		return "", err
 	}
 	// The command line keeps the messages in English and visible, whatever the parameters say.

@@ -104,7 +104,10 @@ func (s *diskState) readSettings() {
 
 // makePicketDir creates picketDir and its subdirectory if they do not exist.
 func (p instanceConfig) makePicketDir() error {
-	return cmp.Or(makePostgresDir(p.picketDir, 0o750), makePostgresDir(filepath.Join(p.picketDir, filepath.Dir(confFile)), 0o755))
+	if err := makePostgresDir(p.picketDir, 0o750); err != nil {
+		return err
+	}
+	return makePostgresDir(filepath.Join(p.picketDir, filepath.Dir(confFile)), 0o755)
 }
 
 // hasNoUserData reports whether the data directory contains at most what initdb creates, with no further database,

@@ -75,7 +75,10 @@ func makePostgresDir(dir string, mode os.FileMode) error {
 	if entries, _ := os.ReadDir(dir); slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" }) {
 		return nil
 	}
-	if err := cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, mode)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, mode); err != nil {
 		return err
 	}
 	return chownToPostgres(dir)
@@ -129,7 +132,9 @@ func writeFileIn(dir, name, text string, mode os.FileMode) (bool, error) {
 
 func removeFileIn(dir, name string) error {
 	path := filepath.Join(dir, name)
-	return cmp.Or(os.Remove(path), atomicfile.SyncDir(filepath.Dir(path)))
+	removeErr := os.Remove(path)
+	syncErr := atomicfile.SyncDir(filepath.Dir(path)) // An earlier removal of the file may not be durable yet.
+	return cmp.Or(removeErr, syncErr)
 }
 
 func exists(path string) bool {

@@ -127,11 +127,14 @@ func (d *Database) startWithLoweredLimits(ctx context.Context, l limits) error {
 	for name, value := range l {
 		options[name] = strconv.FormatInt(value, 10)
 	}
-	if err := cmp.Or(d.createStandbySignal(), d.updateRecord(func(r *replicaRecord) {
+	if err := d.createStandbySignal(); err != nil {
+		return err
+	}
+	if err := d.updateRecord(func(r *replicaRecord) {
 		r.Settings = settings{}
 		maps.Copy(r.Settings, d.rec.Settings)
 		maps.Copy(r.Settings, options)
-	})); err != nil {
+	}); err != nil {
 		return err
 	}
 	if d.Version < standbyDecodingVersion || len(d.logicalSlotsOnDisk()) == 0 {
@@ -156,7 +159,9 @@ func (d *Database) recordLimits(ctx context.Context, options settings) error {
 	if err == nil {
 		_, err = d.runAsPostgres(ctx, d.id, append(argv, "postgres")...)
 	}
-	return cmp.Or(err, d.createStandbySignal(), d.refreshControlData(ctx))
+	signalErr := d.createStandbySignal() // Without it, the server could start as a primary, so it is restored even after an error.
+	controlErr := d.refreshControlData(ctx)
+	return cmp.Or(err, signalErr, controlErr)
 }
 
 // forgetInheritedLimits drops the previous primary's limits after a promotion. pg_control has those that are in use, and

@@ -112,7 +112,10 @@ func (f savedFile) restore(root *os.Root, name string, uid, gid int) error {
 	if name = filepath.Clean(name); !filepath.IsLocal(name) {
 		return fmt.Errorf("%s is outside the data directory", name)
 	}
-	err := cmp.Or(root.RemoveAll(name), root.MkdirAll(filepath.Dir(name), 0o700))
+	if err := root.RemoveAll(name); err != nil {
+		return err
+	}
+	err := root.MkdirAll(filepath.Dir(name), 0o700)
 	if err == nil && f.Target != "" {
 		err, name = root.Symlink(f.Target, name), filepath.Dir(name)
 	} else if err == nil {

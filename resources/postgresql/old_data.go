@@ -134,7 +134,10 @@ func (m *resyncJob) copyOldData(ctx context.Context, size int64) (string, error)
 	}
 	m.progress.Store(new("saving the old data"))
 	if err := m.runScript(ctx, copyDataScript, append([]string{m.dataDir, next}, unlinked...)...); err != nil {
-		return "", cmp.Or(os.RemoveAll(next), fmt.Errorf("cannot keep the old data (%w); to delete it, run: %s --discard", err, reinitAdvice(m.view)))
+		if removeErr := os.RemoveAll(next); removeErr != nil {
+			return "", removeErr
+		}
+		return "", fmt.Errorf("cannot keep the old data (%w); to delete it, run: %s --discard", err, reinitAdvice(m.view))
 	}
 	m.kept = m.keptDataDir()
 	return "; a copy of the old data is kept in " + m.kept, renameDurably(next, m.kept)

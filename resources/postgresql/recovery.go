@@ -34,7 +34,13 @@ var errInterrupted = errors.New("it was interrupted, because the group was start
 
 func (d *Database) requestRecovery(ctx context.Context, r request) (any, error) {
 	o, err := decodeJSON[RecoveryOptions]([]byte(r.args[0]))
-	if err = cmp.Or(err, checkOrderAllowed(r.view), r.disk.load(ctx)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := checkOrderAllowed(r.view); err != nil {
+		return nil, err
+	}
+	if err := r.disk.load(ctx); err != nil {
 		return nil, err
 	}
 	plan, err := r.disk.planRecovery(r.view, o)
@@ -106,7 +112,10 @@ func (d *Database) cancelRecovery() {
 
 // recoverData carries out a plan, leaves the server stopped, and describes where the recovery has ended.
 func (d *Database) recoverData(ctx context.Context, v resources.View, plan RecoveryPlan, progress func(string)) (string, error) {
-	if err := cmp.Or(d.stopServer(ctx), d.load(ctx)); err != nil {
+	if err := d.stopServer(ctx); err != nil {
+		return "", err
+	}
+	if err := d.load(ctx); err != nil {
 		return "", err
 	}
 	if plan.lines != "" {
@@ -117,7 +126,8 @@ func (d *Database) recoverData(ctx context.Context, v resources.View, plan Recov
 		if err == nil {
 			err = d.watchReplay(ctx, progress, func() bool { return !d.hasFile(recoverySignal) && d.isRunningPrimary() })
 		}
-		if err = cmp.Or(err, d.stopServer(ctx)); err != nil {
+		stopErr := d.stopServer(ctx)
+		if err := cmp.Or(err, stopErr); err != nil {
 			return "", err
 		}
 	}
@@ -148,7 +158,10 @@ func (d *Database) prepareRecovery(ctx context.Context, v resources.View, plan R
 		return w.err
 	}
 	// Base backups contain standby.signal, with which the server would wait at the end of the archive forever.
-	return cmp.Or(removeIfPresent(d.dataDir, "standby.signal"), removeIfPresent(d.picketDir, unfinishedFile))
+	if err := removeIfPresent(d.dataDir, "standby.signal"); err != nil {
+		return err
+	}
+	return removeIfPresent(d.picketDir, unfinishedFile)
 }
 
 func removeIfPresent(dir, name string) error {

@@ -182,7 +182,10 @@ func (m *resyncJob) runRestoreBackup(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := cmp.Or(makePostgresDir(m.dataDir, 0o700), removeIfPresent(m.dataDir, "postmaster.pid")); err != nil {
+	if err := makePostgresDir(m.dataDir, 0o700); err != nil {
+		return err
+	}
+	if err := removeIfPresent(m.dataDir, "postmaster.pid"); err != nil {
 		return err
 	}
 	if err := m.runUserCommand(ctx, process.Job{Resource: m.supervisorID(), Action: "restore_backup"}, restoreBackupCommand(m.view)); err != nil {
@@ -234,5 +237,6 @@ func (m *resyncJob) catchUpFromArchive(ctx context.Context, restoreCommand strin
 			return st.drained || time.Since(changedAt) > catchUpPatience
 		})
 	}
-	return cmp.Or(err, d.stopServer(ctx))
+	stopErr := d.stopServer(ctx)
+	return cmp.Or(err, stopErr)
 }

@@ -187,7 +187,10 @@ func (m *resyncJob) emitResyncEvent(how, cost string) {
 // and otherwise, or if pg_rewind fails, a base backup.
 func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	programs, err := m.node.Programs()
-	if err = cmp.Or(err, m.checkDataDirLocation()); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := m.checkDataDirLocation(); err != nil {
 		return err
 	}
 	if err := programs.TerminateAll(ctx, m.supervisorID()); err != nil { // A daemon that was killed may have left programs running.
@@ -258,7 +261,9 @@ func (m *resyncJob) guardDataOverwrite(ctx context.Context, change func() error)
 	if err := change(); err != nil {
 		return err
 	}
-	if err := cmp.Or(m.restoreLocalFiles(), m.createStandbySignal()); err != nil {
+	restoreErr := m.restoreLocalFiles()
+	signalErr := m.createStandbySignal() // Without it, the server could start as a primary, so it is created even after an error.
+	if err := cmp.Or(restoreErr, signalErr); err != nil {
 		return err
 	}
 	m.restoreServerLogs(ctx)
@@ -342,7 +347,10 @@ func (m *resyncJob) inPlaceReason(size int64) string {
 }
 
 func renameDurably(from, to string) error {
-	return cmp.Or(os.Rename(from, to), atomicfile.SyncDir(filepath.Dir(to)))
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
 // reinitializeInPlace deletes the old data and takes a base backup into the data directory.
@@ -358,11 +366,17 @@ func (m *resyncJob) reinitializeInPlace(ctx context.Context, size int64) error {
 
 // baseBackup runs pg_basebackup into dir with the additional arguments in more, and reports its progress.
 func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more ...string) error {
-	if err := cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := chownToPostgres(dir); err != nil {
 		return err
 	}
 	// pg_basebackup keeps the mode of an existing directory, such as a new mount point, even if the server would refuse it.
-	if err := cmp.Or(chownToPostgres(dir), m.runScript(ctx, `chmod g-w,o= "$1"`, dir)); err != nil {
+	if err := m.runScript(ctx, `chmod g-w,o= "$1"`, dir); err != nil {
 		return err
 	}
 	counting, stop := context.WithCancel(ctx)

@@ -90,7 +90,10 @@ func (s *diskState) startServer(ctx context.Context) error {
 
 // startServerWith is like startServer, with the given settings on the command line.
 func (s *diskState) startServerWith(ctx context.Context, overrides settings) error {
-	if err := cmp.Or(s.stopServer(ctx), s.makePicketDir()); err != nil {
+	if err := s.stopServer(ctx); err != nil {
+		return err
+	}
+	if err := s.makePicketDir(); err != nil {
 		return err
 	}
 	// pg_ctlcluster or the distribution's unit would create the default socket directory, which a reboot removes.

@@ -209,7 +209,9 @@ func (d *Database) configureStandby(v resources.View, o *primaryInfo) error {
 		text, _ := readFileIn(d.picketDir, confFile)
 		r.upstream = settings{}.addFromText(text)["primary_conninfo"]
 	}
-	return cmp.Or(d.createStandbySignal(), d.configure(v, r))
+	signalErr := d.createStandbySignal()
+	configureErr := d.configure(v, r) // The former upstream must be replaced even if the file cannot be created.
+	return cmp.Or(signalErr, configureErr)
 }
 
 // restartStandby starts or restarts the standby, and waits up to a second for it to respond. After a failed

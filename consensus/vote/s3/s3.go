@@ -89,10 +89,11 @@ func (s *store) checkConcurrentPuts(ctx context.Context) error {
 		stored[i], err = s.put(ctx, name, fmt.Sprintln(i), true)
 		return err
 	})
-	if err = cmp.Or(err, s.remove(ctx, name)); stored[0] && stored[1] {
+	removeErr := s.remove(ctx, name)
+	if stored[0] && stored[1] {
 		return errors.New("the server accepts two concurrent claims: " + noConditionalPutAdvice)
 	}
-	return err
+	return cmp.Or(err, removeErr)
 }
 
 // runConcurrently runs n concurrent calls of f and returns the first error. Each call gets a copy of the store

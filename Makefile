@@ -9,6 +9,7 @@ export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
 # Use the same setting for builds, tests, vet and staticcheck, so that they share the build cache.
 export CGO_ENABLED := 0
 export STATICCHECK := v0.8.2
+export EXHAUSTIVE := v0.18.0
 export GOVULNCHECK := v1.11.0
 export NFPM := v2.46.3
 
@@ -20,7 +21,7 @@ BIN ?= bin
 PROGRAMS ?= picket picket-lab
 SHARE = $(PREFIX)/share
 # Runs a command with a set of test tools. For root, missing tools are installed in a private layer.
-WITH := packaging/with-tools.sh
+WITH := packaging/dev/with-tools.sh
 UNITS := $(wildcard $(addprefix packaging/picket*.,service socket slice))
 
 .PHONY: help
@@ -31,7 +32,7 @@ help: ## show this help
 .PHONY: build
 build: go ## build bin/picket and bin/picket-lab (static binaries; no C compiler needed)
 	@echo 'Building $(PROGRAMS:%=$(BIN)/%). The first build takes a few minutes; later builds take seconds.'
-	@packaging/progress.sh -ldflags '$(LDFLAGS)' -o $(BIN)/ $(PROGRAMS:%=./cmd/%)
+	@packaging/dev/progress.sh -ldflags '$(LDFLAGS)' -o $(BIN)/ $(PROGRAMS:%=./cmd/%)
 
 .PHONY: demo
 demo: ## demonstrate failover in a three-node cluster (about a minute; does not require root)
@@ -80,50 +81,50 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 
 .PHONY: packages
 packages: go ## build a deb and an rpm in out/packages (OUT=DIR changes the directory; GOARCH=arm64 cross-compiles)
-	@VERSION='$(VERSION)' packaging/packages.sh
+	@VERSION='$(VERSION)' packaging/release/packages.sh
 
 ## Test
 .PHONY: test
 test: go ## static checks, unit tests and the most valuable integration tests (under 10 minutes on 2 cores, once compiled)
-	@$(WITH) test packaging/test.sh checks unit integration cluster
+	@$(WITH) test packaging/dev/test.sh checks unit integration cluster
 
 .PHONY: test-all
 test-all: go ## every test: adds the race detector, the slow tests and the virtual machines (hours; resumes after an interruption)
-	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/test.sh --resume checks race slow vm
+	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/dev/test.sh --resume checks race slow vm
 
 .PHONY: quick
 quick: go ## gofmt, and the unit tests that your changes affect; Go reuses the results of the others
-	@packaging/verify.sh gofmt
+	@packaging/dev/verify.sh gofmt
 	go test ./...
 
 .PHONY: verify
-verify: go ## only the static checks: gofmt, go vet, staticcheck, go.mod, known vulnerabilities, systemd units
-	@OUT=$${OUT:-out/verify} packaging/test.sh checks
+verify: go ## only the static checks: gofmt, go vet, staticcheck, exhaustive switches, go.mod, known vulnerabilities, systemd units
+	@OUT=$${OUT:-out/verify} packaging/dev/test.sh checks
 
 .PHONY: unit
 unit: go ## only the unit tests
-	@OUT=$${OUT:-out/unit} packaging/test.sh unit
+	@OUT=$${OUT:-out/unit} packaging/dev/test.sh unit
 
 .PHONY: integration
 integration: go ## only the tests of single packages that need namespaces or external programs
-	@OUT=$${OUT:-out/integration} $(WITH) test packaging/test.sh integration
+	@OUT=$${OUT:-out/integration} $(WITH) test packaging/dev/test.sh integration
 
 .PHONY: cluster stories
 cluster: go ## only the tests of whole clusters in namespaces
-	@OUT=$${OUT:-out/cluster} $(WITH) test packaging/test.sh cluster
+	@OUT=$${OUT:-out/cluster} $(WITH) test packaging/dev/test.sh cluster
 stories: cluster
 
 .PHONY: race
 race: go ## only the tests under the race detector
-	@OUT=$${OUT:-out/race} $(WITH) test packaging/test.sh --resume race
+	@OUT=$${OUT:-out/race} $(WITH) test packaging/dev/test.sh --resume race
 
 .PHONY: slow
 slow: go ## the unit and integration tests, including the slow ones
-	@OUT=$${OUT:-out/slow} $(WITH) all packaging/test.sh --resume slow
+	@OUT=$${OUT:-out/slow} $(WITH) all packaging/dev/test.sh --resume slow
 
 .PHONY: vm
 vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks
-	@OUT=$${OUT:-out/vm} $(WITH) vm packaging/test.sh --resume vm
+	@OUT=$${OUT:-out/vm} $(WITH) vm packaging/dev/test.sh --resume vm
 
 .PHONY: sim
 sim: go ## the simulator with more seeds (SEEDS=2000)
@@ -168,7 +169,7 @@ vm-figures: go namespaces ## repeat the virtual machine tests and tabulate the r
 
 .PHONY: fuzz
 fuzz: go ## run each fuzz target for a fixed time (FUZZTIME=20s), or for 10^7 or 10^6 executions (FUZZ=count)
-	@packaging/fuzz.sh
+	@packaging/dev/fuzz.sh
 
 .PHONY: bench
 bench: go namespaces ## measure the phases of a failover (results in out/bench), and run the Go benchmarks
@@ -194,11 +195,11 @@ golden: go ## regenerate the golden files and the generated reference pages, and
 
 .PHONY: release
 release: go ## test, package and tag a release from a clean main; URL=https://... also builds the site and signed repositories
-	@env -u VERSION -u MAKEFLAGS -u MAKELEVEL packaging/release.sh
+	@env -u VERSION -u MAKEFLAGS -u MAKELEVEL packaging/release/release.sh
 
 .PHONY: publish
 publish: ## publish a release: push main and its tags, and upload the site (TO=HOST:DIR)
-	@packaging/publish.sh
+	@packaging/release/publish.sh
 
 .PHONY: clean
 clean: ## remove bin/ and out/
@@ -207,8 +208,8 @@ clean: ## remove bin/ and out/
 # These targets check prerequisites and report what is missing.
 .PHONY: linux go namespaces
 linux:
-	@packaging/host.sh linux
+	@packaging/dev/host.sh linux
 go: linux
-	@packaging/host.sh go
+	@packaging/dev/host.sh go
 namespaces: linux
-	@$(WITH) lab packaging/host.sh namespaces
+	@$(WITH) lab packaging/dev/host.sh namespaces

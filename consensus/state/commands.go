@@ -21,7 +21,7 @@ type Command interface {
 
 // commands lists all kinds of commands, indexed by the byte that identifies each on disk, with the format that
 // introduced it. Append a new command with the newest Format, as DESIGN.md describes, and never reuse a number.
-// packaging/release.sh parses this table.
+// packaging/release/release.sh parses this table.
 var commands = [...]commandKind{
 	1:  kindOf[NodeAdmit](1),
 	2:  kindOf[NodeRemove](1),

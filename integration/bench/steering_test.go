@@ -130,7 +130,7 @@ func newSteeredCluster(b *testing.B, picket string, c steeringCase) *benchCluste
 	b.Helper()
 	for _, p := range c.programs {
 		if _, err := exec.LookPath(p); err != nil {
-			b.Skipf("needs %s: packaging/with-tools.sh all provides it", p)
+			b.Skipf("needs %s: packaging/dev/with-tools.sh all provides it", p)
 		}
 	}
 	head, _, _ := strings.Cut(cluster.ConfigText([]string{"node1", "node2", "node3"}, "", ""), "      - ip:")

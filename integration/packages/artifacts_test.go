@@ -68,7 +68,7 @@ func (f *fleet) publishRepository() (key string) {
 		trap 'gpgconf --kill gpg-agent' EXIT
 		gpg -q --batch --passphrase '' --quick-generate-key "$KEY" rsa2048
 		(cd "$0"; cp "$1" "$2" .; sha256sum picket* >SHA256SUMS; echo "picket $3" >NOTES.md)
-		../../packaging/site.sh "$0"`, f.t.TempDir(), deb, rpm, currentVersion)
+		../../packaging/release/site.sh "$0"`, f.t.TempDir(), deb, rpm, currentVersion)
 	cmd.Env = append(os.Environ(), "GNUPGHOME="+home, "KEY=lab@picket.example", "URL="+repositoryURL, "SITE="+site)
 	if err := os.Chmod(home, 0o700); err != nil {
 		f.t.Fatal(err)

@@ -39,7 +39,7 @@ func TestPolicy(t *testing.T) {
 
 	t.Run("lintian", func(t *testing.T) {
 		requireProgram(t, "lintian")
-		// The overrides and their reasons are in packaging/package/lintian-overrides.
+		// The overrides and their reasons are in packaging/release/package/lintian-overrides.
 		runBash(t, `lintian --display-info --pedantic --fail-on error,warning,info,pedantic "$1"`, filepath.Join(dir, deb))
 	})
 

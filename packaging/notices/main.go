@@ -1,6 +1,6 @@
 // Command notices writes the documents that must accompany the binary in a package: the license notices of
 // everything that is linked into it, and the changelog of its version. It writes each in the formats of the deb
-// and the rpm package, and prints the licenses of the binary as one SPDX expression. packaging/packages.sh runs
+// and the rpm package, and prints the licenses of the binary as one SPDX expression. packaging/release/packages.sh runs
 // it at the root of the repository.
 //
 //	go run ./packaging/notices -program bin/picket -version 0.2.0 -time 1798243200 -maintainer 'Name <address>' DIR

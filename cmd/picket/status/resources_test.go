@@ -32,7 +32,7 @@ func TestFailingResource(t *testing.T) {
 	for name, c := range map[string]struct {
 		doing plan.GroupActivity
 		phase state.Phase
-		state string
+		state state.GroupState
 		want  ids.Resource
 		node  string
 	}{

@@ -1,10 +1,19 @@
 #!/bin/bash
 # Runs one static check of the source tree. Exit status 77 means that the check was skipped; the last line gives the reason.
 set -u
-cd "$(dirname "$0")/.." || exit 2
+cd "$(dirname "$0")/../.." || exit 2
 
 # Go files are checked without build tags and with all of them, which together covers every file.
 tags=integration,slow,vm,shiftclock
+
+# require_tool TOOL FLAG downloads a tool and skips the check if that fails, so that the failure is not reported as a finding.
+require_tool() {
+	local err
+	err=$(go run "$@" 2>&1) && return
+	echo "$err"
+	echo "needs $1, which cannot be fetched: $(tail -n 1 <<<"$err")"
+	exit 77
+}
 
 case "${1:-}" in
 gofmt)
@@ -16,15 +25,19 @@ vet)
 	;;
 staticcheck)
 	tool=honnef.co/go/tools/cmd/staticcheck@${STATICCHECK:?run it through make}
-	# Download the tool first, so that a download failure is not reported as a finding.
-	if ! err=$(go run "$tool" -version 2>&1); then
-		echo "$err"
-		echo "needs $tool, which cannot be fetched: $(tail -n 1 <<<"$err")"
-		exit 77
-	fi
+	require_tool "$tool" -version
 	# Unused code is reported only with all tags, because tagged tests use helpers from untagged files. The option -matrix
 	# would do the same, but it fails when the cache holds results from a clone in another directory.
 	go run "$tool" -tags $tags ./... && go run "$tool" -checks inherit,-U1000 ./...
+	;;
+exhaustive)
+	# A switch over one of these types must list every constant, even if it has a default case.
+	types='/consensus/state\.(NodeState|GroupState|Restriction|ProofKind)$'
+	tool=github.com/nishanths/exhaustive/cmd/exhaustive@${EXHAUSTIVE:?run it through make}
+	require_tool "$tool" -V=full
+	# go vet caches the results, which the tool alone would compute again in every run.
+	dir=$(mktemp -d) && trap 'rm -rf "$dir"' EXIT
+	GOBIN=$dir go install "$tool" && go vet -vettool "$dir/exhaustive" -typeonly "$types" ./...
 	;;
 module)
 	# Check that the module cache is unmodified, and that go.mod lists every dependency, including those of the tests.
@@ -34,11 +47,7 @@ vulnerabilities)
 	# Finds reachable known vulnerabilities in the dependencies and in Go itself. VULNDB selects a mirror or file:///DIR.
 	tool=golang.org/x/vuln/cmd/govulncheck@${GOVULNCHECK:?run it through make}
 	db=${VULNDB:-https://vuln.go.dev}
-	if ! err=$(go run "$tool" -h 2>&1); then
-		echo "$err"
-		echo "needs $tool, which cannot be fetched: $(tail -n 1 <<<"$err")"
-		exit 77
-	fi
+	require_tool "$tool" -h
 	# Test access to the database with a query, because a scan contacts it only after loading all packages.
 	if ! err=$(timeout 30 go run "$tool" -db "$db" -mode query -json stdlib@v1.26.0 2>&1 >/dev/null); then
 		echo "needs the vulnerability database at $db, which is not reachable: $(head -n 1 <<<"${err:-no response within 30 s}")"
@@ -69,7 +78,7 @@ systemd-units)
 	exit 1
 	;;
 *)
-	echo "usage: verify.sh gofmt|vet|staticcheck|module|vulnerabilities|systemd-units"
+	echo "usage: verify.sh gofmt|vet|staticcheck|exhaustive|module|vulnerabilities|systemd-units"
 	exit 2
 	;;
 esac

@@ -1,6 +1,6 @@
 //go:build integration
 
-package packaging_test
+package release_test
 
 import (
 	"os/exec"

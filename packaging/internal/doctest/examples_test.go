@@ -1,4 +1,4 @@
-package packaging_test
+package doctest
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ import (
 // TestExamples checks that every example passes `picket config validate`. The only warning allowed is the one
 // about what the example's own 'proof: expiry' does not cover.
 func TestExamples(t *testing.T) {
-	files, _ := filepath.Glob("../examples/*.yaml")
+	files, _ := filepath.Glob("../../../examples/*.yaml")
 	if len(files) < 5 {
 		t.Fatalf("only %d examples were found", len(files))
 	}
@@ -39,7 +39,7 @@ func TestExamples(t *testing.T) {
 func TestRecipeExamples(t *testing.T) {
 	for _, recipe := range []string{"container", "dns", "floating-ip"} {
 		var out bytes.Buffer
-		args := []string{"config", "validate", filepath.Join("../examples", recipe, "cluster.yaml")}
+		args := []string{"config", "validate", filepath.Join("../../../examples", recipe, "cluster.yaml")}
 		if code := cli.Run(context.Background(), args, strings.NewReader(""), &out, &out, cli.Hooks{}); code != 0 {
 			t.Errorf("%s: exit %d: %s", recipe, code, out.String())
 		}
@@ -51,7 +51,7 @@ func TestRecipeExamples(t *testing.T) {
 // storage guide.
 func TestExamplesMatchManual(t *testing.T) {
 	block := func(file, pattern string) string {
-		page, err := os.ReadFile(filepath.Join("..", file))
+		page, err := os.ReadFile(filepath.Join("../../..", file))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestExamplesMatchManual(t *testing.T) {
 		t.Errorf("the quick start creates the cluster %s, not %s", name, want.Cluster)
 	}
 	public := want.Group("web").Resources[0].IP
-	files, _ := filepath.Glob("../examples/*.yaml")
+	files, _ := filepath.Glob("../../../examples/*.yaml")
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {

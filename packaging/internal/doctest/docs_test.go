@@ -1,4 +1,4 @@
-package packaging_test
+package doctest
 
 import (
 	"fmt"
@@ -22,7 +22,7 @@ import (
 // TestPages checks the links in every Markdown file, the pages that any file names by path, and the picket command lines
 // in the manual.
 func TestPages(t *testing.T) {
-	for _, problem := range checkPages(t, os.DirFS("..")) {
+	for _, problem := range checkPages(t, os.DirFS("../../..")) {
 		t.Error(problem)
 	}
 }

@@ -1,4 +1,4 @@
-package packaging
+package dev_test
 
 import (
 	"go/ast"
@@ -67,7 +67,7 @@ func readFuzzList(t *testing.T) (targets []fuzzTarget, covered map[string]bool) 
 			if !strings.Contains(x, "/") {
 				x = path.Join(f[1], x)
 			}
-			if _, err := os.Stat(filepath.Join("..", x)); err != nil {
+			if _, err := os.Stat(filepath.Join("../..", x)); err != nil {
 				t.Errorf("fuzz.list:%d: %v", i+1, err)
 			}
 			covered[x] = true
@@ -79,13 +79,13 @@ func readFuzzList(t *testing.T) (targets []fuzzTarget, covered map[string]bool) 
 // forEachGoFile parses each Go file under a directory of the repository and calls f with it.
 func forEachGoFile(t *testing.T, root string, f func(name string, file *ast.File)) {
 	t.Helper()
-	err := filepath.WalkDir(filepath.Join("..", root), func(p string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(filepath.Join("../..", root), func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(p, ".go") {
 			return err
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), p, nil, parser.SkipObjectResolution)
 		if err == nil {
-			f(filepath.ToSlash(strings.TrimPrefix(p, "../")), file)
+			f(filepath.ToSlash(strings.TrimPrefix(p, "../../")), file)
 		}
 		return err
 	})
@@ -113,12 +113,12 @@ func TestFuzzTargets(t *testing.T) {
 	}
 	for x := range found {
 		if !listed[x] {
-			t.Errorf("%s is not in packaging/fuzz.list: add it, with the class that says who can send its input", x)
+			t.Errorf("%s is not in packaging/dev/fuzz.list: add it, with the class that says who can send its input", x)
 		}
 	}
 	for x := range listed {
 		if !found[x] {
-			t.Errorf("packaging/fuzz.list names %s, which does not exist", x)
+			t.Errorf("packaging/dev/fuzz.list names %s, which does not exist", x)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestEveryDecoderIsFuzzed(t *testing.T) {
 				return true
 			})
 			if used[name] = call != ""; call != "" && !covered[name] && exemptFiles[name] == "" {
-				t.Errorf("%s calls %s and no fuzz target covers it: write one and add it to packaging/fuzz.list", name, call)
+				t.Errorf("%s calls %s and no fuzz target covers it: write one and add it to packaging/dev/fuzz.list", name, call)
 			}
 		})
 	}

@@ -7,7 +7,7 @@
 # With --resume, the results in $OUT are kept if they are from the same source files and the same version of Go, and
 # only the remaining tests run.
 set -u -o pipefail
-cd "$(dirname "$0")/.." || exit 2
+cd "$(dirname "$0")/../.." || exit 2
 OUT=${OUT:-out/test}
 
 # fingerprint identifies the files that Git does not ignore. It fails outside a Git repository.
@@ -49,7 +49,7 @@ except() { go list -e $1 | grep -vxFf <([ -z "$2" ] || go list -e $2); }
 
 product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
 # go test starts packages in the order given, so each tier begins with those that take longest.
-integration=$(with_integration_tests ./cmd/picket/node ./packaging ./resources/{script,ocf,process} $product ./packaging/...)
+integration=$(with_integration_tests ./cmd/picket/node ./packaging/release ./resources/{script,ocf,process} $product ./packaging/...)
 cluster=$(with_integration_tests ./integration/e2e ./integration/... ./cmd/picket-lab)
 # Those tiers also run the unit tests of their packages, so the unit tier can leave them out.
 covered=
@@ -60,8 +60,8 @@ files=()
 for tier; do
 	case $tier in
 	checks)
-		for check in gofmt vet staticcheck module vulnerabilities systemd-units; do
-			"$OUT/report" step -out "$OUT/$tier.json" -tier "$tier" -name "$check" -- packaging/verify.sh "$check" || exit
+		for check in gofmt vet staticcheck exhaustive module vulnerabilities systemd-units; do
+			"$OUT/report" step -out "$OUT/$tier.json" -tier "$tier" -name "$check" -- packaging/dev/verify.sh "$check" || exit
 		done
 		;;
 	unit) go_test "" "$(except "./consensus/sim ./..." "$covered")" ;;

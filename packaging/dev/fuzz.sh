@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the fuzz targets in packaging/fuzz.list sequentially.
+# Runs the fuzz targets in packaging/dev/fuzz.list sequentially.
 #
 #   FUZZTIME=20s   How long each target runs.
 #   FUZZ=count     Run a number of executions instead: 10^7 for the class open and 10^6 for the class inner. Progress is
@@ -10,7 +10,7 @@
 #
 # The script stops at the first target that fails. go test saves the failing input under testdata/fuzz.
 set -u
-cd "$(dirname "$0")/.." || exit 2
+cd "$(dirname "$0")/../.." || exit 2
 OPEN=${OPEN:-10000000} INNER=${INNER:-1000000} ONLY=${ONLY:-.} FUZZ=${FUZZ:-time} PARALLEL=${PARALLEL:-2}
 out=out/fuzz counts=out/fuzz/counts
 mkdir -p "$out" && touch "$counts" || exit 2
@@ -45,7 +45,7 @@ while IFS=$'\t' read -r class dir name files what; do
 	flags=()
 	for p in $(counted "$dir"); do flags+=("-gcflags=$p=-d=libfuzzer=1"); done
 	began=$(date +%s)
-	go test -toolexec "$PWD/packaging/fuzz-tool.sh" "${flags[@]}" -run '^$' -fuzz "^$name\$" -fuzztime "$run" -fuzzminimizetime 1000x -parallel "$PARALLEL" "./$dir" >"$out/last.log" 2>&1
+	go test -toolexec "$PWD/packaging/dev/fuzz-tool.sh" "${flags[@]}" -run '^$' -fuzz "^$name\$" -fuzztime "$run" -fuzzminimizetime 1000x -parallel "$PARALLEL" "./$dir" >"$out/last.log" 2>&1
 	code=$?
 	n=$(grep -o 'execs: [0-9]*' "$out/last.log" | tail -n 1 | tr -dc 0-9)
 	printf '%s %s %s %s\n' "$dir/$name" "${n:-0}" "$(git rev-parse --short=9 HEAD 2>/dev/null)" "$(date -u +%FT%TZ)" >>"$counts"
@@ -54,4 +54,4 @@ while IFS=$'\t' read -r class dir name files what; do
 		cat "$out/last.log"
 		exit $code
 	fi
-done <packaging/fuzz.list
+done <packaging/dev/fuzz.list

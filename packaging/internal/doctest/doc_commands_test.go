@@ -1,4 +1,4 @@
-package packaging
+package doctest
 
 import (
 	"fmt"
@@ -25,7 +25,7 @@ var (
 // command that lacks a build tag would otherwise report success without running anything.
 func TestDocumentedTestCommands(t *testing.T) {
 	checked := 0
-	err := fs.WalkDir(os.DirFS(".."), ".", func(path string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS("../../.."), ".", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -34,12 +34,12 @@ func TestDocumentedTestCommands(t *testing.T) {
 		case filepath.Ext(path) != ".md":
 			return nil
 		}
-		text, err := os.ReadFile(filepath.Join("..", path))
+		text, err := os.ReadFile(filepath.Join("../../..", path))
 		for _, m := range goTestCommand.FindAllStringSubmatch(string(text), -1) {
 			args := m[1] + m[2]
 			if dir := packageArg.FindStringSubmatch(args); dir != nil {
 				checked++
-				if err := checkSelection(filepath.Join("..", dir[1]), args); err != nil {
+				if err := checkSelection(filepath.Join("../../..", dir[1]), args); err != nil {
 					t.Errorf("%s: go test %s: %v", path, args, err)
 				}
 			}

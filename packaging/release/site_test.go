@@ -1,6 +1,6 @@
 //go:build integration && slow
 
-package packaging_test
+package release_test
 
 import (
 	"net/http"
@@ -57,11 +57,11 @@ func TestSite(t *testing.T) {
 	}
 	must(t, `for k in a other; do gpg -q --batch --passphrase '' --quick-generate-key $k@b.example rsa2048; done
 		git config user.signingKey '<a@b.example>'; git init -q --bare ../origin; git remote add origin ../origin
-		packaging/release.sh; TO=../www packaging/publish.sh; cp -a ../www ../first
+		packaging/release/release.sh; TO=../www packaging/release/publish.sh; cp -a ../www ../first
 		printf '## 1.3.0\n\n* c\n' >CHANGELOG.md; git commit -qam c
-		packaging/release.sh; TO=../www packaging/publish.sh; cp -a ../www ../whole
+		packaging/release/release.sh; TO=../www packaging/release/publish.sh; cp -a ../www ../whole
 		cp -a out/site ../forged; rm -r ../forged/picket.asc ../forged/rpm/* ../forged/releases/*; git tag -d v1.2.3 v1.3.0
-		KEY=other@b.example SITE=../forged packaging/site.sh out/picket-*; git fetch -q --tags origin`)
+		KEY=other@b.example SITE=../forged packaging/release/site.sh out/picket-*; git fetch -q --tags origin`)
 	if tags := must(t, "git -C ../origin tag"); tags != "v1.2.3\nv1.3.0" {
 		t.Errorf("origin has the tags %q, want v1.2.3 and v1.3.0", tags)
 	}
@@ -89,13 +89,13 @@ func TestSite(t *testing.T) {
 	})
 	t.Run("refusals", func(t *testing.T) {
 		for script, want := range map[string]string{
-			"URL='https://a.example/$(b)' packaging/site.sh":  "invalid URL",
-			"KEY=other@b.example packaging/site.sh":           "trust only the key",
-			"KEY=nobody@b.example packaging/site.sh":          "cannot sign with the key",
-			"SITE=../lost packaging/site.sh out/picket-1.3.0": "v1.2.3 was released at",
-			"packaging/site.sh packaging":                     "is not a release directory",
-			"packaging/publish.sh":                            "make publish TO=",
-			"cp -r out/picket-1.3.0 ../again; (cd ../again; echo >>picket_1.3.0_amd64.deb; sha256sum picket* >SHA256SUMS); packaging/site.sh ../again": "different files for 1.3.0",
+			"URL='https://a.example/$(b)' packaging/release/site.sh":  "invalid URL",
+			"KEY=other@b.example packaging/release/site.sh":           "trust only the key",
+			"KEY=nobody@b.example packaging/release/site.sh":          "cannot sign with the key",
+			"SITE=../lost packaging/release/site.sh out/picket-1.3.0": "v1.2.3 was released at",
+			"packaging/release/site.sh packaging":                     "is not a release directory",
+			"packaging/release/publish.sh":                            "make publish TO=",
+			"cp -r out/picket-1.3.0 ../again; (cd ../again; echo >>picket_1.3.0_amd64.deb; sha256sum picket* >SHA256SUMS); packaging/release/site.sh ../again": "different files for 1.3.0",
 		} {
 			if out, err := sh(script); err == nil || !strings.Contains(out, want) {
 				t.Errorf("%s: %v: %s", script, err, out)

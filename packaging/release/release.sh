@@ -11,7 +11,7 @@
 # The checksums are signed with git's signing key (user.signingKey, gpg.format), if one is configured. The script adds
 # two commits to the repository and tags the first one vX.Y.Z. It does not publish anything.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 die() { echo "release: $*" >&2; exit 1; }
 
 version=$(sed -n '1s/-dev$//p' packaging/VERSION)
@@ -59,7 +59,7 @@ sign() { # FILE
 [ -z "$signer" ] || { echo trial >"$tmp/trial" && sign "$tmp/trial"; }
 if [ -n "${URL:-}" ]; then
 	[ "$method" != openpgp ] || export KEY=${KEY:-$signer}
-	fingerprint=$(packaging/site.sh --check)
+	fingerprint=$(packaging/release/site.sh --check)
 	# Put the fingerprint in the tag, so that users can verify the key independently of the site.
 	notes+=$'\n\n'"Install: ${URL%/}/, signed by $fingerprint"
 fi
@@ -96,7 +96,7 @@ git commit -qam "Work on $next"
 
 cd "$repo"
 [ "$(git rev-parse HEAD)" = "$base" ] || die "main changed while the release was being built; run make release again"
-[ -z "${URL:-}" ] || packaging/site.sh "$tmp/out"
+[ -z "${URL:-}" ] || packaging/release/site.sh "$tmp/out"
 mkdir -p "$(dirname "$OUT")"
 cp -r "$tmp/out" "$OUT"
 git pull -q --ff-only --no-tags "$tmp/picket" main
@@ -106,6 +106,6 @@ ls -sh "$OUT"
 if [ -n "${URL:-}" ]; then
 	echo "Created v$version. To publish it, run: make publish${SITE:+ SITE=$SITE} TO=HOST:DIR, where DIR is the directory that is served at $URL"
 else
-	echo "note: URL was not set, so the release is not in the package repositories; to add it, run: URL=https://HOST/PATH packaging/site.sh ${OUT#"$repo"/}" >&2
+	echo "note: URL was not set, so the release is not in the package repositories; to add it, run: URL=https://HOST/PATH packaging/release/site.sh ${OUT#"$repo"/}" >&2
 	echo "Created v$version. To publish it, run: git push origin main v$version, and upload the files in ${OUT#"$repo"/}"
 fi

@@ -4,7 +4,7 @@
 #   TO=HOST:DIR   The rsync destination: the directory that is served at the site's URL.
 #   SITE=DIR      The directory that site.sh generated, by default out/site.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 die() { echo "publish: $*" >&2; exit 1; }
 
 SITE=${SITE:-out/site}

@@ -1,6 +1,6 @@
 # The contents of the deb and the rpm (see nfpm.goreleaser.com): the files that `make install` installs under root/, and
 # the files that packaging/notices generates. picket-lab is not packaged, because cluster nodes do not need it.
-# packaging/packages.sh reads this file, and adds the licenses and the rpm's documentation and changelog.
+# packaging/release/packages.sh reads this file, and adds the licenses and the rpm's documentation and changelog.
 name: picket
 arch: ${ARCH}
 version: ${PACKAGE_VERSION}

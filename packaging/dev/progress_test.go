@@ -1,6 +1,6 @@
 //go:build integration
 
-package packaging_test
+package dev_test
 
 import (
 	"os/exec"

@@ -1,6 +1,6 @@
 //go:build integration
 
-package packaging_test
+package doctest
 
 import (
 	"os"
@@ -64,7 +64,7 @@ func TestFenceAWSCLI(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			aws, calls := installFakeAWS(t, tt.responses...)
-			cmd := exec.Command("../examples/floating-ip/fence_aws_cli")
+			cmd := exec.Command("../../../examples/floating-ip/fence_aws_cli")
 			cmd.Stdin = strings.NewReader("awscli=" + aws + "\nregion=test\nplug=i-1\n" + tt.input)
 			out, _ := cmd.CombinedOutput()
 			if code := cmd.ProcessState.ExitCode(); code != tt.wantCode {
@@ -103,7 +103,7 @@ func TestAWSRouteAgent(t *testing.T) {
 		{"a probe after the stop", "monitor", "", 7, 0},
 	} {
 		before := strings.Count(calls(), "\n")
-		cmd := exec.Command("../examples/floating-ip/aws-route", step.action)
+		cmd := exec.Command("../../../examples/floating-ip/aws-route", step.action)
 		cmd.Env = append(env, strings.Fields(step.env)...)
 		out, _ := cmd.CombinedOutput()
 		if code, n := cmd.ProcessState.ExitCode(), strings.Count(calls(), "\n")-before; code != step.wantCode || n != step.wantCalls {

@@ -1,9 +1,10 @@
-package packaging_test
+package doctest
 
 import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -27,11 +28,11 @@ var (
 func readAutomationFiles(t *testing.T) map[string]string {
 	files := map[string]string{}
 	for _, dir := range []string{"ansible", "cloud-init"} {
-		err := fs.WalkDir(os.DirFS("."), dir, func(name string, d fs.DirEntry, err error) error {
+		err := fs.WalkDir(os.DirFS("../.."), dir, func(name string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
 				return err
 			}
-			b, err := os.ReadFile(name)
+			b, err := os.ReadFile(filepath.Join("../..", name))
 			files[name] = string(b)
 			return err
 		})
@@ -55,7 +56,7 @@ func TestAutomationCommands(t *testing.T) {
 			}
 		}
 		for _, unit := range unitName.FindAllString(text, -1) {
-			if _, err := os.Stat(unit); err != nil {
+			if _, err := os.Stat(filepath.Join("../..", unit)); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}

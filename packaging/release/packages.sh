@@ -11,7 +11,7 @@
 set -euo pipefail
 umask 022
 export LC_ALL=C
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 export VERSION=${VERSION:?run it through make}
 
 PACKAGE_VERSION=${VERSION%%+*}
@@ -39,10 +39,10 @@ make --no-print-directory install PREFIX=/usr DESTDIR="$stage/root" BIN="$stage/
 	cat "$stage/log"
 	exit 1
 }
-cp packaging/package/* "$stage"
+cp packaging/release/package/* "$stage"
 licences=$(env -u GOARCH go run ./packaging/notices -program "$stage/bin/picket" -version "$PACKAGE_VERSION" \
-	-time "$SOURCE_DATE_EPOCH" -maintainer "$(sed -n 's/^maintainer: //p' packaging/nfpm.yaml)" "$stage")
-cp packaging/nfpm.yaml "$stage/deb.yaml"
+	-time "$SOURCE_DATE_EPOCH" -maintainer "$(sed -n 's/^maintainer: //p' packaging/release/nfpm.yaml)" "$stage")
+cp packaging/release/nfpm.yaml "$stage/deb.yaml"
 cd "$stage"
 mv root/usr/share/doc/picket/LICENSE .
 gzip -9n changelog root/usr/share/man/*/*

@@ -1,6 +1,6 @@
 //go:build integration && slow
 
-package packaging_test
+package dev_test
 
 import (
 	"errors"
@@ -43,7 +43,7 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 // the program calls a vulnerable function, pass if it does not, and be skipped if the database is unreachable.
 func TestVulnerabilities(t *testing.T) {
 	script, errScript := os.ReadFile("verify.sh")
-	makefile, err := os.ReadFile("../Makefile")
+	makefile, err := os.ReadFile("../../Makefile")
 	if err := errors.Join(errScript, err); err != nil {
 		t.Fatal(err)
 	}
@@ -53,9 +53,9 @@ func TestVulnerabilities(t *testing.T) {
 	}
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{
-		"packaging/verify.sh": string(script),
-		"go.mod":              "module example.com/small\n\ngo 1.26\n",
-		"cmd/small/main.go":   "package main\n\nimport \"strings\"\n\nfunc main() { println(strings.Repeat(\"a\", 2)) }\n",
+		"packaging/dev/verify.sh": string(script),
+		"go.mod":                  "module example.com/small\n\ngo 1.26\n",
+		"cmd/small/main.go":       "package main\n\nimport \"strings\"\n\nfunc main() { println(strings.Repeat(\"a\", 2)) }\n",
 	})
 	down := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
 	defer down.Close()
@@ -68,7 +68,7 @@ func TestVulnerabilities(t *testing.T) {
 		{writeVulnDB(t, "ToTitle"), 0, "No vulnerabilities found"},
 		{down.URL, 77, "needs the vulnerability database at " + down.URL},
 	} {
-		cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "packaging/verify.sh"), "vulnerabilities")
+		cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "packaging/dev/verify.sh"), "vulnerabilities")
 		cmd.Env = append(os.Environ(), "VULNDB="+c.db, "GOVULNCHECK="+string(pinned[1]))
 		out, err := cmd.CombinedOutput()
 		if strings.Contains(string(out), "which cannot be fetched") {

@@ -1,6 +1,6 @@
 //go:build integration
 
-package packaging_test
+package release_test
 
 import (
 	"os"
@@ -46,7 +46,7 @@ func newReleaseRepo(t *testing.T) (dir string, run func(name string, args ...str
 		if err != nil {
 			t.Fatal(err)
 		}
-		files["repo/packaging/"+name] = string(text)
+		files["repo/packaging/release/"+name] = string(text)
 	}
 	for name, text := range files {
 		path := filepath.Join(top, name)
@@ -70,7 +70,7 @@ func newReleaseRepo(t *testing.T) (dir string, run func(name string, args ...str
 // changelog, and advances main to the next development version.
 func TestRelease(t *testing.T) {
 	dir, run := newReleaseRepo(t)
-	if out, err := run("packaging/release.sh"); err != nil || !strings.Contains(out, "SHA256SUMS is NOT signed") {
+	if out, err := run("packaging/release/release.sh"); err != nil || !strings.Contains(out, "SHA256SUMS is NOT signed") {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for command, want := range map[string]string{
@@ -106,7 +106,7 @@ func TestRelease(t *testing.T) {
 	if out, err := check.CombinedOutput(); err != nil || strings.Count(string(out), "OK") != 3 {
 		t.Errorf("%v: %s", err, out)
 	}
-	if out, err := run("packaging/release.sh"); err == nil || !strings.Contains(out, "CHANGELOG.md has no notes for this release; add a section '## 1.3.0'") {
+	if out, err := run("packaging/release/release.sh"); err == nil || !strings.Contains(out, "CHANGELOG.md has no notes for this release; add a section '## 1.3.0'") {
 		t.Errorf("second release = %v, want an error about missing release notes: %s", err, out)
 	}
 }
@@ -114,7 +114,7 @@ func TestRelease(t *testing.T) {
 // TestReleaseSignatures checks that the verification commands in docs/how-to/install.md accept a genuine
 // download, and detect a modified file, modified checksums and a different key.
 func TestReleaseSignatures(t *testing.T) {
-	page, err := os.ReadFile("../docs/how-to/install.md")
+	page, err := os.ReadFile("../../docs/how-to/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestReleaseSignatures(t *testing.T) {
 			if out, err := run("sh", "-ec", c.setUp); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
-			release := []string{"sh", "-c", c.release + "packaging/release.sh"}
+			release := []string{"sh", "-c", c.release + "packaging/release/release.sh"}
 			if c.release != "" {
 				release = append([]string{"ssh-agent"}, release...)
 			}
@@ -187,7 +187,7 @@ func TestReleaseRefusals(t *testing.T) {
 				return out
 			}
 			before := state()
-			out, err := run("packaging/release.sh")
+			out, err := run("packaging/release/release.sh")
 			if err == nil || !strings.Contains(out, c.want) {
 				t.Errorf("%v: %s", err, out)
 			}

@@ -1,4 +1,4 @@
-package packaging_test
+package release_test
 
 import (
 	"os"
@@ -10,7 +10,7 @@ import (
 // TestVersionIsLinked checks that the variable that the Makefile sets with -X exists. The linker silently
 // ignores a missing variable, which would leave the binary without a version.
 func TestVersionIsLinked(t *testing.T) {
-	makefile, err := os.ReadFile("../Makefile")
+	makefile, err := os.ReadFile("../../Makefile")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,7 +18,7 @@ func TestVersionIsLinked(t *testing.T) {
 	if m == nil {
 		t.Fatal("the Makefile does not set the version with -X")
 	}
-	files, _ := filepath.Glob("../" + m[1] + "/*.go")
+	files, _ := filepath.Glob("../../" + m[1] + "/*.go")
 	for _, f := range files {
 		src, err := os.ReadFile(f)
 		if err != nil {

@@ -70,10 +70,9 @@ func checkStopFails(t *testing.T, r *Filesystem, want string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	sys := r.sys
-	r.sys = &attemptLimiter{system: sys, cancel: cancel}
-	defer func() { r.sys = sys }()
-	checkError(t, r.stop(ctx), want)
+	limited := *r // The meter of an earlier stop may still be reading r.
+	limited.sys = &attemptLimiter{system: r.sys, cancel: cancel}
+	checkError(t, limited.stop(ctx), want)
 }
 
 // newLoopExt4 creates a small ext4 file system on a loop device, and returns a resource for it with its device

@@ -25,5 +25,5 @@ var statusMutants = []mutant{
 	{"status: a dead link is said to carry heartbeats", []sourceEdit{
 		{statusDir + "why.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, caughtByStatus},
 	{"status: an outdated definition is reported as an outage", []sourceEdit{
-		{"plan/trouble.go", "gv.State == \"unmanaged\" && activity.checksOldDefinition(&s, g)", "false"}}, 0, caughtByStatus},
+		{"plan/trouble.go", "gv.Is(state.GroupUnmanaged) && activity.checksOldDefinition(&s, g)", "false"}}, 0, caughtByStatus},
 }

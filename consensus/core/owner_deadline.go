@@ -214,11 +214,13 @@ func (d *addressDeadline) writeDeadlines() {
 	for addr, a := range d.addrs {
 		if d.mayMoveDeadline(a.group) {
 			list, lifetime = append(list, addr), max(lifetime, a.lifetime)
-			d.recordDeadline(a.group)
 		}
 	}
+	slices.SortFunc(list, netip.Addr.Compare) // The actions of the core must not depend on the order of a map.
+	for _, addr := range list {
+		d.recordDeadline(d.addrs[addr].group)
+	}
 	if len(list) > 0 {
-		slices.SortFunc(list, netip.Addr.Compare)
 		d.emitDeadline(list, d.currentDeadline(), lifetime)
 	}
 }

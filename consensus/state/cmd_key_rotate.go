@@ -74,7 +74,13 @@ func (cmd KeyRotate) apply(c applyContext) Result {
 
 func (KeyRotate) describe() string { return genericDescription }
 
-func (KeyRotate) event(*State, uint64) Event { return Event{} }
+// event reports only the first step, because the others follow automatically.
+func (cmd KeyRotate) event(*State, uint64) Event {
+	if cmd.Step != KeyOffer || cmd.Operator == "" {
+		return Event{}
+	}
+	return nodeEvent("", "the replacement of the heartbeat key with key %d was requested by %s", cmd.ID, cmd.Operator)
+}
 
 // keyRotationBlocker describes what prevents the next step of a rotation, or returns "" if nothing does. held
 // lists the nodes that are ready.

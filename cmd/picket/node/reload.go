@@ -248,7 +248,7 @@ func (r *Reloader) checkNotFencing() error {
 			return control.Refused(
 				"",
 				fmt.Sprintf("this node is currently fencing %s", f.Target.Node),
-				"wait for fencing to finish (see picket fence history), then try again",
+				"try again once the fence is confirmed; if that does not happen by itself, picket status says what to do",
 			)
 		}
 	}

@@ -192,3 +192,12 @@ func checkListedSnapshots(dir string, names []string, s *store) (index uint64, e
 	}
 	return latest.Index, nil
 }
+
+// WrittenPaths returns the directories and files in dir that Open must be able to write. Some of them may not exist yet.
+func WrittenPaths(dir string) []string {
+	paths := []string{dir}
+	for _, name := range []string{snapDir, dbName, identityName, lockName} {
+		paths = append(paths, filepath.Join(dir, name))
+	}
+	return paths
+}

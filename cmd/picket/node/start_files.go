@@ -54,8 +54,8 @@ func loadStartFiles(p config.Paths) (f startFiles, err error) {
 }
 
 // CheckFiles verifies that a daemon could start from the files in p. It reads every file whose damage prevents
-// a start, including the Raft store, and it checks that the state directory is writable. It changes no file, and
-// a daemon may be running.
+// a start, including the Raft store, and it checks that everything that a start writes is writable. It changes no
+// file, and a daemon may be running.
 func CheckFiles(p config.Paths) error {
 	f, err := loadStartFiles(p)
 	if err != nil {
@@ -70,8 +70,14 @@ func CheckFiles(p config.Paths) error {
 	if _, err := ReadHost(); err != nil {
 		return err
 	}
-	if err := raftnode.CheckDir(raftnode.Options{Dir: filepath.Join(p.StateDir, members.RaftDir), Anew: p.RejoinInstructions(f.Conf.Name)}); err != nil {
+	raftDir := filepath.Join(p.StateDir, members.RaftDir)
+	if err := raftnode.CheckDir(raftnode.Options{Dir: raftDir, Anew: p.RejoinInstructions(f.Conf.Name)}); err != nil {
 		return err
 	}
-	return checkWritable(p.StateDir)
+	for _, path := range append([]string{p.StateDir}, raftnode.WrittenPaths(raftDir)...) {
+		if err := checkWritable(path); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -65,6 +66,40 @@ func TestCheckFilesAgreesWithStart(t *testing.T) {
 			m.cluster.waitForVoters(1) // The harness reports a background task that has stopped the node by then.
 		})
 	}
+}
+
+// TestCheckFilesFindsImmutableFiles makes each file and directory of a node immutable, and checks that the node starts
+// with all those that CheckFiles accepts.
+func TestCheckFilesFindsImmutableFiles(t *testing.T) {
+	t.Parallel()
+	m := newTestCluster(t, 1).machines[0]
+	m.initCluster(m.initOptions("prod"))
+	m.start()
+	m.cluster.waitForVoters(1)
+	m.crash()
+	chattr := func(change, path string) {
+		if out, err := exec.Command("chattr", change, path).CombinedOutput(); err != nil {
+			t.Skipf("needs chattr, root and a file system that has the immutable attribute: %v: %s", err, out)
+		}
+	}
+	refused := 0
+	for _, path := range slices.Sorted(maps.Keys(m.describeFiles())) {
+		if !strings.HasPrefix(path, m.paths.StateDir) {
+			continue
+		}
+		chattr("+i", path)
+		t.Cleanup(func() { chattr("-i", path) })
+		if err := CheckFiles(m.paths); err != nil {
+			if refused++; !strings.Contains(err.Error(), "chattr -ia "+path) {
+				t.Errorf("the refusal does not say how to correct %s: %v", path, err)
+			}
+			chattr("-i", path)
+		}
+	}
+	if err := m.tryStart(); err != nil || refused == 0 {
+		t.Fatalf("CheckFiles refused %d paths, and the start with the others had the result %v", refused, err)
+	}
+	m.cluster.waitForVoters(1)
 }
 
 // damageFile overwrites or creates a file in place, and returns a function that undoes that.

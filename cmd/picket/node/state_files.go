@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -78,23 +79,45 @@ func readStateFile(dir, file string, v any) error {
 	return nil
 }
 
-// checkWritable returns an error if a starting daemon could not write to the state directory dir. It writes to
-// a file without a name, so it leaves the directory unchanged.
-func checkWritable(dir string) error {
+// trialWriteSize is how much checkWritable writes to a directory. It leaves room for the files that the old daemon saves
+// on its way out, as well as for those that the new one replaces.
+const trialWriteSize = 64 << 10
+
+// checkWritable returns an error if a starting daemon could not write to the file or directory at path, provided that it
+// exists. It changes nothing.
+func checkWritable(path string) error {
+	var stat unix.Statx_t
+	err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_TYPE, &stat)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil && stat.Attributes&(unix.STATX_ATTR_IMMUTABLE|unix.STATX_ATTR_APPEND) != 0:
+		return fmt.Errorf("%s is immutable or append-only: to allow changes, run: chattr -ia %s", path, path)
+	}
+	if info, err := os.Stat(path); err == nil && !info.IsDir() {
+		return nil
+	}
+	err = writeTrialFile(path)
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", err, cmp.Or(raftnode.DiskErrorAdvice(err, path), "check the owner and the permissions of "+path))
+}
+
+// writeTrialFile writes to a file without a name in dir, so it leaves the directory unchanged.
+func writeTrialFile(dir string) error {
 	f, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		if f, err = os.CreateTemp(dir, "trial"); err == nil {
 			defer os.Remove(f.Name())
 		}
 	}
-	if err == nil {
-		defer f.Close()
-		if _, err = f.Write(make([]byte, 4096)); err == nil {
-			err = f.Sync()
-		}
-	}
 	if err != nil {
-		return fmt.Errorf("%w: %s", err, raftnode.DiskErrorAdvice(err, dir))
+		return err
 	}
-	return nil
+	defer f.Close()
+	if _, err := f.Write(make([]byte, trialWriteSize)); err != nil {
+		return err
+	}
+	return f.Sync()
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -65,15 +66,23 @@ func TestRestrictionsAreExplained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for r := range state.AllRestrictions.Forbidding(state.ActLastResort).Allowing(state.ActManage).All() {
+	for r := range state.AllRestrictions.Forbidding(state.ActGrant).All() {
 		s := scenario.Restrict(base, r, "n1", "web")
 		f, err := parseFacts(s, "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		why := plan.Decide(s, f).Groups[0].Nodes[0].Reason
-		if why.Advice() == "" || !plan.IsOperatorClearable(why.Code) {
-			t.Errorf("restriction %d excludes the node with %q, which needs a remedy and an entry in operatorClearableCodes", r, why)
+		p := plan.Decide(s, f)
+		why := p.Groups[0].Nodes[0].Reason
+		if r.Forbids(state.ActLastResort) && !r.IsOfGroup() || r == state.RestrictionBan {
+			if why.Advice() == "" || !slices.Contains(r.Codes(), why.Code) || !plan.IsOperatorClearable(why.Code) {
+				t.Errorf("restriction %d excludes the node with %q, which needs a remedy, and an entry in both restrictionTable and operatorClearableCodes", r, why)
+			}
+		}
+		for _, c := range p.Conditions {
+			if slices.Contains(r.Codes(), c.Reason.Code) && reason.Explain(c.Reason.Code).Severity == reason.Warning && !r.IsRequested() {
+				t.Errorf("restriction %d causes the warning %q, and therefore alerts; if an operator requests it, say so in restrictionTable", r, c.Reason)
+			}
 		}
 	}
 }

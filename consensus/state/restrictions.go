@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"math/bits"
+	"slices"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -60,6 +61,11 @@ type restrictionRow struct {
 	forbids Act
 	// ofGroup is set if the restriction belongs to a group, and not to a node.
 	ofGroup bool
+	// codes lists the reason codes with which the planner reports the restriction.
+	codes []reason.Code
+	// requested is set if the restriction's condition in the status only reminds an operator of their own request. It
+	// then causes no alert, and does not make the cluster unhealthy.
+	requested bool
 	// grantRefusal and moveRefusal explain why a grant or a move is refused. moveRefusal ends with a command, to which
 	// the name of the node or the group is appended.
 	grantRefusal, moveRefusal string
@@ -71,16 +77,20 @@ type restrictionRow struct {
 var restrictionTable = [...]restrictionRow{
 	RestrictionStandby: {
 		forbids:      actsOfTaking | actsOfKeeping | ActRunClones,
+		codes:        []reason.Code{reason.NodeStandby, reason.NodeStandbyFor},
+		requested:    true,
 		grantRefusal: "it is on standby or shutting down",
 		moveRefusal:  "it is on standby; run: picket node online ",
 	},
 	RestrictionDrain: {
 		forbids:      actsOfTaking | ActKeepMovable | ActRunClones,
+		codes:        []reason.Code{reason.NodeDrained},
 		grantRefusal: "it is drained",
 		moveRefusal:  drainMoveRefusal,
 	},
 	RestrictionReturnedDrain: {
 		forbids:      actsOfTaking | ActKeepMovable, // Its clones must be ready before it can release the lock.
+		codes:        []reason.Code{reason.NodeDrained},
 		grantRefusal: "it is drained",
 		moveRefusal:  drainMoveRefusal,
 	},
@@ -90,17 +100,22 @@ var restrictionTable = [...]restrictionRow{
 	},
 	RestrictionMaintenance: {
 		forbids:      actsOfTaking | ActManage | ActFence,
+		codes:        []reason.Code{reason.NodeMaintenance},
+		requested:    true,
 		grantRefusal: "it is in maintenance mode",
 		moveRefusal:  "it is in maintenance mode; run: picket node online ",
 		refusalCode:  reason.RefusedMaintenance,
 	},
 	RestrictionQuarantine: {
 		forbids:      ActGrant | ActMove,
+		codes:        []reason.Code{reason.NodeQuarantined},
 		grantRefusal: "it is quarantined because it was fenced too often",
 		moveRefusal:  "it is quarantined because it was fenced too often; run: picket node clear ",
 	},
 	RestrictionUnmanaged: {
 		forbids:      actsOfTaking | ActManage,
+		codes:        []reason.Code{reason.GroupUnmanaged},
+		requested:    true,
 		ofGroup:      true,
 		grantRefusal: "the group is unmanaged",
 		moveRefusal:  "the group is unmanaged; run: picket group manage ",
@@ -108,6 +123,7 @@ var restrictionTable = [...]restrictionRow{
 	},
 	RestrictionBan: {
 		forbids:      actsOfTaking | actsOfKeeping,
+		codes:        []reason.Code{reason.GroupBanned},
 		ofGroup:      true,
 		grantRefusal: "an operator banned the group from it",
 		moveRefusal:  "the group is banned from it; run: picket group unban ",
@@ -146,6 +162,12 @@ func (r Restriction) Forbids(a Act) bool { return restrictionTable[r].forbids&a 
 
 // IsOfGroup reports whether the restriction belongs to a group, and not to a node.
 func (r Restriction) IsOfGroup() bool { return restrictionTable[r].ofGroup }
+
+// IsRequested reports whether the restriction's condition in the status only reminds an operator of their own request.
+func (r Restriction) IsRequested() bool { return restrictionTable[r].requested }
+
+// Codes returns the reason codes with which the planner reports the restriction.
+func (r Restriction) Codes() []reason.Code { return slices.Clone(restrictionTable[r].codes) }
 
 // when returns the set that contains only r if applies is true, and otherwise the empty set.
 func (r Restriction) when(applies bool) Restrictions {
@@ -198,7 +220,7 @@ func (set Restrictions) First() Restriction {
 // comes first, because picket then does not act on the others. Of those, a group's comes before a node's.
 func (set Restrictions) Dominant() Restriction {
 	suspending := set.Forbidding(ActManage)
-	return cmp.Or(suspending.filter(Restriction.IsOfGroup).First(), suspending.First(), set.First())
+	return cmp.Or(suspending.Filter(Restriction.IsOfGroup).First(), suspending.First(), set.First())
 }
 
 // Forbids reports whether any member forbids the act.
@@ -206,7 +228,7 @@ func (set Restrictions) Forbids(a Act) bool { return set != 0 && set.Forbidding(
 
 // Forbidding returns the members that forbid the act.
 func (set Restrictions) Forbidding(a Act) Restrictions {
-	return set.filter(func(r Restriction) bool { return r.Forbids(a) })
+	return set.Filter(func(r Restriction) bool { return r.Forbids(a) })
 }
 
 // Allowing returns the members that do not forbid the act.
@@ -218,7 +240,16 @@ func (set Restrictions) WithoutDrain() Restrictions {
 	return set &^ (1<<RestrictionDrain | 1<<RestrictionReturnedDrain | 1<<RestrictionSuspendedDrain)
 }
 
-func (set Restrictions) filter(keep func(Restriction) bool) (out Restrictions) {
+// Codes returns the reason codes of the members.
+func (set Restrictions) Codes() (codes []reason.Code) {
+	for r := range set.All() {
+		codes = append(codes, r.Codes()...)
+	}
+	return codes
+}
+
+// Filter returns the members for which keep is true.
+func (set Restrictions) Filter(keep func(Restriction) bool) (out Restrictions) {
 	for r := range set.All() {
 		out |= r.when(keep(r))
 	}

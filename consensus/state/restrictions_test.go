@@ -51,6 +51,9 @@ func TestEveryRestrictionIsEnforced(t *testing.T) {
 			t.Errorf("restriction %d is not derived from the state; see NodeRestrictions and Group.Restrictions", r)
 			continue
 		}
+		if restricted.Checksum() == idle.Checksum() && r != state.RestrictionBan { // The released checksum omits bans.
+			t.Errorf("restriction %d does not change the checksum; add it to State.Checksum, only while it applies", r)
+		}
 		if r.Forbids(state.ActLastResort) && !r.Forbids(state.ActGrant) || r.Forbids(state.ActKeep) && !r.Forbids(state.ActKeepMovable) {
 			t.Errorf("restriction %d forbids an act only if there is no alternative; see restrictionTable", r)
 		}

@@ -16,6 +16,36 @@ const (
 	ModeDrained     = "drained"
 )
 
+// ModeOf returns the mode that shows restriction r. A drain has the mode [ModeDraining] until it is complete.
+func ModeOf(r state.Restriction) string {
+	switch r {
+	case state.RestrictionStandby:
+		return ModeStandby
+	case state.RestrictionMaintenance:
+		return ModeMaintenance
+	case state.RestrictionQuarantine:
+		return ModeQuarantined
+	case state.RestrictionDrain, state.RestrictionReturnedDrain:
+		return ModeDraining
+	case state.Unrestricted, state.RestrictionSuspendedDrain, state.RestrictionUnmanaged, state.RestrictionBan:
+	}
+	return ModeActive
+}
+
+// Restriction returns the restriction that the node's mode shows. It returns state.Unrestricted for [ModeActive], and
+// for a mode that this version does not know.
+func (n NodeStatus) Restriction() state.Restriction {
+	if n.Mode == ModeDrained {
+		return state.RestrictionDrain
+	}
+	for r := range state.AllRestrictions.All() {
+		if n.Mode != ModeActive && n.Mode == ModeOf(r) {
+			return r
+		}
+	}
+	return state.Unrestricted
+}
+
 // The values of [GroupStatus.Wanted].
 const (
 	WantedStarted = "started"

@@ -34,10 +34,30 @@ func (adm *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
 	if _, err := adm.Cluster.Propose(ctx, a); err != nil {
 		return err
 	}
-	if old != nil && old.Standby {
-		if _, err := adm.Cluster.Propose(ctx, state.NodeMode{Node: a.Name, Standby: true, Operator: "picket join of the same machine"}); err != nil {
+	if old == nil {
+		return nil
+	}
+	for r := range s.NodeRestrictions(old).All() {
+		cmd := restoringCommand(r, a.Name)
+		if cmd == nil {
+			continue
+		}
+		if _, err := adm.Cluster.Propose(ctx, cmd); err != nil {
 			adm.Log.Warn("failed to put a rejoined node back on standby", "code", reason.StandbyNotRestored, "node", a.Name, "err", err)
 		}
+	}
+	return nil
+}
+
+// restoringCommand returns the command that imposes restriction r on node n, which has replaced a node with that
+// restriction. It returns nil if the restriction ends with the old node.
+func restoringCommand(r state.Restriction, n ids.Node) state.Command {
+	switch r {
+	case state.RestrictionStandby:
+		return state.NodeMode{Node: n, Standby: true, Operator: "picket join of the same machine"}
+	case state.RestrictionDrain, state.RestrictionReturnedDrain, state.RestrictionSuspendedDrain, state.RestrictionMaintenance,
+		state.RestrictionQuarantine:
+	case state.Unrestricted, state.RestrictionUnmanaged, state.RestrictionBan: // These do not belong to a node.
 	}
 	return nil
 }

@@ -69,5 +69,5 @@ func isTroubleCause(v core.View, t control.Trouble, group ids.Group, n control.N
 	}
 	// The trouble has the code of the first node that is excluded from taking over.
 	barred := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Is == plan.VerdictExcluded && x.Reason.Code == code })
-	return barred && isCandidate && !owns && (offline || n.Mode == control.ModeStandby || n.Mode == control.ModeMaintenance)
+	return barred && isCandidate && !owns && (offline || n.Restriction().IsRequested())
 }

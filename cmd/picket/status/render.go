@@ -150,21 +150,11 @@ func clearPowerCutHistory(nodes []control.NodeStatus) {
 
 // nodeMode returns the value of control.NodeStatus.Mode.
 func nodeMode(s *state.State, n *state.Node) string {
-	switch s.NodeRestrictions(n).Forbidding(state.ActGrant).Dominant() {
-	case state.RestrictionMaintenance:
-		return control.ModeMaintenance
-	case state.RestrictionStandby:
-		return control.ModeStandby
-	case state.RestrictionDrain, state.RestrictionReturnedDrain:
-		if s.IsDrained(n.Name) {
-			return control.ModeDrained
-		}
-		return control.ModeDraining
-	case state.RestrictionQuarantine:
-		return control.ModeQuarantined
-	case state.Unrestricted, state.RestrictionSuspendedDrain, state.RestrictionUnmanaged, state.RestrictionBan:
+	mode := control.ModeOf(s.NodeRestrictions(n).Forbidding(state.ActGrant).Dominant())
+	if mode == control.ModeDraining && s.IsDrained(n.Name) {
+		return control.ModeDrained
 	}
-	return control.ModeActive
+	return mode
 }
 
 func (r *Status) renderNode(v core.View, x state.Node, source string) control.NodeStatus {

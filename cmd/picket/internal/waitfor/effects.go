@@ -207,7 +207,7 @@ func (c Command) NodeAvailable() Condition {
 	return Condition{Description: node + " is online and can run groups", Check: func(o Observation) Result {
 		return withNode(o, node, func(n control.NodeStatus) Result {
 			// Only an operator ends these states, or has just set them again.
-			failures := findConditions(o.Status, node, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.NodeQuarantined)
+			failures := findConditions(o.Status, node, state.AllRestrictions.WithoutDrain().Filter(barsNode).Codes()...)
 			missing := append(whyNotOnline(o, n), findConditions(o.Status, node, reason.WatchdogMissing)...)
 			for _, g := range o.Groups {
 				missing = append(missing, whyInTransition(g)...)
@@ -216,6 +216,8 @@ func (c Command) NodeAvailable() Condition {
 		})
 	}}
 }
+
+func barsNode(r state.Restriction) bool { return !r.IsOfGroup() && r.Forbids(state.ActGrant) }
 
 // NodeRemoved is the effect of removing a node: it no longer votes, and the heartbeat key that it knows has been
 // replaced.

@@ -107,7 +107,7 @@ func whyNotStopped(o Observation, g control.GroupStatus) (out []Finding) {
 	// Each node stops its clones after the group has been released, unless the node is in maintenance mode.
 	for _, c := range g.Copies {
 		n := findNode(o.Status, c.Node)
-		if c.Kind == "cloned" && (c.State == "ready" || c.State == "busy") && n != nil && n.Mode != control.ModeMaintenance {
+		if c.Kind == "cloned" && (c.State == "ready" || c.State == "busy") && n != nil && !n.Restriction().Forbids(state.ActManage) {
 			out = append(out, newFinding(g.Name, reason.Releasing, "node", c.Node, "why", "its clone of "+c.Resource+" is still running"))
 		}
 	}

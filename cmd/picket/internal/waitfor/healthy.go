@@ -11,19 +11,19 @@ import (
 // standingWarnings are the warnings that do not keep a cluster from being healthy, because waiting would not end
 // them or because they describe the past. Every other warning counts, including one from a newer version.
 // docs/how-to/scripting.md has the same list.
-var standingWarnings = []reason.Code{
+var standingWarnings = slices.Concat(state.AllRestrictions.Filter(state.Restriction.IsRequested).Codes(), []reason.Code{
 	// The design of the cluster.
 	reason.TooFewVoters, reason.FenceNoDevice, reason.FenceTrusted, reason.WatchdogAny, reason.WatchdogSoft,
 	reason.WatchdogVirtual, reason.WatchdogCloses, reason.WatchdogSystemd, reason.WatchdogUnverified, reason.WatchdogUnarmed,
 	reason.DatabaseSubscriptionAsync,
-	// An operator's requests.
-	reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.GroupUnmanaged, reason.DrainHeldLong,
+	// An operator's request, like those in the first list.
+	reason.DrainHeldLong,
 	// Past events.
 	reason.RestartedHere, reason.LinkFlaps, reason.LoopLate, reason.FilesRewritten, reason.CopyEnded, reason.ConfigRolledBack,
 	reason.DatabaseSlotLost, reason.DatabaseSlotStale,
 	// Problems that affect neither the services nor failover.
 	reason.AlertsFail, reason.CAEnding, reason.ClockSkew, reason.ListenerFails, reason.DatabaseSlotAbandoned,
-}
+})
 
 // Healthy is the condition that every node is online and votes, the witness vote is available, every group is in
 // its requested state, every replica is in sync, and the status has no warning other than standingWarnings and
@@ -98,7 +98,7 @@ func whyReplicasNotReady(s control.Status, g control.GroupStatus) (out []Finding
 		n := findNode(s, c.Node)
 		switch {
 		case n == nil || !n.Is(state.NodeOnline): // The node itself is reported as missing.
-		case c.Kind == "followed", c.Kind == "cloned" && n.Mode != control.ModeActive:
+		case c.Kind == "followed", c.Kind == "cloned" && n.Restriction().Forbids(state.ActRunClones|state.ActManage):
 		case c.State != "ready" || c.Kind == "promoted" && !c.Complete:
 			why := "its state is " + c.State
 			if c.State == "ready" {

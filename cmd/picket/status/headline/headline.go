@@ -423,8 +423,7 @@ func ConditionUrgency(code reason.Code) string {
 }
 
 // Ordered lists the codes of the conditions that result from an operator's request.
-var Ordered = []reason.Code{reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.GroupUnmanaged,
-	reason.WatchdogDrill}
+var Ordered = append(state.AllRestrictions.Filter(state.Restriction.IsRequested).Codes(), reason.WatchdogDrill)
 
 // transientCodes lists the reasons that resolve without an operator, at the latest through a timeout on which
 // picket acts.

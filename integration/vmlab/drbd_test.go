@@ -253,7 +253,7 @@ func (s *pairTest) cutLinkAndUnplugPrimary(primary, peer *Machine) {
 		why = runPicket(s, s.ctx, peer, "why", "db").Out
 		return matches(why, "WAITS_FOR_NEWER")
 	})
-	if s.Logf("%s", why); !matches(why, `waits\s+for\s+`+primary.Name) {
+	if s.Logf("%s", why); !matches(why, `waiting\s+for\s+`+primary.Name) {
 		s.Error("it does not say whom it waits for")
 	}
 }

@@ -45,7 +45,7 @@ var failoverScenarios = []struct {
 // TestFailoverScenarios runs on virtual machines the tests from the guide to Linux-HA Heartbeat on which this
 // project is based. The group prefers node1 and can fail over to node2, and node3 only provides a vote.
 func TestFailoverScenarios(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Minute) // The scenarios take about half of that.
 	defer cancel()
 	l := startLab(t, ctx)
 	skipIfTooSlow(t, ctx, l)

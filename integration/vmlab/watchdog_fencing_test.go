@@ -98,10 +98,11 @@ func testPowerUnpluggedWithoutEvidence(s *scenario) {
 	one := s.node("node1")
 	boot, cut := one.BootID(), check.Now()
 	s.must(one.UnplugPower())
-	st := s.awaitStatus("web is held", watchdogFailoverTimeout, func(st cluster.Status) bool { return st.Group("web").State == "held" })
-	if why := st.Group("web").Reason; !strings.Contains(why.Action, "picket fence confirm node1") {
-		s.Errorf("held, and the way out is not named: %+v", why)
-	}
+	// The group is held as soon as the heartbeats are missing, but a confirmation is advised only once the fence is open.
+	s.awaitStatus("web is held, and the way out is named", watchdogFailoverTimeout, func(st cluster.Status) bool {
+		web := st.Group("web")
+		return web.State == "held" && strings.Contains(web.Reason.Action, "picket fence confirm node1")
+	})
 	time.Sleep(time.Until(time.Now().Add(45*time.Second - time.Duration(check.Now()-cut)))) // longer than the watchdog bound W
 	if seen := s.observations("node2", vip, cut); len(seen) > 0 {
 		s.Error("node2 took the address, and nothing proves that node1 is dead")

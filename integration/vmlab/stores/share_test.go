@@ -186,8 +186,8 @@ func TestNFS(t *testing.T) {
 	t.Run("refusals", func(t *testing.T) {
 		offer := func(address string) error { return openShare(t, address, "ab").Offer(t.Context(), 1) }
 		wantError(t, offer("nfs:/mnt/1"), "no NFS share is mounted")
-		wantError(t, offer("nfs:192.168.77.1:/srv/votes/none"), "the directory exists on the file server and is exported")
-		wantError(t, offer("nfs:192.168.77.1:/etc"), "the directory exists on the file server and is exported")
+		wantError(t, offer("nfs:192.168.77.1:/srv/votes/none"), "check that the file server shares the directory")
+		wantError(t, offer("nfs:192.168.77.1:/etc"), "check that the file server shares the directory")
 		wantError(t, offer("nfs:192.168.77.1:/srv/readonly"), "export the directory with rw")
 		wantError(t, offer("nfs:192.168.77.1:/srv/closed"), "chown -R 65534")
 		runScript(t, "chown -R 65534 /srv/closed")

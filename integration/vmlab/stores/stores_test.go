@@ -110,7 +110,7 @@ func checkUnresponsive(t *testing.T, s vote.Store, e vote.Epoch) {
 		}
 		cancel()
 	}
-	wantError(t, s.Check(wait.Context(t, 100*time.Millisecond)), "see ")
+	wantError(t, s.Check(wait.Context(t, 100*time.Millisecond)), ": check ")
 	if leaked := runtime.NumGoroutine() - before; leaked > 4 {
 		t.Errorf("%d goroutines leaked", leaked)
 	}

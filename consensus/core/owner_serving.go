@@ -158,7 +158,8 @@ func (o *owner) updateServing(l *localGroup) {
 	case l.state == localActive && g.Phase == state.PhaseStarted && !o.awaitsRestart(l, g):
 		s.status, s.drainUntil = ServiceAvailable, 0
 	default:
-		if s.status = ServiceUnavailable; was == ServiceAvailable && s.drain > 0 {
+		s.status = ServiceUnavailable
+		if was == ServiceAvailable && s.drain > 0 {
 			s.drainUntil = o.now + s.drain
 		}
 	}

@@ -104,7 +104,8 @@ func tallyClientCheck(s *state.State, f Facts, v nodeViews, g *state.Group) (t c
 		if n.Role != state.Member && abstains {
 			continue // A witness is often on a network from which the service cannot be reached.
 		}
-		switch possible++; {
+		possible++
+		switch {
 		case v[i].state() != state.NodeOnline:
 		case x.Outcome == ProbeUnavailable:
 			t.unable = append(t.unable, x)

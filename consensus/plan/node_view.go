@@ -93,7 +93,8 @@ func assessNodes(s state.State, f Facts) nodeViews {
 			hasWitnessVote: f.Vote.IsAvailableTo(n.Name),
 			restrictions:   s.NodeRestrictions(n),
 		}
-		if v.boot = fact.Boot; v.self {
+		v.boot = fact.Boot
+		if v.self {
 			v.boot = f.Boot
 		}
 		v.goingDown = v.fenceOpen || s.HasPendingPowerOff(n.Name) || s.IsPoweredOff(n)

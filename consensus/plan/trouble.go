@@ -163,7 +163,8 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 		return t
 	case gv.Is(state.GroupStarting) && outage.Failed:
 		t := noCandidateTrouble(s, g, gv)
-		if t.Where, t.Action = "", ""; t.Cause != "" {
+		t.Where, t.Action = "", ""
+		if t.Cause != "" {
 			t.Cause += "; "
 		}
 		t.Cause += r.Text()

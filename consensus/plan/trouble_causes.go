@@ -148,7 +148,8 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 	if len(failed) > 0 && len(barred) == 0 && len(gv.Nodes) > 1 {
 		t.Where = "on all nodes"
 	}
-	if t.Cause, t.Action = strings.Join(causeTexts, "; "), strings.Join(actions, "; "); nextRetry != "" {
+	t.Cause, t.Action = strings.Join(causeTexts, "; "), strings.Join(actions, "; ")
+	if nextRetry != "" {
 		if nextRetry == "0s" {
 			nextRetry = "a moment"
 		}

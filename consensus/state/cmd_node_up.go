@@ -137,7 +137,8 @@ func (c applyContext) adoptGroups(old, inc ids.Incarnation) {
 	c.s.Groups = slices.Clone(c.s.Groups)
 	for i := range c.s.Groups {
 		if g := &c.s.Groups[i]; g.Epoch != 0 && g.Owner.SameBoot(old) {
-			if g.Owner = inc; g.Phase == PhaseStopFailed && c.has(RuleStopFailurePolicy) {
+			g.Owner = inc
+			if g.Phase == PhaseStopFailed && c.has(RuleStopFailurePolicy) {
 				continue // Keep Why, which still explains the failed stop.
 			}
 			g.Why = reason.New(reason.Adopted, "node", string(inc.Node))

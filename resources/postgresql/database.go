@@ -127,7 +127,8 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
 	size, free := diskSpace(d.dataDir)
 	c.Conditions = slices.Concat(d.pollConditions(v, st), d.tendSlots(ctx, v, st, slotsObserved), d.subscriptionConditions(ctx, v, st))
-	if d.warnings = replicaWarnings(d.warnings, st, size, free, d.monitors.configuration.result.own.MissingLocales); c.Is == state.CopyReady {
+	d.warnings = replicaWarnings(d.warnings, st, size, free, d.monitors.configuration.result.own.MissingLocales)
+	if c.Is == state.CopyReady {
 		c.Why = d.withSlotWarning(d.warnings)
 	}
 	return c

@@ -109,7 +109,8 @@ func (s *diskState) restoreLocalFiles() error {
 
 // restore durably creates the file and its parent directories below root.
 func (f savedFile) restore(root *os.Root, name string, uid, gid int) error {
-	if name = filepath.Clean(name); !filepath.IsLocal(name) {
+	name = filepath.Clean(name)
+	if !filepath.IsLocal(name) {
 		return fmt.Errorf("%s is outside the data directory", name)
 	}
 	if err := root.RemoveAll(name); err != nil {

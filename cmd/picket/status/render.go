@@ -202,7 +202,8 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 			out.TickAgeMS = &ms
 		}
 	}
-	if out.Watchdog = renderWatchdog(v.State, x); out.Watchdog != nil && out.Watchdog.MeasuredS > 0 {
+	out.Watchdog = renderWatchdog(v.State, x)
+	if out.Watchdog != nil && out.Watchdog.MeasuredS > 0 {
 		out.Watchdog.Drilled = TimeFromLogMillis(r.lastWatchdogDrillMS(x.Name))
 	}
 	out.Ping = renderPing(v, x)

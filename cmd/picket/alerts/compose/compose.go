@@ -265,7 +265,8 @@ func (c *Composer) expiredTopics(s *state.State, at time.Duration) []string {
 		if !known {
 			since = at
 		}
-		if c.resolvedSince[t.Key] = since; at-since > state.AlertTopicRetention && s.Has(state.RuleTimedByEntries) {
+		c.resolvedSince[t.Key] = since
+		if at-since > state.AlertTopicRetention && s.Has(state.RuleTimedByEntries) {
 			out = append(out, t.Key)
 		}
 	}

@@ -106,7 +106,8 @@ func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
 	if t.Code == string(reason.Starting) && t.ForMS < startGracePeriod.Milliseconds() || IsRoutineTransition(t) {
 		h.Action = "" // The operation is not overdue yet.
 	}
-	if t = fillLegacyFields(t, s.Nodes); t.Impact == "" {
+	t = fillLegacyFields(t, s.Nodes)
+	if t.Impact == "" {
 		h.Text, h.Detail = splitHeading(t.Text)
 		return h
 	}

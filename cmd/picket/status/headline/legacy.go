@@ -23,11 +23,13 @@ func fillLegacyFields(t control.Trouble, nodes []control.NodeStatus) control.Tro
 		return t
 	}
 	claim, cause, _ := strings.Cut(t.Text, ": ")
-	if t.Cause = cause; t.Code == string(reason.NodeRemoved) || t.Code == string(reason.NodeReplaced) {
+	t.Cause = cause
+	if t.Code == string(reason.NodeRemoved) || t.Code == string(reason.NodeReplaced) {
 		return t // The sentence is about the node, and not about its groups.
 	}
 	claim = reason.WithoutDuration(claim, time.Duration(t.ForMS)*time.Millisecond)
-	if _, t.Impact, _ = strings.Cut(claim, " are "); t.Impact == "" {
+	_, t.Impact, _ = strings.Cut(claim, " are ")
+	if t.Impact == "" {
 		_, t.Impact, _ = strings.Cut(claim, " is ")
 	}
 	first, _ := CutFirstClause(cause)

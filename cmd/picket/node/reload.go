@@ -248,7 +248,7 @@ func (r *Reloader) checkNotFencing() error {
 			return control.Refused(
 				"",
 				fmt.Sprintf("this node is currently fencing %s", f.Target.Node),
-				"try again once the fence is confirmed; if that does not happen by itself, picket status says what to do",
+				"try again once the fence is confirmed; to see whether that requires action from you, run: picket status",
 			)
 		}
 	}

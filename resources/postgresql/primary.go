@@ -199,6 +199,8 @@ func (d *Database) requestPromotion(ctx context.Context) error {
 		case requested:
 		case st.isResponsive():
 			_, err = d.query(ctx, "select pg_promote(false)")
+		case !d.acceptsPromotionRequest():
+			return false
 		default:
 			_, err = d.runAsPostgres(ctx, d.id, d.programPath("pg_ctl"), "promote", "--no-wait", "--pgdata", d.dataDir)
 		}

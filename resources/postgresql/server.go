@@ -220,6 +220,14 @@ func (s *diskState) isRunningPrimary() bool {
 	return s.control.state == "in production" && strings.Contains(pidFile, "\nready") && len(s.processes()) > 0
 }
 
+// acceptsPromotionRequest reports whether the postmaster would keep the file that "pg_ctl promote" creates. It removes that
+// file some time after it has written its PID, and before it adds its status as the eighth line (PostmasterMain in
+// postmaster.c).
+func (s *diskState) acceptsPromotionRequest() bool {
+	lines := strings.Split(s.dataFile("postmaster.pid"), "\n")
+	return len(lines) > 7 && lines[7] != ""
+}
+
 // stopServer stops the server, and returns nil only if none of its processes is left. It requests a fast
 // shutdown first, then an immediate shutdown, and finally kills the processes.
 //

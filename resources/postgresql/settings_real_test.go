@@ -263,3 +263,21 @@ func TestOtherLocales(t *testing.T) {
 	p.sh("mv /run/ru_RU.utf8 /usr/lib/locale")
 	p.awaitInSync()
 }
+
+// TestPromotionOfStartingServer promotes a standby that has crashed, and whose new server pauses between writing
+// postmaster.pid and discarding old requests for a promotion. A large shared_buffers causes such a pause too.
+func TestPromotionOfStartingServer(t *testing.T) {
+	inBothLayouts(t, func(p *testPair) {
+		a, b := p.a, p.b
+		p.sh("cd " + b.db.dataDir + `; umask 077
+			as openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=b -passout pass:secret -keyout b.key -out b.crt`)
+		b.appendToConf("ssl = on\nssl_cert_file = 'b.crt'\nssl_key_file = 'b.key'\nssl_passphrase_command = 'sleep 2; echo secret'")
+		a.crash()
+		b.crash() // After a clean shutdown, pg_ctl refuses the request until the recovery has begun.
+		b.boot()
+		b.promote()
+		if got := b.sql("select count(*), current_setting('ssl') from public.t"); got != "1 on" {
+			p.Errorf("got %s, want 1 row and ssl on", got)
+		}
+	})
+}

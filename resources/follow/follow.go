@@ -20,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/neterr"
+	"github.com/picket-ha/picket/resources/internal/oneshot"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 	"github.com/picket-ha/picket/resources/script"
@@ -81,7 +82,6 @@ func (f *Follower) queryLeaderByURL(ctx context.Context) (notLeader string, err 
 	if err != nil {
 		return "", err
 	}
-	req.Close = true // A reused connection may outlive the listener that clients need.
 	resp, err := f.client.Do(req)
 	if err != nil {
 		f.client = nil
@@ -113,7 +113,7 @@ func (f *Follower) newClient() (*http.Client, error) {
 		}
 	}
 	return &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: conf},
+		Transport:     oneshot.Transport{TLS: conf},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
 }

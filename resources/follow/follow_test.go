@@ -4,8 +4,10 @@ import (
 	"encoding/pem"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"os"
 	"path/filepath"
 	"strings"
@@ -93,5 +95,33 @@ func TestCheckTimeouts(t *testing.T) {
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
+	}
+}
+
+// A small responder may write its response as soon as it has accepted a connection.
+func TestResponseBeforeRequest(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	written, dropped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(dropped)
+		if c, err := l.Accept(); err == nil {
+			defer c.Close()
+			_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+			close(written)
+			_, _ = io.Copy(io.Discard, c)
+		}
+	}()
+	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
+		ConnectDone: func(string, string, error) { <-written },
+		// Only http.Transport calls this hook. It then loses the race with the response every time.
+		GotConn: func(httptrace.GotConnInfo) { <-dropped },
+	})
+	f := &Follower{opt: options{URL: "http://" + l.Addr().String()}}
+	if notLeader, err := f.queryLeaderByURL(ctx); notLeader != "" || err != nil {
+		t.Errorf("got %q, %v", notLeader, err)
 	}
 }

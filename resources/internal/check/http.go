@@ -18,16 +18,16 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources/internal/oneshot"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 )
 
 const (
 	// maxBodyBytes is how much of a response body is read and searched.
-	maxBodyBytes   = 1 << 20
-	maxHeaderBytes = 64 << 10
-	maxPEMBytes    = 4 << 20
-	maxRedirects   = 10
+	maxBodyBytes = 1 << 20
+	maxPEMBytes  = 4 << 20
+	maxRedirects = 10
 )
 
 // defaultStatus is the range of status codes that HAProxy and Kubernetes also accept by default.
@@ -64,11 +64,8 @@ func (p httpProber) probe(ctx context.Context, timeout time.Duration) error {
 	if err != nil {
 		return unavailableError{err}
 	}
-	// The transport has no proxy, which would report on another machine's view of the service.
-	transport := &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: maxHeaderBytes}
-	defer transport.CloseIdleConnections() // This also ends a connection attempt that has outlived the request.
 	server := req.URL.Host
-	resp, err := (&http.Client{Transport: transport, CheckRedirect: p.checkRedirect}).Do(req)
+	resp, err := (&http.Client{Transport: oneshot.Transport{TLS: conf}, CheckRedirect: p.checkRedirect}).Do(req)
 	if err != nil {
 		return describeNetworkError(ctx, server, timeout, err, secrets...)
 	}

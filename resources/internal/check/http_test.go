@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -117,6 +118,41 @@ func TestHTTPUsesNewConnections(t *testing.T) {
 	p := httpProber{httpOptions: &httpOptions{URL: site.URL}}
 	if err := errors.Join(p.probe(t.Context(), ampleTime), p.probe(t.Context(), ampleTime)); err != nil || conns.Load() != 2 {
 		t.Errorf("two probes used %d connections: %v", conns.Load(), err)
+	}
+}
+
+// A small responder may write its response as soon as it has accepted a connection.
+func TestHTTPResponseBeforeRequest(t *testing.T) {
+	site := httptest.NewTLSServer(nil) // It only provides a certificate.
+	defer site.Close()
+	for _, scheme := range []string{"http", "https"} {
+		written, dropped := make(chan struct{}, 2), make(chan struct{}, 2)
+		serve := func(response string) string {
+			return scheme + "://" + serveTCP(t, func(c net.Conn) {
+				if scheme == "https" {
+					c = tls.Server(c, site.TLS)
+				}
+				reply(response)(c)
+				written <- struct{}{}
+				staySilent(c)
+				dropped <- struct{}{}
+			})
+		}
+		target := serve("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+		first := serve("HTTP/1.1 302 Found\r\nContent-Length: 0\r\nLocation: " + target + "\r\n\r\n")
+		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
+			ConnectDone: func(_, _ string, err error) {
+				if err == nil && scheme == "http" {
+					<-written
+				}
+			},
+			// Only http.Transport calls this hook. It then loses the race with the response every time.
+			GotConn: func(httptrace.GotConnInfo) { <-dropped },
+		})
+		p := httpProber{&httpOptions{URL: first, Redirects: true, Insecure: true}, matcher{text: "ok"}}
+		if err := p.probe(ctx, ampleTime); err != nil {
+			t.Errorf("%s: %v", scheme, err)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -162,6 +163,7 @@ func (sv *Supervisor) queryStatus(ctx context.Context, s Stopping) (Answer, erro
 // ctx expires, or if further waiting cannot change the result, it returns an error that describes the evidence
 // that the service may still be running.
 func (sv *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, m *meter.Meter) error {
+	sv.resumeSuspended(s.Resource)
 	st := &stopState{Stopping: s, history: sv.refreshHistory(s.Resource), stopErr: s.Stop(ctx)}
 	st.leftovers = leftoverState{serviceFailed: failed, nextStatusAt: time.Now().Add(leftoverGrace)}
 	if failed {
@@ -198,6 +200,20 @@ func (sv *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, 
 			return errors.Join(st.stopErr, cmp.Or(runningErr, ctx.Err()))
 		case <-time.After(pause):
 		}
+	}
+}
+
+// resumeSuspended sends SIGCONT to the processes of r's service that a signal has suspended. They could neither handle
+// the stop action's SIGTERM nor answer its requests, so the stop would last until they are killed.
+func (sv *Supervisor) resumeSuspended(r ids.Resource) {
+	list, _ := sv.Processes(r) // The stop lists them again, and reports the error.
+	list = slices.DeleteFunc(list, func(x Proc) bool {
+		p, ok := readProc(x.PID)
+		return !ok || p.state != 'T'
+	})
+	if len(list) > 0 {
+		sv.log.Info("resuming the suspended processes of a service so that it can stop", "resource", r, "processes", DescribeProcs(list))
+		signalAll(list, unix.SIGCONT)
 	}
 }
 

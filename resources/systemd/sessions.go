@@ -193,6 +193,7 @@ func (u *Unit) waitCgroupsEmpty(ctx context.Context, groups []string, termAt, en
 			for _, pid := range left {
 				if pid > 1 && pid != os.Getpid() {
 					_ = unix.Kill(pid, unix.SIGTERM)
+					_ = unix.Kill(pid, unix.SIGCONT) // A suspended process would not notice SIGTERM.
 				}
 			}
 		}

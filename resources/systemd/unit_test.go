@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -280,6 +281,31 @@ func TestStopWaitsForLeftovers(t *testing.T) {
 				t.Errorf("the leftover process recorded %q (error: %v), want \"good\\n\"", b, err)
 			}
 		})
+	}
+}
+
+// TestStopResumesSuspendedLeftovers checks that a leftover process can handle SIGTERM even if SIGSTOP has suspended it.
+func TestStopResumesSuspendedLeftovers(t *testing.T) {
+	t.Parallel()
+	m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active", KillMode: "process"})
+	m.groups = map[string]string{webUnit: "/system.slice/web.service"}
+	worker := exec.CommandContext(t.Context(), "sh", "-c", `trap "exit 0" TERM; kill -STOP $$; while :; do sleep 0.05; done`)
+	if err := worker.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var status syscall.WaitStatus
+	if _, err := syscall.Wait4(worker.Process.Pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
+		t.Fatalf("the process has not suspended itself: %v, %v", status, err)
+	}
+	const procs = "/sys/fs/cgroup/system.slice/web.service/cgroup.procs"
+	m.writeFile(t, procs, fmt.Sprintln(worker.Process.Pid))
+	ended := make(chan error, 1)
+	go func() {
+		err := worker.Wait()
+		ended <- errors.Join(err, os.WriteFile(m.root+procs, nil, 0o644))
+	}()
+	if err := errors.Join(m.newUnit(t, webUnit).Stop(wait.Context(t, time.Minute)), <-ended); err != nil {
+		t.Errorf("the leftover process did not exit in an orderly way: %v", err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -28,6 +29,10 @@ import (
 // rateLimitPause is the delay before a retry after status 429. Cloudflare R2 allows one write per second to an
 // object.
 const rateLimitPause = 1050 * time.Millisecond
+
+// connectTimeout limits an attempt to connect. Such an attempt outlives its request and counts toward MaxConnsPerHost,
+// so the attempts from a network outage would otherwise delay requests after it has ended. Tests change it.
+var connectTimeout = 10 * time.Second
 
 // client sends signed requests for the objects of one cluster.
 type client struct {
@@ -91,6 +96,7 @@ func (c *client) ensureTransport() (err error) {
 	// handshake.
 	c.caPEM, c.transport = ca, &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,
 		TLSClientConfig:     config,
 		TLSHandshakeTimeout: 10 * time.Second,
 		IdleConnTimeout:     30 * time.Second,

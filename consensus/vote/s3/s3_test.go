@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/consensus/vote/votetest"
+	"github.com/picket-ha/picket/integration/wait"
 )
 
 const testCredentials = "[default]\r\naws_access_key_id = picket\r\naws_secret_access_key = hushhushhush\r\n"
@@ -298,4 +300,30 @@ func TestPermanentRateLimit(t *testing.T) {
 		})
 		wantError(t, openStore("node1").Offer(t.Context(), 1), "rate limit")
 	})
+}
+
+// TestConnectTimeout checks that an attempt to connect ends by itself if the server drops the packets, as it does
+// when its listen queue is full.
+func TestConnectTimeout(t *testing.T) {
+	defer func(old time.Duration) { connectTimeout = old }(connectTimeout)
+	connectTimeout = 50 * time.Millisecond
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer l.Close()
+	raw, err := l.(*net.TCPListener).SyscallConn()
+	must(t, err)
+	must(t, raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), 0) })) // The queue now holds one connection.
+	must(t, err)
+	queued, err := net.Dial("tcp", l.Addr().String())
+	must(t, err)
+	defer queued.Close()
+	var c client
+	must(t, c.ensureTransport())
+	defer c.Close()
+	ctx := wait.Context(t, time.Minute)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+l.Addr().String(), nil)
+	must(t, err)
+	if _, err = c.transport.RoundTrip(req); !os.IsTimeout(err) || ctx.Err() != nil {
+		t.Errorf("got %v, want a timeout of the attempt to connect", err)
+	}
 }

@@ -46,7 +46,7 @@ func (s *Sender) sendToProgram(ctx context.Context, p *state.AlertProgram, l com
 
 // runAgent runs an alert agent once. Every error is a *Failure.
 func (s *Sender) runAgent(ctx context.Context, p *state.AlertProgram, env, secrets []string) error {
-	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, process.AddTerminationReserve(p.Timeout))
 	defer cancel()
 	out, err := s.Run(ctx, process.Job{
 		Resource: ids.Resource("alert:" + p.Path + " " + p.Recipient),

@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
@@ -22,6 +23,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/smtptest"
+	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -234,5 +236,55 @@ func TestProgram(t *testing.T) {
 	var f *Failure
 	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); !errors.As(err, &f) || !f.Maybe {
 		t.Errorf("Send with a hanging program: got error %v, want a failure with Maybe set", err)
+	}
+}
+
+// TestProgramGetsItsWholeTimeout checks that the time that the supervisor reserves for terminating a program is not
+// deducted from the configured timeout.
+func TestProgramGetsItsWholeTimeout(t *testing.T) {
+	target := programTarget(t, "")
+	synctest.Test(t, func(t *testing.T) {
+		var allowed time.Duration
+		s := newSender(t)
+		s.Run = func(ctx context.Context, _ process.Job) (process.Outcome, error) {
+			end, _ := ctx.Deadline()
+			allowed = time.Until(end)
+			return process.Outcome{}, nil
+		}
+		want := process.AddTerminationReserve(target.Program.Timeout)
+		if err := s.Send(t.Context(), target, hostileNotification(t)); err != nil || allowed != want {
+			t.Errorf("the supervisor was allowed %v, want %v (error: %v)", allowed, want, err)
+		}
+	})
+}
+
+// TestWebhookHandshakeEndsWithAttempt checks that a server that never answers the TLS handshake is not left with one
+// open connection for each attempt.
+func TestWebhookHandshakeEndsWithAttempt(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	closed := make(chan struct{})
+	go func() {
+		defer cancel()
+		if c, err := l.Accept(); err == nil {
+			defer c.Close()
+			_, _ = c.Read(make([]byte, 1))
+			cancel()
+			_, _ = io.Copy(io.Discard, c)
+			close(closed)
+		}
+	}()
+	target := &state.AlertTarget{Webhook: &state.AlertWebhook{URL: "https://" + l.Addr().String()}}
+	if err := newSender(t).Send(ctx, target, hostileNotification(t)); err == nil {
+		t.Error("Send succeeded without a response")
+	}
+	select {
+	case <-closed:
+	case <-wait.Context(t, time.Minute).Done():
+		t.Error("the connection is still open")
 	}
 }

@@ -165,6 +165,7 @@ func (s *Sender) post(ctx context.Context, r receiver, p request) *Failure {
 	}
 	if c.Transport == nil {
 		c.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}
+		defer c.CloseIdleConnections() // net/http would otherwise continue a TLS handshake that hangs, without any limit.
 	}
 	res, err := c.Do(req)
 	if err != nil {

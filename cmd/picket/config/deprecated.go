@@ -61,14 +61,9 @@ func (c *Cluster) Allow(required map[ids.Resource]RequiredTimes) []string {
 	return c.ApplyRequiredTimes(required)
 }
 
-// RemoveKillMargin returns three quarters of d. It reverses the margin that versions up to 0.3 added to a stop timeout.
-//
-// Deprecated: [Cluster.ApplyRequiredTimes] adds no margin, so use the timeout as it is.
-func RemoveKillMargin(d time.Duration) time.Duration { return d * 3 / 4 }
-
 // Unroomy is the former name of [RemoveKillMargin].
 //
-// Deprecated: [Cluster.ApplyRequiredTimes] adds no margin, so use the timeout as it is.
+// Deprecated: Use [RemoveKillMargin] instead.
 func Unroomy(d time.Duration) time.Duration { return RemoveKillMargin(d) }
 
 // AtAlert is the former name of [Cluster.DiagAtAlert].

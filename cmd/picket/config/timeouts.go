@@ -64,7 +64,7 @@ func (c *Cluster) warnIfTooShort(r state.ResourceConfig, key string, have, need 
 	at := c.DiagAtResource(r.ID)
 	at.Text = fmt.Sprintf("the %s of %s is %s, but the agent recommends at least %s; an operation that exceeds the timeout is killed",
 		key, r.ID, formatDuration(have), formatDuration(need))
-	at.Fix = "remove the key, or write '" + key + ": " + formatDuration(roundUpToSecond(need)) + "'"
+	at.Fix = "remove the key, or write '" + key + ": " + formatDuration(addKillMargin(need)) + "'"
 	return []string{at.OneLine()}
 }
 
@@ -87,7 +87,7 @@ func fillUnsetTimeouts(g *state.GroupConfig, unset unsetTimeouts, required map[i
 			filled.Start += r.StartTimeout
 		}
 		if unset.stop && r.StopTimeout == 0 {
-			r.StopTimeout = min(roundUpToSecond(l.Stop), state.MaxTimeout)
+			r.StopTimeout = min(addKillMargin(l.Stop), state.MaxTimeout)
 			filled.Stop += r.StopTimeout
 		}
 		if l.Interval > 0 && slices.Contains(unset.monitor, r.ID) {
@@ -103,10 +103,19 @@ func fillUnsetTimeouts(g *state.GroupConfig, unset unsetTimeouts, required map[i
 	}
 }
 
-// roundUpToSecond returns d, rounded up to a whole second.
-func roundUpToSecond(d time.Duration) time.Duration {
-	return (d + time.Second - 1).Truncate(time.Second)
+// maxKillMargin is the longest part of a stop timeout that is reserved for killing processes. A short timeout reserves its last
+// quarter (see Supervisor.StopService in resources/process).
+const maxKillMargin = 10 * time.Second
+
+// addKillMargin converts the time that a stop needs into a stop timeout, rounded up to a whole second, under which processes are
+// killed when that time has passed.
+func addKillMargin(d time.Duration) time.Duration {
+	return (d + min(d/3, maxKillMargin) + time.Second - 1).Truncate(time.Second)
 }
+
+// RemoveKillMargin returns a stop timeout without the margin that [Cluster.ApplyRequiredTimes] added for
+// killing processes.
+func RemoveKillMargin(d time.Duration) time.Duration { return d - min(d/4, maxKillMargin) }
 
 // deriveGroupTimeouts raises each timeout that the group does not specify to the sum of its resources'
 // timeouts, or to the longest of them for a parallel group. It applies the default monitor interval, and

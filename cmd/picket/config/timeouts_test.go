@@ -25,10 +25,10 @@ func TestApplyRequiredTimes(t *testing.T) {
 		pgStop              time.Duration
 		warns               []string
 	}{
-		{name: "open", start: 200 * time.Second, stop: 190 * time.Second, pgStop: 120 * time.Second},
-		{name: "side by side", group: "parallel: true", start: 140 * time.Second, stop: 130 * time.Second, pgStop: 120 * time.Second},
+		{name: "open", start: 200 * time.Second, stop: 220 * time.Second, pgStop: 130 * time.Second},
+		{name: "side by side", group: "parallel: true", start: 140 * time.Second, stop: 140 * time.Second, pgStop: 130 * time.Second},
 		{name: "the group's stop is a person's", group: "stop_timeout: 3m", start: 200 * time.Second, stop: 3 * time.Minute},
-		{name: "the interval is a person's", pg: ", monitor: 2s", start: 200 * time.Second, stop: 190 * time.Second, pgStop: 120 * time.Second},
+		{name: "the interval is a person's", pg: ", monitor: 2s", start: 200 * time.Second, stop: 220 * time.Second, pgStop: 130 * time.Second},
 		{
 			name:  "too short",
 			group: "stop_timeout: 10s",
@@ -40,7 +40,7 @@ func TestApplyRequiredTimes(t *testing.T) {
 			name:   "the resource's is a person's",
 			pg:     ", stop_timeout: 20s",
 			start:  200 * time.Second,
-			stop:   90 * time.Second,
+			stop:   100 * time.Second,
 			pgStop: 20 * time.Second,
 			warns:  []string{"the stop_timeout of ocf:heartbeat:pgsql is 20s"},
 		},

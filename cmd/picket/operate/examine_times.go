@@ -49,7 +49,7 @@ func (e examineResults) requiredTimes(c, old state.Config) map[ids.Resource]conf
 			if r.IP == nil &&
 				slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) }) {
 				l := out[r.ID]
-				l.Start, l.Stop = max(l.Start, r.StartTimeout), max(l.Stop, r.StopTimeout)
+				l.Start, l.Stop = max(l.Start, r.StartTimeout), max(l.Stop, config.RemoveKillMargin(r.StopTimeout))
 				if l.Interval == 0 {
 					l.Interval = r.Monitor
 				}

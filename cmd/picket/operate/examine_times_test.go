@@ -40,9 +40,9 @@ func TestRequiredTimes(t *testing.T) {
 			400 * time.Second,
 			2 * time.Minute,
 		},
-		{"one is silent", map[ids.Node]examineResponse{"node1": response(time.Minute)}, 2 * time.Minute, 2 * time.Minute},
+		{"one is silent", map[ids.Node]examineResponse{"node1": response(time.Minute)}, 130 * time.Second, 2 * time.Minute},
 		{"one is older", map[ids.Node]examineResponse{"node1": response(time.Minute), "node2": {}}, 0, time.Minute},
-		{"nobody says anything", nil, 2 * time.Minute, 2 * time.Minute},
+		{"nobody says anything", nil, 130 * time.Second, 2 * time.Minute},
 	} {
 		e := examineResults{responses: c.answers}
 		if got := e.requiredTimes(group(0), group(c.was))[db].Stop; got != c.want {

@@ -22,6 +22,10 @@ type entry struct {
 	dropped bool // no longer in the group; removed once it is stopped
 	restart bool // it must be stopped and started again in its turn; a verified stop clears the flag
 
+	// adoptedAlone is set once a request of Runner.AdoptOnly has succeeded. adoptionErr is the error of the latest one.
+	adoptedAlone bool
+	adoptionErr  string
+
 	// op is the operation in progress, or nil.
 	op *pendingOp
 	// abandonedStart is the sequence number of a start that was abandoned without a result, or 0. That start

@@ -61,6 +61,9 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 	for _, e := range r.entries {
 		p := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
 		switch {
+		case r.phase == PhaseStopped && e.adoptionErr != "":
+			p.Op, p.Err, p.Failed = OpStart, e.adoptionErr, true
+			return p, true
 		case r.phase == PhaseStarting && !e.dropped && (!e.isStarted() || e.restart || e.run == runSettling) && !r.groupRunsWithout(e):
 			p.Op, p.Failed = OpStart, e.state == StateFailed || e.stopFailures > 0
 			if i := slices.IndexFunc(r.entries, func(o *entry) bool { return o.hasPending(OpStop) }); i >= 0 && p.Err == "" {

@@ -64,6 +64,7 @@ type pendingOp struct {
 	depth     int
 	overdue   bool          // a health check that already counts as failed; it still blocks other checks
 	timeout   time.Duration // the time that the operation was given
+	alone     bool          // a request of AdoptOnly
 }
 
 // NewRunner returns a Runner for a group in PhaseStopped. If several specs have the same ID, only the first
@@ -159,6 +160,33 @@ func (r *Runner) ExpediteStop(now, by time.Duration) []Request {
 	return r.step()
 }
 
+// IsStarting reports whether the start of a resource is in progress.
+func (r *Runner) IsStarting() bool { return r.countPending(OpStart) > 0 }
+
+// CancelStarts makes a stop cancel the starts that are in progress, instead of waiting for them. Unless the group is stopping
+// already, the caller must call Stop next.
+func (r *Runner) CancelStarts(now time.Duration) []Request {
+	r.advanceClock(now)
+	for _, e := range r.entries {
+		if e.hasPending(OpStart) {
+			r.abandonOp(e)
+		}
+	}
+	if r.phase != PhaseStopping {
+		return nil
+	}
+	return r.step()
+}
+
+// abandonOp gives up the pending start or stop of e, which the next stop then cancels.
+func (r *Runner) abandonOp(e *entry) {
+	f := e.op
+	e.op, e.proof, r.opsToCancel[e.spec.ID] = nil, proofOpen, f.seq
+	if f.op == OpStart { // No stop counts as verified until this start has returned.
+		e.abandonedStart = f.seq
+	}
+}
+
 // abandonSlowOps abandons pending starts and stops whose deadlines are later than that of an expedited stop,
 // and shortens the delays before retries.
 func (r *Runner) abandonSlowOps() {
@@ -168,10 +196,7 @@ func (r *Runner) abandonSlowOps() {
 	for _, e := range r.entries {
 		e.stopRetryAt = min(e.stopRetryAt, r.now+minStopRetryDelay)
 		if f := e.op; f != nil && f.op != OpMonitor && f.deadline > r.expediteBy {
-			e.op, e.proof, r.opsToCancel[e.spec.ID] = nil, proofOpen, f.seq
-			if f.op == OpStart { // No stop counts as verified until this start has returned.
-				e.abandonedStart = f.seq
-			}
+			r.abandonOp(e)
 		}
 	}
 }

@@ -197,6 +197,10 @@ func (r *Runner) newRequest(e *entry, op pendingOp, opName string, groupDeadline
 // applyResult processes the result of an operation that has not been abandoned.
 func (r *Runner) applyResult(e *entry, f *pendingOp, res Result) {
 	err := res.Err
+	if f.alone {
+		e.finishAdoption(err)
+		return
+	}
 	if f.op == OpStop && err != "" && res.Advancing {
 		// The next step repeats the stop. The timeout restarts for the whole group, so that the resources that
 		// stop later lose no time.
@@ -260,6 +264,11 @@ func (r *Runner) handleStopResult(e *entry, err string) {
 // stop.
 func (r *Runner) handleTimeout(e *entry) {
 	f := e.op
+	if f.alone {
+		e.op, e.abandonedStart = nil, f.seq
+		e.finishAdoption("the operation did not finish before " + f.limitText + " expired")
+		return
+	}
 	switch f.op {
 	case OpStart:
 		e.op, e.abandonedStart, e.proof, r.startTimedOut = nil, f.seq, proofOpen, true
@@ -340,7 +349,7 @@ func (r *Runner) beginStop() {
 	r.phase, r.undoingStart = PhaseStopping, false
 	r.startBy, r.stopBy = nil, nil
 	for _, e := range r.entries {
-		e.stopRetryAt = 0
+		e.stopRetryAt, e.adoptionErr = 0, ""
 		e.allowTrialStopRetry()
 		if e.proof == proofAwaitsStart {
 			e.proof = proofOpen

@@ -70,6 +70,9 @@ type RunEntry struct {
 	// DiskKeys lists the keys that the group may have registered with its reserved disks. If the group has such a disk,
 	// the list may be empty, but is nil only in the record of a version that always uses the epoch.
 	DiskKeys []DiskKey `json:"disk_keys,omitzero"`
+	// Keep is true if the group may keep running without a lease (rule 32). Unmanaged is true if it must not be adopted then.
+	Keep      bool `json:"keep,omitempty"`
+	Unmanaged bool `json:"unmanaged,omitempty"`
 }
 
 // Run requests one resource operation. Exactly one RunDone with the same Serial answers it.

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/picket-ha/picket/consensus/state"
+import (
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
 
 // Batch delivers several events in one step. They are handled in order, and the components are then stepped once, so
 // that the cost of looking at every group is not paid for each event. The events must all be of one of the types
@@ -33,6 +36,16 @@ func ApplyEntries(s state.State, index, term uint64, entries []state.Entry) Appl
 		before = s.Index
 	})
 	b.Entries = entries[:len(b.Results)]
+	return b
+}
+
+// SkipEntry returns the event for a committed entry that is refused for the given reason although state.Apply would accept it.
+func SkipEntry(s state.State, index, term uint64, e state.Entry, why reason.Reason) AppliedBatch {
+	b := AppliedBatch{Index: index, Term: term, Entries: []state.Entry{e}, Results: []state.Result{{Refused: why}}, State: s}
+	b.State.Index = index
+	if isChecksumDue(s.Index, index) {
+		b.checksums = []Checksum{checksumOf(&b.State)}
+	}
 	return b
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -38,6 +39,27 @@ type checksums struct {
 	recent      []Checksum // oldest first
 	changedAt   time.Duration
 	comparisons map[ids.Node]*comparison
+	// skipped is why the latest entry that violated an invariant was refused, and skippedAt is when.
+	skipped   reason.Reason
+	skippedAt time.Duration
+}
+
+// skippedEntryNotice is how long a skipped entry is reported as a condition, which is what raises the alert.
+const skippedEntryNotice = 10 * time.Minute
+
+// noteIfSkipped remembers an entry that was refused because it violates an invariant.
+func (c *checksums) noteIfSkipped(e Applied) {
+	if e.Result.Refused.Code == reason.EntrySkipped {
+		c.skipped, c.skippedAt = e.Result.Refused, c.now
+	}
+}
+
+// recentlySkippedEntry returns the reason for an entry that was skipped within skippedEntryNotice, or the zero Reason.
+func (c *checksums) recentlySkippedEntry() reason.Reason {
+	if c.now-c.skippedAt >= skippedEntryNotice {
+		return reason.Reason{}
+	}
+	return c.skipped
 }
 
 // comparison is the outcome of the newest comparison with one process of another node.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -115,5 +117,24 @@ func TestChecksumComparison(t *testing.T) {
 				t.Errorf("divergedNodes() = %+v", got)
 			}
 		})
+	}
+}
+
+// TestSkippedEntryIsReported checks that the leader reports a skipped entry as a condition for a while, so that it raises an alert.
+func TestSkippedEntryIsReported(t *testing.T) {
+	b := newOwningLeader(t)
+	isReported := func() bool {
+		return slices.ContainsFunc(b.c.View().Plan.Conditions, func(c plan.Condition) bool { return c.Reason.Code == reason.EntrySkipped })
+	}
+	skipped := SkipEntry(b.s, b.s.Index+1, b.c.term, state.Entry{Cmd: state.NoteCmd{}}, reason.New(reason.EntrySkipped))
+	b.s = skipped.State
+	b.step(skipped)
+	if !isReported() {
+		t.Error("the skipped entry is not reported")
+	}
+	b.now += skippedEntryNotice
+	b.step(ProcessDelayed{By: skippedEntryNotice})
+	if isReported() {
+		t.Error("the skipped entry is still reported")
 	}
 }

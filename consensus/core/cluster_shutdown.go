@@ -36,7 +36,7 @@ func (n *lifecycle) mustStayForRemoteStops() bool {
 		g := &n.st.Groups[i]
 		if g.Epoch == 0 || g.Owner.Node == n.opt.Self || !n.peers.isReachable(g.Owner.Node) ||
 			n.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) ||
-			n.st.IsUnmanaged(g) {
+			n.st.IsUnmanaged(g) || n.st.IsKeptWithoutQuorum(g) {
 			continue
 		}
 		if g.Phase == state.PhaseRevoked {

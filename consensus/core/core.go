@@ -328,6 +328,7 @@ func (c *Core) handleApplied(e Applied) {
 	c.clients.syncProbes()
 	c.replicas.onApplied(e)
 	c.checksums.onApplied(before.Index)
+	c.checksums.noteIfSkipped(e)
 	c.lifecycle.noteIfLinksRefused(e)
 	c.lifecycle.noteIfWatchdogRefused(e)
 	if needsPrune(e.Entry.Cmd) {

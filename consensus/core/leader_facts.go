@@ -182,6 +182,7 @@ func (d *leader) facts() plan.Facts {
 		Inspection: d.inspection,
 		Vote:       d.witness.voteStatus(),
 		Diverged:   d.checksums.divergedNodes(),
+		Skipped:    d.checksums.recentlySkippedEntry(),
 	}
 	for i := range d.st.Nodes {
 		f.Nodes = append(f.Nodes, d.nodeFact(&d.st.Nodes[i]))

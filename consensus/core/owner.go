@@ -28,6 +28,10 @@ type owner struct {
 	lastScan       grantScan
 	servingCache   servingCache
 	timedOutStarts map[ids.Group]int // number of consecutive starts of each group that timed out on this node
+	// declined holds, for each group, the latest grant that this node has given back without adopting it. That is final (rule 3).
+	declined map[ids.Group]ids.Epoch
+	// streakLeader is the leader and term at the previous step of the current streak of renewals.
+	streakLeader Leadership
 }
 
 // grantScan identifies the state and the incarnation for which the owner last looked for new grants.
@@ -38,11 +42,13 @@ type grantScan struct {
 
 func newOwner(s *shared, r *reportQueue) *owner {
 	o := &owner{shared: s, reports: r, groupSet: groupSet{byName: map[ids.Group]*localGroup{}}, timedOutStarts: map[ids.Group]int{}}
+	o.declined = map[ids.Group]ids.Epoch{}
 	o.watchdog, o.disks = newWatchdog(s, o), diskClaims{shared: s, reports: r, activeGroup: o.activeGroup, record: o.reserveRecordAction}
 	o.disks.history.releasedAt = map[groupClaim]uint64{}
 	for _, e := range s.opt.Record {
 		l := newLocalGroup(e, s.now, true)
 		l.grace, l.diskKeys = e.Grace, recordedDiskKeys(e)
+		l.keep.allowed, l.keep.unmanaged = e.Keep, e.Unmanaged
 		o.put(l)
 	}
 	o.deadline = newAddressDeadline(o, r)
@@ -67,6 +73,7 @@ func (o *owner) beginStep(late time.Duration) {
 // step renews the lease and brings the groups on this node in line with the log.
 func (o *owner) step() {
 	o.syncWithLog()
+	o.reportFormerGroupsStopped()
 	o.watchdog.step()
 	o.renewLease()
 	o.trackAppliedLease()
@@ -145,29 +152,43 @@ func (o *owner) syncWithLog() {
 
 // adoptNewGrants creates a localGroup for every grant to this exact incarnation that has none yet. It scans the
 // state only if there may be such a grant: after a new entry, or after the localGroup of an earlier epoch has
-// been removed.
+// been removed or has failed to stop.
 func (o *owner) adoptNewGrants() {
 	at := grantScan{o.st.Index, o.inc}
 	if o.lastScan == at && !o.allDirty {
 		return
 	}
 	o.lastScan = at
+	var unfinished *state.UnfinishedStops
 	for i := range o.st.Groups {
 		g := &o.st.Groups[i]
-		if g.Epoch == 0 || o.inc.Gen == 0 || g.Owner.Gen != o.inc.Gen || g.Owner != o.inc {
+		if g.Epoch == 0 || o.inc.Gen == 0 || g.Owner.Gen != o.inc.Gen || g.Owner != o.inc || o.declined[g.Name] == g.Epoch {
 			continue
 		}
 		l := o.byName[g.Name]
-		if l == nil || (l.epoch != g.Epoch && l.isStopped()) {
-			e := runEntryFor(g)
-			e.Dropped = nil // These belong to a configuration under which this node started nothing.
-			o.put(newLocalGroup(e, o.now, false))
-			o.byName[g.Name].heldAt = g.HeldAt
-			o.prepareGrantedGroup(g)
-			o.disks.requestDiskIdentities(o.byName[g.Name])
-			o.byName[g.Name].syncAddedResources(g)
+		if l != nil && l.epoch == g.Epoch {
+			continue
+		}
+		if unfinished == nil {
+			unfinished = o.unfinishedStops()
+		}
+		if blocker := unfinished.Blocking(g.Name, g.Held); blocker != nil {
+			o.declineIfStopFailed(g, o.byName[blocker.Group])
+		} else if l == nil || l.isStopped() {
+			o.adoptGrant(g)
 		}
 	}
+}
+
+func (o *owner) adoptGrant(g *state.Group) {
+	e := runEntryFor(g)
+	e.Dropped = nil // These belong to a configuration under which this node started nothing.
+	l := newLocalGroup(e, o.now, false)
+	l.heldAt = g.HeldAt
+	o.put(l)
+	o.prepareGrantedGroup(g)
+	o.disks.requestDiskIdentities(l)
+	l.syncAddedResources(g)
 }
 
 // removeGroup removes a group that has completely stopped. It requests another step, because the code that
@@ -205,11 +226,12 @@ func (o *owner) renewLease() {
 		o.lease.EndStreak() // The first renewal of a streak must be sent after the watchdog is armed (rule 7).
 		return
 	}
-	if o.lease.IsStreakStale(o.now) && !o.mayBeRunning() {
+	current := Leadership{o.leader, o.term}
+	if o.lease.IsStreakStale(o.now) && o.mayBeginNewStreak(current) {
 		o.lease.EndStreak()
 	}
+	o.streakLeader = current
 	due := o.lease.IsRenewalDue(o.now) || o.inHeartbeatStep && o.lease.IsRenewalDueWithin(o.now, o.timing.Interval/2)
-	current := Leadership{o.leader, o.term}
 	due = due || o.deadline.inEffect() > 0 && o.renewedWith != current
 	if o.leader == "" || !(due || (o.lease.NeedsRenewalSince(newest) && o.lease.NumUnanswered() < maxFreshRenewals)) {
 		return
@@ -226,6 +248,13 @@ func (o *owner) renewLease() {
 	o.announceUnansweredChecks(activities)
 }
 
+// mayBeginNewStreak reports whether a stale streak may end. The leader ignores such a streak, so that an owner which receives
+// no lease grants becomes lost (rule 20). That is pointless if the node runs nothing as an owner. It is also wrong if the node has
+// just learned of a leader, which shows that the lack of a leader was the cause.
+func (o *owner) mayBeginNewStreak(current Leadership) bool {
+	return !o.mayBeRunningAsOwner() || o.leader != "" && current != o.streakLeader
+}
+
 // lastGrantedRenewal returns when the newest granted renewal was sent, and false if none has been granted.
 func (o *owner) lastGrantedRenewal() (time.Duration, bool) { return o.lease.LeaseStart() }
 
@@ -233,6 +262,9 @@ func (o *owner) lastGrantedRenewal() (time.Duration, bool) { return o.lease.Leas
 func (o *owner) stepGroup(l *localGroup) {
 	phase := l.runner.Phase()
 	g := o.st.Group(l.name)
+	if o.inc.Gen != 0 && g != nil && g.Owner == o.inc && g.Epoch == l.epoch {
+		o.syncKeepSetting(l, g)
+	}
 	switch {
 	case l.state == localStray:
 		if phase == resources.PhaseStopped {
@@ -244,10 +276,13 @@ func (o *owner) stepGroup(l *localGroup) {
 	case l.state == localStopping:
 		o.stepStop(l, phase)
 	case o.stopIfHalfChanged(l):
+	case o.tendKeptGroup(l, phase):
 	case g == nil || g.Owner != o.inc || g.Epoch != l.epoch:
 	case o.applyConfigChange(l, g, phase):
+	case phase == resources.PhaseStopped && o.st.IsUnmanaged(g):
+		o.adoptExpiringAddresses(l, g)
 	case phase == resources.PhaseStopped:
-		if o.stage == lifeUp && !o.st.IsUnmanaged(g) && o.leaseAllowsStart(l) && o.areDisksAvailable(l, g) && o.admitStart(l) {
+		if o.stage == lifeUp && o.leaseAllowsStart(l) && o.areDisksAvailable(l, g) && o.admitStart(l) {
 			o.startGroup(l)
 		}
 	case phase == resources.PhaseStartFailed: // Everything that may have been running is verified to be stopped.
@@ -327,16 +362,18 @@ func (o *owner) fillRecordAction() {
 				grace = l.grace
 			}
 			out = append(out, RunEntry{
-				Group:    l.name,
-				Epoch:    l.epoch,
-				Held:     l.held,
-				Dropped:  l.dropped,
-				Parallel: l.parallel,
-				Start:    l.startTimeout,
-				Stop:     l.stopTimeout,
-				Grace:    grace,
-				Armed:    o.watchdog.armedTimeout(),
-				DiskKeys: l.diskKeysToRecord(),
+				Group:     l.name,
+				Epoch:     l.epoch,
+				Held:      l.held,
+				Dropped:   l.dropped,
+				Parallel:  l.parallel,
+				Start:     l.startTimeout,
+				Stop:      l.stopTimeout,
+				Grace:     grace,
+				Armed:     o.watchdog.armedTimeout(),
+				DiskKeys:  l.diskKeysToRecord(),
+				Keep:      l.keep.allowed && l.state == localActive,
+				Unmanaged: l.keep.unmanaged,
 			})
 		}
 	}
@@ -403,8 +440,8 @@ func (o *owner) leaseView() *LeaseView {
 // groupViews returns the groups on this node for the status.
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
-		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.isStopped(), o.areAddressesSilent(l),
-			l.runner.Resources()})
+		out = append(out, LocalGroup{Name: l.name, Phase: l.runner.Phase(), MayRun: l.state.holdsGrant() && !l.isStopped(),
+			Expired: o.areAddressesSilent(l), Resources: l.runner.Resources(), Kept: l.keep.allowed && l.state == localActive})
 	}
 	return out
 }

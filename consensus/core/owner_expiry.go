@@ -47,6 +47,27 @@ func (o *owner) extendExpiringResources() {
 	}
 }
 
+// adoptionRetryDelay is the time between two attempts to adopt an address of an unmanaged group.
+const adoptionRetryDelay = 2 * time.Second
+
+// adoptExpiringAddresses takes over the expiring addresses of an unmanaged group that an earlier process has left running. To
+// leave them alone would be to remove them, because only the process that has started an address extends it.
+func (o *owner) adoptExpiringAddresses(l *localGroup, g *state.Group) {
+	if !l.leftover || g.Phase != state.PhaseStarted || o.stage != lifeUp || !hasExpiringResource(l) || !o.leaseAllowsStart(l) {
+		return
+	}
+	if !o.reachedOrWakeAt(l.nextAdoptionAt) {
+		return
+	}
+	l.nextAdoptionAt = o.now + adoptionRetryDelay
+	o.wakeAt(l.nextAdoptionAt)
+	addresses := map[ids.Resource]bool{}
+	for _, r := range l.held {
+		addresses[r.ID] = r.IsExpiringAddress() && g.FindAdded(r.ID) == nil
+	}
+	o.emitRuns(l, l.runner.AdoptOnly(o.now, l.epoch, addresses))
+}
+
 // recordExtension records a lease grant that arrived in time to extend the group's addresses. If the addresses
 // had already expired, it logs that.
 func (o *owner) recordExtension(l *localGroup) {

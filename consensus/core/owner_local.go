@@ -46,8 +46,10 @@ type localGroup struct {
 	stopBeganAt    time.Duration
 	firstStoppedAt time.Duration // when the stop first removed a resource, zero before
 	stopReason     reason.Reason
+	stopFailure    string // why the stop last failed, or "" if it has not
 	drainPhase     drainPhase
 	serving        servingState
+	keep           keepState
 	expeditedTo    time.Duration               // reset deadline for which the stop was last expedited
 	retries        map[ids.Resource]startRetry // start attempts of added resources
 	// wasUnmanaged is true if recent health check failures were not reported because the group was unmanaged.
@@ -72,6 +74,8 @@ type localGroup struct {
 	deadline time.Duration
 	// silenceLoggedAt is the time up to which interruptions of the addresses have been logged.
 	silenceLoggedAt time.Duration
+	// nextAdoptionAt is when the addresses of an unmanaged group that have not been adopted are tried again.
+	nextAdoptionAt time.Duration
 	// monitoredAt is when health checks of the group were last begun, or 0 if none have been.
 	monitoredAt time.Duration
 }

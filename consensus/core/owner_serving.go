@@ -29,6 +29,8 @@ type ServedGroup struct {
 	Until time.Duration
 	// Expires is true if another node can get the group soon after Until, while this machine is still running.
 	Expires bool
+	// Kept is true if the group is running without a lease, because it has 'on_quorum_loss: keep'.
+	Kept bool
 }
 
 // ServiceStatus says whether a group on this node is fit for clients.
@@ -111,7 +113,7 @@ func (o *owner) serving() *Serving {
 }
 
 func (o *owner) servedGroup(l *localGroup) ServedGroup {
-	g := ServedGroup{Name: l.name, Expires: l.serving.lifetime > 0}
+	g := ServedGroup{Name: l.name, Expires: l.serving.lifetime > 0, Kept: l.keep.inEffect}
 	if l.state == localActive {
 		g.Status = l.serving.status
 	}
@@ -122,6 +124,9 @@ func (o *owner) servedGroup(l *localGroup) ServedGroup {
 			span = lease.EnforcedDeadline(span, o.deadline.inEffect())
 		}
 		g.Until = c.leaseStart + span
+	}
+	if l.serving.owned && l.keep.allowed && (g.Until != 0 || l.keep.inEffect) {
+		g.Until = max(g.Until, l.keep.servesUntil)
 	}
 	return g
 }
@@ -140,13 +145,16 @@ func (o *owner) trackAppliedLease() {
 // updateServing brings l.serving up to date with the log and the runner. If a healthy group has just become unavailable,
 // it begins the connection drain.
 func (o *owner) updateServing(l *localGroup) {
-	s, g := &l.serving, o.st.Group(l.name)
+	s, g := &l.serving, o.groupInLog(l)
 	if conf := o.st.Config.Group(l.name); conf != nil {
 		s.drain = conf.ConnectionDrain
 	}
 	s.owned, s.lifetime = g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.LapseAt == 0, 0
 	if s.owned {
 		s.lifetime = g.Proof().Lifetime
+		if len(g.Dropped) > 0 || g.MayBeKept {
+			s.lifetime = shorterLifetime(s.lifetime, (&state.GroupConfig{Resources: g.Held}).Proof().Lifetime)
+		}
 	}
 	was := s.status
 	switch {
@@ -165,6 +173,15 @@ func (o *owner) updateServing(l *localGroup) {
 	}
 }
 
+// shorterLifetime returns the shorter of two lifetimes, of which 0 means no limit. An owner must allow for the lifetime that results
+// from its own reports, such as Settled, because the leader may commit them without the owner learning of that.
+func shorterLifetime(a, b time.Duration) time.Duration {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}
+
 // isHealthy reports whether the group's resources are running and none of them has failed. An inconclusive health
 // check is not a failure, and neither is the failure of a resource that the group runs without.
 func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
@@ -175,9 +192,10 @@ func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
 			return false
 		}
 	case resources.PhaseStopped:
-		// A restarted daemon does not adopt an unmanaged group, so it can only rely on the log. To report the
+		// A restarted daemon adopts only the addresses of an unmanaged group, so it relies on the log. To report the
 		// group as down would cause the outage that maintenance mode exists to prevent.
-		return l.leftover && o.st.IsUnmanaged(g)
+		_, addressFailed := l.runner.Problem(o.now)
+		return l.leftover && o.st.IsUnmanaged(g) && !addressFailed
 	default:
 		return false
 	}

@@ -47,6 +47,9 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 		l.drainPhase = drainDone
 	}
 	o.raiseTimeouts(l)
+	if l.keep.allowed {
+		o.reserveRecordAction() // The next process must not keep, let alone restart, a group that is being stopped.
+	}
 	if l.state == localActive { // A stray remains a stray while it stops.
 		l.state = localStopping
 	}
@@ -61,10 +64,23 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 	o.emitRuns(l, l.runner.Stop(o.now))
 }
 
-// expediteStop shortens the deadline of a stop, so that the group stops before the end of the lease resets the
-// machine. Killing a service is less disruptive than a reset.
+// isAwaitedBeyondLease reports whether the other nodes need this machine to be down if the group does not stop. Only such a group
+// can cause a reset (rule 22).
+func (o *owner) isAwaitedBeyondLease(l *localGroup) bool {
+	return l.state != localStray && !endsByExpiry(l) && !o.hasLostOwnership(l)
+}
+
+// expediteStop hastens a stop whose lease is ending. It cancels a start that the stop would wait for (rule 6). If a watchdog is
+// about to reset the machine, it also shortens the deadline of the stop, because killing a service is less disruptive.
 func (o *owner) expediteStop(l *localGroup) {
-	if l.state == localStray || endsByExpiry(l) || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {
+	if l.state == localStray || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {
+		return
+	}
+	if !o.watchdog.mayFire() || !o.isAwaitedBeyondLease(l) {
+		if l.runner.IsStarting() {
+			l.markChanged()
+			o.emitRuns(l, l.runner.CancelStarts(o.now))
+		}
 		return
 	}
 	if end := o.resetDeadline(l); end != l.expeditedTo {
@@ -88,11 +104,16 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 		// A stop that follows a failed adoption does not pass through beginStop, which normally clears this flag.
 		l.leftover = false
 	case resources.PhaseStopFailed:
+		if l.stopFailure == "" && o.hasLostOwnership(l) {
+			o.lastScan = grantScan{} // A grant may be waiting for this stop.
+			o.wakeNow()
+		}
+		l.stopFailure = l.runner.Failure()
 		o.reports.enqueue(
 			"stopfailed/"+string(l.name),
 			state.StopFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()},
 		)
-		if end, ok := o.lease.LeaseEnd(); (!ok || o.reachedOrWakeAt(end)) && !endsByExpiry(l) {
+		if end, ok := o.lease.LeaseEnd(); (!ok || o.reachedOrWakeAt(end)) && o.isAwaitedBeyondLease(l) {
 			// The group is running without a lease and cannot be stopped, so the machine must go down (rule
 			// 22).
 			o.resetMachine(o.selfReason(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure()))
@@ -111,11 +132,14 @@ func (o *owner) downtime(name ids.Group) time.Duration {
 	return 0
 }
 
-// stopBeforeLeaseEnds begins to stop every group whose lease is about to end (rule 6), and expedites the stops
-// that are already in progress.
+// stopBeforeLeaseEnds begins to stop every group whose lease is about to end (rule 6), unless it is kept (rule 32).
+// It also expedites the stops that are already in progress.
 func (o *owner) stopBeforeLeaseEnds() {
 	for _, l := range o.sortedGroups() {
-		if !l.state.holdsGrant() || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {
+		if !l.state.holdsGrant() {
+			continue
+		}
+		if isOver := o.reachedOrWakeAt(o.latestStopStartTime(l)); o.trackKeeping(l, isOver) || !isOver {
 			continue
 		}
 		if l.drainPhase == drainWaiting {
@@ -155,7 +179,7 @@ func (o *owner) isLeaseExpired(l *localGroup) bool {
 // other nodes are waiting for this node's watchdog, because the watchdog fires independently.
 func (o *owner) resetIfStopOverdue() bool {
 	for _, l := range o.sortedGroups() {
-		if l.state != localStopping || l.isStopped() || endsByExpiry(l) {
+		if l.state != localStopping || l.isStopped() || !o.isAwaitedBeyondLease(l) {
 			continue
 		}
 		if o.reachedOrWakeAt(o.resetDeadline(l)) && o.isLeaseExpired(l) {
@@ -183,44 +207,21 @@ func (o *owner) firstUnleasedGroup() ids.Group {
 	return ""
 }
 
-// stopAllowance returns how long a stop may take before the machine is reset. That is normally
-// Timing.StopBudget, because the purpose of the reset is to give the other nodes their proof soon. If
-// canStopSlowly is true, no node is waiting for proof, and the group gets its own stop timeout if that is
-// longer. A watchdog makes no such allowance.
+// stopAllowance returns how long a stop without a lease may take before the machine is reset. A watchdog allows only
+// Timing.StopBudget. Without one, no proof depends on the time of the reset, so the group gets its own stop timeout if that is longer.
 func (o *owner) stopAllowance(l *localGroup) time.Duration {
-	if o.canStopSlowly() {
-		return max(o.timing.StopBudget, l.stopTimeout)
+	if o.watchdog.mayFire() {
+		return o.timing.StopBudget
 	}
-	return o.timing.StopBudget
+	return max(o.timing.StopBudget, l.stopTimeout)
 }
 
-// extendedStopStart returns when the runner last began to count the stop timeout, if canStopSlowly is true.
-// Otherwise it returns zero.
+// extendedStopStart returns when the runner last began to count the stop timeout, or zero if a watchdog does not allow for that.
 func (o *owner) extendedStopStart(l *localGroup) time.Duration {
-	if o.canStopSlowly() {
-		return max(l.runner.StopBeganAt(), 0)
+	if o.watchdog.mayFire() {
+		return 0
 	}
-	return 0
-}
-
-// canStopSlowly reports whether no node is waiting for proof that this machine is down, and no watchdog can
-// fire.
-func (o *owner) canStopSlowly() bool { return !o.watchdog.mayFire() && o.quorumLostToShutdown() }
-
-// quorumLostToShutdown reports whether the log shows that so many voters have shut down cleanly that the rest
-// are not a quorum. No group can be granted until one of them returns, and a node that returns finds this
-// node's groups in the log.
-func (o *owner) quorumLostToShutdown() bool {
-	voters, remaining := 0, 0
-	for _, s := range o.servers {
-		if s.Voter {
-			voters++
-			if n := o.st.Node(s.Name); n == nil || !n.Left {
-				remaining++
-			}
-		}
-	}
-	return voters > 0 && 2*remaining <= voters
+	return max(l.runner.StopBeganAt(), 0)
 }
 
 // releaseGroupsIfWatchdogMissing gives back the groups that cannot be started because the required watchdog could not

@@ -53,12 +53,17 @@ func (d *leader) prune(a liveKeys) {
 		expiries[x.Entry] = true
 	}
 	expiries[d.st.Drain.Entry] = true
+	waits := map[uint64]bool{}
+	for i := range d.st.Fences {
+		waits[d.st.Fences[i].ID], waits[d.st.Fences[i].TickIndex] = true, true
+	}
 	for i := range d.st.Groups {
-		groups[d.st.Groups[i].Name] = true
+		groups[d.st.Groups[i].Name], waits[d.st.Groups[i].LapseAt] = true, true
 		for _, f := range d.st.Groups[i].Failures {
 			fails[f.Index] = true
 		}
 	}
+	d.leaseStamps.RetainWaits(waits)
 	retainKeys(d.times.intent, a.fences)
 	retainKeys(d.times.lastEnd, a.fences)
 	retainKeys(d.times.offReading, a.fences)
@@ -95,7 +100,7 @@ func retainKeys[K comparable, V any](m map[K]V, alive map[K]bool) {
 func needsPrune(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.FenceIntent, state.FenceBegin, state.FenceConfirm, state.NodeUp, state.NodeRemove, state.ConfigSet,
-		state.ConfigRollback, state.Expire, state.StartFailed, state.MonitorFailed, state.NodeDrain:
+		state.ConfigRollback, state.Expire, state.StartFailed, state.MonitorFailed, state.NodeDrain, state.FormerOwnerStopped:
 		return true
 	}
 	return false

@@ -103,10 +103,10 @@ func (p ReplicaPlan) MustDemote(c resources.ReplicaStatus) bool {
 }
 
 // IsFormerPrimary reports whether a primary on this node is expected although the node does not own the group, because
-// its standbys have fenced it and it has not reported since.
+// its standbys have fenced it. Before format 10, that is known only until the node has reported again.
 func (p ReplicaPlan) IsFormerPrimary() bool {
 	c, g := p.View.Node(p.View.Self).Copy, p.state.Group(p.View.Group)
-	return p.Config.IsFencedByReplication() && c.Primary && g != nil && c.After != g.LastEpoch
+	return p.state.IsFormerPrimary(p.id, c.Node, c.Boot) || p.Config.IsFencedByReplication() && c.Primary && g != nil && c.After != g.LastEpoch
 }
 
 // willAdopt reports whether this node's running primary is about to be adopted, because an operator has chosen
@@ -144,7 +144,11 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 	if was := s.LatestReplicaReport(p.id, self); was != nil {
 		w.After, w.Score, w.Position = was.After, was.Score, was.Position
 	}
-	switch g := s.Group(p.View.Group); {
+	g := s.Group(p.View.Group)
+	if holder, _ := groupHoldingResource(s, p.id); holder != nil && s.Has(state.RuleEpochFollowsReplica) {
+		g = holder // After a renaming, the ownership under the old name has yet to end.
+	}
+	switch {
 	case g == nil || p.Config.Copies != state.Promoted:
 	case g.Epoch == 0:
 		w.After, w.Score = g.LastEpoch, c.Score
@@ -215,7 +219,7 @@ func (p ReplicaPlan) IncludeEntry(n ids.Node, seen resources.View) state.Replica
 // still accept, at most one for each node.
 func (p ReplicaPlan) OpenIncludes(sent []state.ReplicaSet) (open []state.ReplicaSet) {
 	for _, cmd := range sent {
-		if v := p.View; cmd.Epoch == v.Epoch && cmd.Version == v.Version && cmd.Node != v.Self && v.Node(cmd.Node).Name != "" &&
+		if v := p.View; cmd.Epoch == v.Epoch && cmd.Version == v.Version && cmd.Node != v.Self && p.state.Node(cmd.Node) != nil &&
 			!slices.ContainsFunc(open, func(o state.ReplicaSet) bool { return o.Node == cmd.Node }) {
 			open = append(open, cmd)
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestStopFailedResets checks that a node resets itself if a group cannot be stopped and its lease has ended.
+// TestStopFailedResets checks that a node resets itself if its lease has ended and a group cannot be stopped within its whole stop
+// timeout, and not before.
 func TestStopFailedResets(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -22,6 +23,8 @@ func TestStopFailedResets(t *testing.T) {
 	if countLines(d, "report StopFailed")+countLines(d, "SelfReset") != 0 || countLines(d, "stop ip") != 2 {
 		t.Errorf("want two stop attempts and no StopFailed or reset while the lease is valid; trace:\n%s", d)
 	}
+	b.advance(b.s.Group("web").HeldStop-secs, "n3")
+	wantCount(t, "resets before the stop timeout", countLines(b.takeTrace(), "SelfReset"), 0)
 	b.advance(b.c.timing.Lease, "n3")
 	d = b.takeTrace()
 	wantCount(t, "resets", countLines(d, "SelfReset"), 1)
@@ -62,12 +65,11 @@ func TestFailedStopIsRetried(t *testing.T) {
 	}
 }
 
-// TestStopIsExpeditedAtLeaseEnd checks that a stop with a timeout of minutes is interrupted when the lease is
-// about to end, and is restarted with the time that remains before the reset.
+// TestStopIsExpeditedAtLeaseEnd checks that a stop with a timeout of minutes is interrupted when the lease of a
+// node with a watchdog is about to end, and is restarted with the time that remains before the reset.
 func TestStopIsExpeditedAtLeaseEnd(t *testing.T) {
 	for _, stopping := range []bool{true, false} {
-		b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
-		b.becomeOwner()
+		b := newWatchdogOwner(t)
 		b.holdRuns = true
 		if stopping {
 			b.commit("revoke web why=NODE_STANDBY for=5m")
@@ -88,8 +90,7 @@ func TestStopIsExpeditedAtLeaseEnd(t *testing.T) {
 // TestExpeditedStopAvoidsReset checks that a stop that uses its entire timeout at the end of the lease causes
 // no reset if its result takes a further tenth of the stop budget to arrive.
 func TestExpeditedStopAvoidsReset(t *testing.T) {
-	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
-	b.becomeOwner()
+	b := newWatchdogOwner(t)
 	b.holdRuns = true
 	for len(b.runs) == 0 || b.runs[len(b.runs)-1].Request.Op != resources.OpStop {
 		b.advance(50*time.Millisecond, "n3")
@@ -97,6 +98,28 @@ func TestExpeditedStopAvoidsReset(t *testing.T) {
 	stop, began := b.runs[len(b.runs)-1], b.now
 	b.now = began + stop.Request.Timeout + b.c.timing.StopBudget/10
 	b.step(Tick{})
+	b.finishRun(stop, "")
+	b.advance(b.c.timing.Lease, "n3")
+	d := b.takeTrace()
+	wantCount(t, "resets", countLines(d, "SelfReset"), 0)
+	wantCount(t, "releases", min(1, countLines(d, "report Released")), 1)
+}
+
+// TestSlowStopWithoutQuorum checks that a node without a watchdog gives a stop its whole timeout after the lease has ended, and
+// neither interrupts it nor resets itself.
+func TestSlowStopWithoutQuorum(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
+	b.holdRuns = true
+	for len(b.runs) == 0 || b.runs[len(b.runs)-1].Request.Op != resources.OpStop {
+		b.advance(50*time.Millisecond, "n3")
+	}
+	stop, requests := b.runs[len(b.runs)-1], len(b.runs)
+	if timeout := b.s.Group("web").HeldStop; stop.Request.Timeout < timeout*9/10 {
+		t.Errorf("the stop has %v, want nearly %v", stop.Request.Timeout, timeout)
+	}
+	b.advance(stop.Request.Timeout-secs, "n3")
+	wantCount(t, "further requests", len(b.runs)-requests, 0)
 	b.finishRun(stop, "")
 	b.advance(b.c.timing.Lease, "n3")
 	d := b.takeTrace()

@@ -82,6 +82,7 @@ type LocalGroup struct {
 	MayRun    bool // resources may be running under the lease, including any that the previous process left
 	Expired   bool // the lifetime of its addresses has passed without a lease grant
 	Resources []resources.ResourceState
+	Kept      bool // the group keeps running when the lease ends
 }
 
 // WithCurrentPlan returns the view with a plan that was made from the view's facts, so that the ages in the

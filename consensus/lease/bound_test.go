@@ -108,19 +108,19 @@ func TestSinceEntry(t *testing.T) {
 	}
 }
 
-// TestEntryStampsAreBounded checks that the oldest entries are evicted when many are queried, and that their
-// waits then start over.
-func TestEntryStampsAreBounded(t *testing.T) {
+// TestRetainWaits checks that any number of waits run at the same time, and that one which has been forgotten starts over.
+func TestRetainWaits(t *testing.T) {
 	var st lease.Stamps
 	for i := range uint64(1000) {
 		st.SinceEntry(lease.ClockReading{Boot: time.Second, Raw: time.Second}, "n1", "a", i+1)
 	}
 	later := lease.ClockReading{Boot: time.Minute, Raw: time.Minute}
-	if got := st.SinceEntry(later, "n1", "a", 1000); got != 59*time.Second {
-		t.Errorf("age of the newest entry = %v, want 59s", got)
+	st.RetainWaits(map[uint64]bool{1: true})
+	if got := st.SinceEntry(later, "n1", "a", 1); got != 59*time.Second {
+		t.Errorf("age of the oldest entry = %v, want 59s", got)
 	}
-	if got := st.SinceEntry(later, "n1", "a", 1); got != 0 {
-		t.Errorf("age of an evicted entry = %v, want 0", got)
+	if got := st.SinceEntry(later, "n1", "a", 1000); got != 0 {
+		t.Errorf("age of a forgotten entry = %v, want 0", got)
 	}
 }
 

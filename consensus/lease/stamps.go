@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"maps"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -20,9 +21,6 @@ type stamp struct {
 
 // maxStamps limits the number of stamps per node in Stamps.grants. IsReceivingGrants needs those of a whole lease.
 const maxStamps = 256
-
-// maxWaits limits the size of Stamps.entries. Every group and every fence can have a wait at the same time.
-const maxWaits = 512
 
 // ClockReading is a simultaneous reading of the two clocks that measure a wait for proof (consensus/DESIGN.md,
 // "The watchdog bound"). A wait has elapsed only when it has elapsed on both. CLOCK_BOOTTIME can be slewed by
@@ -158,15 +156,13 @@ func (s *Stamps) storeWaitStart(index uint64, m stamp) {
 	if s.entries == nil {
 		s.entries = map[uint64]*stamp{}
 	}
-	// Evict the oldest entry. If it is needed again, its wait starts over, which can only lengthen it.
-	if len(s.entries) >= maxWaits {
-		oldest := index
-		for x := range s.entries {
-			oldest = min(oldest, x)
-		}
-		delete(s.entries, oldest)
-	}
 	s.entries[index] = &m
+}
+
+// RetainWaits forgets the waits for all log entries except those whose indexes are in open. The caller must call it from time to
+// time. If a forgotten wait is needed again, it starts over, which can only lengthen it.
+func (s *Stamps) RetainWaits(open map[uint64]bool) {
+	maps.DeleteFunc(s.entries, func(index uint64, _ *stamp) bool { return !open[index] })
 }
 
 func (m stamp) elapsed(now ClockReading) time.Duration {

@@ -47,6 +47,7 @@ var (
 	// furtherExclusions still apply when a last resort or a suspended drain waives one of basicExclusions.
 	furtherExclusions = []nodeRule{
 		(*situation).excludeByGroupRestriction,
+		(*situation).excludeUnfinishedStop,
 		(*situation).excludeByReplicas,
 		(*situation).excludeByConstraints,
 		(*situation).excludeByAddressProbe,
@@ -260,13 +261,21 @@ func (p *placement) grantWaitReason(s state.State, f Facts, v nodeViews, order [
 			return reason.New(reason.WaitsForCleanup, "node", string(v[i].node.Name))
 		}
 	}
-	for i := range p.conf.Resources {
-		if why := reserved.ConflictReason(&s, p.group.Name, &p.conf.Resources[i]); !why.IsZero() {
-			return why
-		}
+	if why := reservationWaitReason(&s, p.conf, reserved); !why.IsZero() {
+		return why
 	}
 	if nic := p.connectivity.nicDownEverywhere(); nic != "" {
 		return reason.New(reason.CarrierWaits, "interface", nic)
 	}
 	return p.livenessWaitReason(s, v)
+}
+
+// reservationWaitReason names another group's owner that has yet to release something that the group needs, or returns the zero Reason.
+func reservationWaitReason(s *state.State, conf *state.GroupConfig, reserved state.Reserved) reason.Reason {
+	for i := range conf.Resources {
+		if why := reserved.ConflictReason(s, conf.Name, &conf.Resources[i]); !why.IsZero() {
+			return why
+		}
+	}
+	return reason.Reason{}
 }

@@ -26,11 +26,20 @@ func (f Facts) ConfirmationTimeLeft(p *state.PendingConfirmation) time.Duration 
 // rollbackOps returns the rollback of an unconfirmed revision if it is due and possible.
 func rollbackOps(s *state.State, f Facts) []Op {
 	p := s.Confirmation
-	if p == nil || f.ConfirmationTimeLeft(p) > 0 || s.RollbackObstacle() != "" {
+	if p == nil || f.ConfirmationTimeLeft(p) > 0 || rollbackObstacle(s, f) != "" {
 		return nil
 	}
 	cmd := state.ConfigRollback{Revision: p.Revision, Elapsed: f.UnconfirmedFor(p), Summary: s.DescribeChanges(&p.Previous)}
 	return []Op{{fmt.Sprintf("rollback/%d", p.Revision), cmd}}
+}
+
+// rollbackObstacle explains why a rollback that is due must wait, or returns "". During a divergence, a group that the
+// rollback stops could not be granted again.
+func rollbackObstacle(s *state.State, f Facts) string {
+	if diverged := f.divergenceReason(); !diverged.IsZero() {
+		return diverged.Text()
+	}
+	return s.RollbackObstacle()
 }
 
 // ConfirmationReason returns the status of the pending confirmation, or the zero Reason if there is none.
@@ -40,7 +49,7 @@ func ConfirmationReason(s *state.State, f Facts) reason.Reason {
 		return reason.Reason{}
 	}
 	revision, left := strconv.FormatUint(p.Revision, 10), f.ConfirmationTimeLeft(p)
-	why := s.RollbackObstacle()
+	why := rollbackObstacle(s, f)
 	if why == "" && f.UnconfirmedFor(p) > p.Within+rollbackPatience {
 		why = "the leader has not been able to commit the rollback yet"
 	}

@@ -37,7 +37,7 @@ func detachObstacle(s *state.State, f Facts, v nodeViews, g *state.Group) string
 }
 
 // needsFenceDespiteStandbys reports whether a boot owns a group with 'proof: replication' that cannot fail over by that
-// proof alone. That includes a failed stop, because a primary that its node reports blocks every promotion.
+// proof alone. That includes a failed stop, because a former primary serves outdated reads.
 func needsFenceDespiteStandbys(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
 	return slices.ContainsFunc(s.OwnedGroups(inc.Node, inc.Boot), func(name ids.Group) bool {
 		g := s.Group(name)
@@ -56,7 +56,19 @@ func detachReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Re
 	if x := v.get(g.Owner.Node); x != nil && x.lost && g.Owner.SameBoot(x.node.Up) && !x.mayReconnectAfterSharedOutage(s, f, v, g.Owner) {
 		return x.lostReason
 	}
+	if why := stopFailureReason(s, f, g); !why.IsZero() && mayAbandonPrimary(s, f, v, g) {
+		return why
+	}
 	return reason.Reason{}
+}
+
+// mayAbandonPrimary reports whether the standbys of g should fence a primary that cannot be stopped, because rule 22 does
+// not allow its node to be fenced. Before format 10, that primary would then block every promotion.
+func mayAbandonPrimary(s state.State, f Facts, v nodeViews, g *state.Group) bool {
+	heir := heirOf(&s, g)
+	conf := s.Config.Group(heir.Name)
+	isWanted := conf != nil && conf.OnStopFail != state.OnStopFailBlock && !heir.Stopped
+	return s.Has(state.RuleFormerOwners) && isWanted && fenceExemptionReason(s, f, v, g) != "" && isWorthTryingElsewhere(s, f, v, heir, g.Owner.Node)
 }
 
 // detachWaitReason returns what a group is waiting for while its former primary may still acknowledge writes. It returns

@@ -33,6 +33,9 @@ func divergenceConditions(f Facts) (out []Condition) {
 	for _, d := range f.Diverged {
 		out = append(out, Condition{string(d.Node), d.Reason(f.Self)})
 	}
+	if !f.Skipped.IsZero() {
+		out = append(out, Condition{"", f.Skipped})
+	}
 	return out
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
@@ -64,6 +65,8 @@ type Facts struct {
 	Vote *vote.Status `json:"vote,omitempty"`
 	// Diverged lists the nodes whose state differs from the leader's, sorted by name.
 	Diverged []Divergence `json:"diverged,omitempty"`
+	// Skipped describes a committed entry that was recently skipped because it violates an invariant, or is zero.
+	Skipped reason.Reason `json:"skipped,omitzero"`
 }
 
 // NodeFact holds the leader's observations of one node.

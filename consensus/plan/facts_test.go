@@ -27,7 +27,7 @@ import (
 //	device EXECUTOR NODE DEVICE [failed] [detail=T] [age=D] [wait=D] [noanswer]
 //	revoke G age=D
 //	lapse G age=D
-//	doing G RESOURCE for=D [op=start|stop|monitor] [failed] [unasked] [incomplete] [why=T]
+//	doing G RESOURCE for=D [op=start|stop|monitor] [failed] [unasked] [incomplete] [why=T] [e=EPOCH]
 //	unserved G for=D [failed] [older] [unowned=D]
 //	reach N [has=P,P] [misses=P,P] [up=NIC,NIC] [down=NIC,NIC] [off=NIC] [heard=NIC]
 //	       [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
@@ -91,6 +91,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			if g := s.Group(d.Group); g != nil {
 				d.Epoch = g.Epoch
 			}
+			d.Epoch = ids.Epoch(l.Uint("e", uint64(d.Epoch)))
 			f.Doings = append(f.Doings, d)
 		case "unserved":
 			f.Unserved = append(f.Unserved,

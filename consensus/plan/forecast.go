@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -203,7 +204,7 @@ func (w *world) run() Forecast {
 	served := w.servedGroups()
 	w.out.Owners = served
 	if !w.out.Quorum {
-		w.out.Owners, served = map[ids.Group]ids.Node{}, nil
+		maps.DeleteFunc(served, func(g ids.Group, n ids.Node) bool { return w.isLost(n) || !w.s.IsKeptWithoutQuorum(w.s.Group(g)) })
 	}
 	for _, g := range w.s.Groups {
 		if _, was := w.initialOwners[g.Name]; !was {

@@ -98,7 +98,7 @@ func (f Forecast) noQuorumReason() reason.Reason {
 }
 
 // recordQuorumLoss records the outcome when quorum is lost: owners stop their groups as their leases expire,
-// and no group fails over.
+// unless those are kept without quorum, and no group fails over.
 func (w *world) recordQuorumLoss() {
 	for _, n := range w.assume.Lost {
 		w.addStep(Step{Kind: StepLost, Node: n, Text: fmt.Sprintf("%s fails", n)})
@@ -130,6 +130,8 @@ func (w *world) recordQuorumLoss() {
 				Reason: why,
 				Text:   fmt.Sprintf("group %s is held: it stays assigned to %s, because fencing of %s cannot be confirmed", g.Name, g.Owner.Node, g.Owner.Node),
 			})
+		} else if w.s.IsKeptWithoutQuorum(&g) {
+			v.State, v.Reason = string(state.GroupRunning), reason.New(reason.KeptWithoutQuorum, "group", string(g.Name), "node", string(g.Owner.Node))
 		} else {
 			v.State = string(state.GroupStopped)
 			w.addStep(Step{

@@ -63,6 +63,8 @@ type nodeView struct {
 	hasWitnessVote bool
 	// restrictions holds the modes of the node, such as standby.
 	restrictions state.Restrictions
+	// unfinishedStops indexes the node's former ownerships. It is built when it is first needed.
+	unfinishedStops *state.UnfinishedStops
 }
 
 type nodeViews []nodeView

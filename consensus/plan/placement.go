@@ -57,7 +57,10 @@ func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Grou
 	out := make([]placement, len(groups))
 	cache, quorumShutdown := new(connectivityCache), quorumShutdownReason(s, f)
 	for i, g := range groups {
-		out[i] = placement{group: g, conf: s.Config.Group(g.Name), quorumShutdown: quorumShutdown, connectivityCache: cache}
+		out[i] = placement{group: g, conf: s.Config.Group(g.Name), connectivityCache: cache}
+		if conf := out[i].conf; conf == nil || !conf.KeepWithoutQuorum {
+			out[i].quorumShutdown = quorumShutdown
+		}
 	}
 	c := &situation{s: s, f: f, v: v, reserved: s.Contested(), constraints: buildConstraints(out), all: out}
 	for _, i := range c.constraints.order {
@@ -72,7 +75,8 @@ func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Grou
 func (c *situation) place() {
 	g := c.group
 	if c.conf != nil {
-		c.reportsOverdue = len(c.s.Replicas) > 0 && g.Epoch == 0 && c.f.outage(g).Unowned >= ReplicaReportTimeout
+		c.reportsOverdue = len(c.s.Replicas) > 0 && g.Epoch == 0 && c.f.outage(g).Unowned >= ReplicaReportTimeout &&
+			reservationWaitReason(&c.s, c.conf, c.reserved).IsZero()
 		if c.conf.ClientCheck != nil {
 			c.clients = tallyClientCheck(&c.s, c.f, c.v, g)
 		}

@@ -46,7 +46,8 @@ func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarna
 // if it should be. The group does not start elsewhere without fencing, so an exemption costs only availability:
 // the node is fenced only if that gains more than it costs.
 func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) string {
-	conf, owner := s.Config.Group(g.Name), g.Owner.Node
+	heir, owner := heirOf(&s, g), g.Owner.Node
+	conf := s.Config.Group(heir.Name)
 	fence := conf != nil && conf.OnStopFail == state.OnStopFailFence
 	switch {
 	case conf != nil && conf.OnStopFail == state.OnStopFailBlock:
@@ -57,9 +58,9 @@ func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) s
 		return ""
 	case g.Fenced != nil:
 		return "an earlier failed stop of this group already caused " + string(g.Fenced.Node) + " to be fenced"
-	case conf == nil || g.Stopped:
+	case conf == nil || heir.Stopped:
 		return "the group does not need to run elsewhere"
-	case !hasFailoverTarget(s, f, v, g):
+	case !isWorthTryingElsewhere(s, f, v, heir, owner):
 		return "no other node could take over the group"
 	}
 	for i := range s.Groups {
@@ -71,6 +72,20 @@ func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) s
 		}
 	}
 	return ""
+}
+
+// heirOf returns the group that needs the resources of the owned group g once they are released. That is g itself, unless
+// g has been removed from the configuration and another group is waiting for one of them, as happens after a renaming.
+func heirOf(s *state.State, g *state.Group) *state.Group {
+	if s.Config.Group(g.Name) != nil {
+		return g
+	}
+	for i := range g.Held {
+		if heir := s.Group(s.GroupOf(g.Held[i].ID)); heir != nil && heir != g && heir.Epoch == 0 {
+			return heir
+		}
+	}
+	return g
 }
 
 // losesQuorumWithout reports whether the cluster would lose quorum without the given node. It counts only
@@ -93,11 +108,11 @@ func losesQuorumWithout(v nodeViews, without ids.Node) bool {
 	return voters > 0 && available*2 <= voters
 }
 
-// isNeededForQuorum reports whether node x answers Raft messages and the leader would lose quorum without it.
+// isNeededForQuorum reports whether node x is the leader or answers Raft messages, and the leader would lose quorum without it.
 // If such a node is the target of a fence, either its new boot is about to announce itself or the fenced boot
 // is about to reset itself. Powering it off would end quorum, and no node could power it on again.
 func isNeededForQuorum(v nodeViews, x *nodeView) bool {
-	return x.fact.Answers && losesQuorumWithout(v, x.node.Name)
+	return (x.self || x.fact.Answers) && losesQuorumWithout(v, x.node.Name)
 }
 
 // QuorumDependsOn reports whether node n answers Raft messages and the leader would lose quorum without it. The
@@ -113,22 +128,36 @@ func QuorumDependsOn(s state.State, f Facts, n ids.Node) bool {
 // configured. A node does not count if a failure of the group excludes it or if its replica could not take
 // over.
 func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool {
+	return slices.ContainsFunc(s.Config.Group(g.Name).Nodes, func(n ids.Node) bool {
+		hasFailed := slices.ContainsFunc(g.Failures, func(fl state.Failure) bool { return fl.Node == n && fl.ExcludesNode() })
+		return n != g.Owner.Node && !hasFailed && v.get(n).isFitFor(s, g) && v.get(n).exclusion(s, f).IsZero()
+	})
+}
+
+// isWorthTryingElsewhere is like hasFailoverTarget, for a group that is down and that the given node keeps from starting. It has
+// nothing to lose, so it also counts a node whose delay after a failure has ended, and one whose drain would be suspended.
+func isWorthTryingElsewhere(s state.State, f Facts, v nodeViews, g *state.Group, except ids.Node) bool {
 	conf := s.Config.Group(g.Name)
 	return slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
-		x := v.get(n)
-		if n == g.Owner.Node || x == nil || !x.storesLog || barringRestriction(g, n) != state.Unrestricted {
+		if n == except || !v.get(n).isFitFor(s, g) {
 			return false
 		}
-		excluded := x.exclusion(s, f)
-		if excluded.IsZero() && len(s.Replicas) > 0 {
-			excluded = (&placement{group: g, conf: conf}).replicaExclusion(&s, n)
-		}
-		if excluded.IsZero() && !s.Has(state.RuleLastResort) {
-			excluded = s.QuarantineReason(x.node)
-		}
-		return excluded.IsZero() &&
-			!slices.ContainsFunc(g.Failures, func(fl state.Failure) bool { return fl.Node == n && fl.ExcludesNode() })
+		node, failure := v.get(n).exclusion(s, f), f.failureExclusion(conf, g, n)
+		isAvailable := node.IsZero() || node.Code == reason.NodeDrained && !slices.Contains(s.Drain.AllowDown, g.Name)
+		return isAvailable && (failure.IsZero() || failure.Code == reason.FailedOften && f.restartLimitRetryDelay(g) == 0)
 	})
+}
+
+// isFitFor reports whether node x, which may be nil, could run the configured group g if it is available and g has not failed there.
+func (x *nodeView) isFitFor(s state.State, g *state.Group) bool {
+	if x == nil || !x.storesLog || barringRestriction(g, x.node.Name) != state.Unrestricted {
+		return false
+	}
+	conf := s.Config.Group(g.Name)
+	if len(s.Replicas) > 0 && !(&placement{group: g, conf: conf}).replicaExclusion(&s, x.node.Name).IsZero() {
+		return false
+	}
+	return (s.Has(state.RuleLastResort) || s.QuarantineReason(x.node).IsZero()) && x.unfinishedStopExclusion(&s, conf).IsZero()
 }
 
 // stopBlockedReason returns the reason for a group that stays on its owner after a failed stop. It returns the

@@ -244,7 +244,7 @@ func unheardOwnerTrouble(s state.State, f Facts, g *state.Group) Trouble {
 // until the owner has reported its stop.
 func expiredLeaseTrouble(s state.State, f Facts, g *state.Group) Trouble {
 	x, _ := f.node(g.Owner.Node)
-	if t := timingOf(s); f.Leaderless < t.Lease || f.Settled >= t.Lease || x.hasRenewedWithin(t.Lease) {
+	if t := timingOf(s); f.Leaderless < t.Lease || f.Settled >= t.Lease || x.hasRenewedWithin(t.Lease) || s.IsKeptWithoutQuorum(g) {
 		return Trouble{}
 	}
 	cause := fmt.Sprintf("the lease of %s expired while the cluster had no leader, and the node has not reported since", g.Owner.Node)

@@ -72,6 +72,10 @@ const (
 	StopFailed          Code = "STOP_FAILED"
 	GroupRuns           Code = "GROUP_RUNS"
 	StopBlocked         Code = "STOP_BLOCKED"
+	KeptWithoutQuorum   Code = "KEPT_WITHOUT_QUORUM"
+	FormerOwner         Code = "FORMER_OWNER"
+	FormerOwnerStopping Code = "FORMER_OWNER_STOPPING"
+	FormerOwnerStuck    Code = "FORMER_OWNER_STUCK"
 	Starting            Code = "STARTING"
 	Restarting          Code = "RESTARTING"
 	Releasing           Code = "RELEASING"
@@ -251,6 +255,7 @@ const (
 	RefusedOlder      Code = "REFUSED_OLDER_NODE"
 	RefusedNotFinal   Code = "REFUSED_UPGRADE_NOT_FINAL"
 	RefusedInvariant  Code = "REFUSED_INVARIANT"
+	EntrySkipped      Code = "ENTRY_SKIPPED"
 
 	RefusedMaintenance Code = "REFUSED_MAINTENANCE"
 	RefusedUnmanaged   Code = "REFUSED_UNMANAGED"

@@ -111,6 +111,8 @@ func (w *World) checkRunRequest(p *process, a core.Run) {
 	t, now := w.timing(), p.m.clock()
 	since, ok := p.audit.grantAppliedAt[a.Request.Epoch]
 	switch {
+	case w.mayBeKept(g, a.Request.Epoch) && (a.Request.Adopt || p.m.running[a.Request.Resource] == nil && w.ledger.head.Group(g).Phase != state.PhaseGranted):
+		// Rule 32 allows an adoption and a restart in place without a lease.
 	case !p.audit.announced:
 		w.violationf("%s starts %s before it applied its own NodeUp", p.m.name, g)
 	case !ok:
@@ -139,10 +141,16 @@ func (w *World) checkLeaseExpiry(p *process) {
 		if p.audit.hasLeaseGrant {
 			from = max(from, p.audit.grantedRenewalAt)
 		}
-		if now > from+t.Lease+leaseSlack && !p.audit.stopRequested[run.group] {
+		if now > from+t.Lease+leaseSlack && !p.audit.stopRequested[run.group] && !w.mayBeKept(run.group, run.epoch) {
 			w.violationf("%s runs %s %v after its lease has ended and does not stop it", p.m.name, r, now-from-t.Lease)
 		}
 	}
+}
+
+// mayBeKept reports whether the committed log lets the owner of a group run it without a lease in the given epoch (rule 32).
+func (w *World) mayBeKept(name ids.Group, epoch ids.Epoch) bool {
+	g := w.ledger.head.Group(name)
+	return g != nil && g.Epoch == epoch && g.MayBeKept
 }
 
 // runningResources returns the IDs of the resources that run on the machine, sorted so that iteration is
@@ -164,7 +172,7 @@ func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 	}
 	for _, o := range w.machines {
 		if run := o.running[a.Request.Resource]; o != p.m && o.isOn() && run != nil && !o.isBlocked(a.Request.Resource) &&
-			!w.isFormerPrimary(a.Request.Resource, run.epoch) {
+			!run.outlivedOwnership && !w.isFormerPrimary(a.Request.Resource, run.epoch) {
 			w.violationf("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
 		}
 	}

@@ -76,15 +76,16 @@ func (w *World) baseConfig() state.Config {
 	w.addExtraGroups(&c, members)
 	w.addAddressExpiry(&c)
 	w.addClientChecks(&c)
-	// A configuration must list its groups sorted by name.
-	for i := range c.Groups {
-		for j := i + 1; j < len(c.Groups); j++ {
-			if c.Groups[j].Name < c.Groups[i].Name {
-				c.Groups[i], c.Groups[j] = c.Groups[j], c.Groups[i]
-			}
-		}
+	if w.opt.Adjust != nil {
+		w.opt.Adjust(&c)
 	}
+	sortGroups(&c)
 	return c
+}
+
+// sortGroups sorts the groups by name, as a configuration requires.
+func sortGroups(c *state.Config) {
+	slices.SortFunc(c.Groups, func(a, b state.GroupConfig) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // daemonVersion returns the version that the machine's current process announces. With Options.Older, the first

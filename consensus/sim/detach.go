@@ -24,7 +24,7 @@ func (w *World) isFormerPrimary(r ids.Resource, e ids.Epoch) bool {
 
 // recordDatabaseLapse records that the primary of g must not acknowledge any write that it accepts from now on.
 func (w *World) recordDatabaseLapse(g *state.Group) {
-	if !w.opt.Replicas || g.Name != dataGroup {
+	if !slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.ID == dataResource }) {
 		return
 	}
 	if w.clients.writtenAtLapse == nil {

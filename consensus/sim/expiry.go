@@ -26,6 +26,12 @@ func newExpiringAddresses() expiringAddresses {
 		map[ids.Resource]*runningResource{}, map[ids.Resource]netip.Addr{}, nil}
 }
 
+// forget removes what is left of an earlier instance of a resource that had a lifetime.
+func (a expiringAddresses) forget(r ids.Resource) {
+	delete(a.lifetime, r)
+	delete(a.address, r)
+}
+
 // maxKernelDelay is the longest time by which the kernel may be late in removing an expired address.
 const maxKernelDelay = time.Second
 
@@ -93,12 +99,12 @@ func (p *process) extendAddresses(a core.ExtendAddresses) {
 	}
 	p.after(d, func() {
 		for _, r := range m.runningResources() {
-			if slices.Contains(a.Groups, m.running[r].group) {
-				m.extendAddress(r, m.running[r], a.Until)
+			if run := m.running[r]; run.startedBy == p && slices.Contains(a.Groups, run.group) {
+				m.extendAddress(r, run, a.Until)
 			}
 		}
 		for _, r := range slices.Sorted(maps.Keys(m.addrs.expired)) {
-			if run := m.addrs.expired[r]; slices.Contains(a.Groups, run.group) {
+			if run := m.addrs.expired[r]; run.startedBy == p && slices.Contains(a.Groups, run.group) {
 				m.extendAddress(r, run, a.Until)
 			}
 		}
@@ -209,8 +215,8 @@ func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done 
 }
 
 // checkLapsed checks a Lapsed entry, which ends an ownership without a report from the owner. No resource of
-// the group may still run there, except a blocked address, a reserved disk, or a database whose
-// acknowledgements are checked instead.
+// the group may still run there, except a blocked address, a reserved disk, a service that may run twice, or a database
+// whose acknowledgements are checked instead.
 func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	w.stats.ByExpiry++
 	g := old.Group(name)
@@ -220,6 +226,11 @@ func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 		return
 	}
 	for _, r := range m.runningResources() {
+		mayRunTwice := func(c state.ResourceConfig) bool { return c.ID == r && c.Twice }
+		if m.running[r].outlivedOwnership || slices.ContainsFunc(g.Held, mayRunTwice) || slices.ContainsFunc(g.Dropped, mayRunTwice) {
+			m.running[r].outlivedOwnership = true
+			continue
+		}
 		if m.running[r].group == name && m.isBlocked(r) {
 			w.stats.ByDeadline++
 			continue

@@ -79,7 +79,7 @@ func TestMutants(t *testing.T) {
 func (m mutant) dir() string {
 	switch m.suite {
 	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck,
-		caughtByReservedDisks, caughtByUnreached:
+		caughtByReservedDisks, caughtByUnreached, caughtByAvailability:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -109,6 +109,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		}
 	case m.suite == caughtByDetach:
 		tries = [][]string{{"-test.run", "TestFencingByReplication", "-detach-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
+	case m.suite == caughtByAvailability:
+		tries = [][]string{{"-test.run", "TestAvailability", "-from", fmt.Sprint(max(1, seed)), "-availability-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByDeadline:
 		tries = [][]string{{"-test.run", "TestDeadline", "-test.failfast", "-deadline-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByStatus:

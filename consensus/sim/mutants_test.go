@@ -32,6 +32,8 @@ const (
 	caughtByReplicas testSuite = "replicas"
 	// caughtByDetach runs TestFencingByReplication in mutant.seeds worlds.
 	caughtByDetach testSuite = "detach"
+	// caughtByAvailability runs TestAvailability in mutant.seeds worlds.
+	caughtByAvailability testSuite = "availability"
 	// caughtByDeadline runs the tests of the address deadline, with mutant.seeds random worlds.
 	caughtByDeadline testSuite = "deadline"
 	// caughtByDivergence runs the tests with a corrupted node.
@@ -165,5 +167,5 @@ func TestMutantsFollowTheSource(t *testing.T) {
 }
 
 // allMutants lists the mutants that TestMutants runs.
-var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
+var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, availabilityMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
 	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, clientCheckMutants, unreachedMutants)

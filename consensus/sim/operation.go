@@ -67,6 +67,12 @@ type runningResource struct {
 	claimsEnabled bool // whether the log format had disk claims when it started
 	// reserved is set if the disk rejects this mount once another owner has registered.
 	reserved bool
+	// outlivedOwnership is set if the ownership has lapsed, and the resource was allowed to run twice at that moment.
+	outlivedOwnership bool
+	// hung is set if the resource serves no client and fails its health check until it is stopped.
+	hung bool
+	// startedBy is the process that started or adopted the resource. No other process extends its lifetime.
+	startedBy *process
 }
 
 // resourceBehavior holds the settings that apply to all resource operations.
@@ -87,6 +93,12 @@ func (p *process) runOp(a core.Run) {
 	}
 	if a.Request.Op == resources.OpStop && mode == "fail" && m.running[a.Request.Resource] == nil && m.db.primary == nil {
 		mode = "" // The kernel can tell that nothing is running, even if the stop script fails.
+	}
+	if mode == "stuck" { // Like a process in uninterruptible sleep, the fault exists only while the resource runs.
+		mode = ""
+		if m.running[a.Request.Resource] != nil {
+			mode = "hang"
+		}
 	}
 	op := p.beginOp(a, mode)
 	answer := func(d time.Duration, err string) { p.after(d, func() { op.finish(err) }) }
@@ -143,7 +155,18 @@ func (p *process) applyOp(a core.Run) string {
 			}
 		}
 		p.m.w.checkStart(p, a, cur)
-		m.running[r.Resource] = &runningResource{r.Group, r.Epoch, diskNumber(a.Resource), p.raft.st.Has(state.RuleObjectClaims), a.Resource.Filesystem != nil && a.Resource.RenewalLifetime() > 0}
+		if a.Resource.RenewalLifetime() == 0 {
+			m.addrs.forget(r.Resource)
+		}
+		m.running[r.Resource] = &runningResource{
+			group:         r.Group,
+			epoch:         r.Epoch,
+			disk:          diskNumber(a.Resource),
+			claimsEnabled: p.raft.st.Has(state.RuleObjectClaims),
+			reserved:      a.Resource.Filesystem != nil && a.Resource.RenewalLifetime() > 0,
+			hung:          cur != nil && cur.hung,
+			startedBy:     p,
+		}
 		if cur == nil {
 			m.w.stats.Starts++
 			m.w.tracef("%s: %s runs (epoch %d)", m.name, r.Resource, r.Epoch)
@@ -164,6 +187,9 @@ func (p *process) applyOp(a core.Run) string {
 		// An expired address is not a failure, because the next lease grant restores it.
 		if cur == nil && m.addrs.expired[r.Resource] == nil {
 			return fmt.Sprintf("%s is not there", r.Resource)
+		}
+		if cur != nil && cur.hung {
+			return fmt.Sprintf("%s does not answer", r.Resource)
 		}
 	}
 	return ""

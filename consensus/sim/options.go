@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Options configures a simulated cluster and its faults. The zero value describes three members and two groups
@@ -113,6 +114,9 @@ type Options struct {
 	ClientChecks bool
 	// Format8 starts the cluster with log format 8.
 	Format8 bool
+	// Adjust, if not nil, changes the cluster configuration that follows from the other options. The groups are in the
+	// order of their numbers.
+	Adjust func(*state.Config)
 	// Class selects the kinds of random faults.
 	Class Class
 }

@@ -92,7 +92,7 @@ func (k *replicaKeeper) reconcile(plan core.ReplicaPlan) (resources.ReplicaStatu
 	if !plan.MustDemote(c) {
 		return c, change
 	}
-	if m.opFaults["stop "+string(dataGroup)] != "" {
+	if m.opFaults["stop "+string(dataGroup)]+m.opFaults["stop "+string(dataResource)] != "" {
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: "it is a primary, and cannot be demoted", Primary: true}, nil
 	}
 	m.w.tracef("%s: demotes a primary that it does not own", m.name)

@@ -14,6 +14,8 @@ type Draft struct {
 	group    ids.Group // the group of the current entry
 	reserved Reserved  // the result of State.Reserved while only grants have followed it, or nil
 	next     *State    // the memory in which each entry is applied
+	// formerOwners is the list whose array the draft has allocated, and may therefore extend.
+	formerOwners []FormerOwner
 	// settled is true if no group has a failure record or waits for a resource or disk. A move causes neither, so its
 	// entries need not look at the other groups.
 	settled bool
@@ -76,7 +78,7 @@ func (d *Draft) adopt(s *State) {
 // groups only once, however, and does not build the states in between.
 //
 // It applies more than one entry only as long as they have the same kind of command, each names a different group,
-// and each changes nothing but that group. No entry can then hide the effect of another, so one call of Check and of
+// and each changes nothing but that group and the record of its former owner. No entry can then hide the effect of another, so one call of Check and of
 // CheckStep, with any of the commands, covers all of them.
 //
 // visit, if not nil, is called with the state after each applied entry, which it must neither modify nor keep.

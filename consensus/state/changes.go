@@ -134,6 +134,11 @@ func describeGroupChanges(old, g *GroupConfig, runs bool) []string {
 				"": "now has at most one node fenced when its stop fails"}[g.OnStopFail],
 		)
 	}
+	if g.KeepWithoutQuorum && !old.KeepWithoutQuorum {
+		add("now keeps running without quorum")
+	} else if old.KeepWithoutQuorum && !g.KeepWithoutQuorum {
+		add("now stops without quorum")
+	}
 	if old.ConnectionDrain != g.ConnectionDrain {
 		add("drains its connections for %v before a planned stop", g.ConnectionDrain)
 	}

@@ -106,6 +106,9 @@ func checkGroups(c *Config) error {
 	if err := checkReplicationConfig(c); err != nil {
 		return err
 	}
+	if err := checkKeptGroups(c); err != nil {
+		return err
+	}
 	return checkLimits(c)
 }
 
@@ -221,6 +224,7 @@ func checkNodesAndFences(s State) []Violation {
 	checkKeys(s.Keys, s.Index, violate)
 	checkWatchdogs(s, violate)
 	checkLapses(s, violate)
+	checkFormerOwners(&s, violate)
 	checkOverrides(s, violate)
 	checkDrain(&s, violate)
 	checkAlerts(&s, violate)
@@ -289,6 +293,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 	v = append(v, checkStepClaims(old, new, cmd)...)
 	v = append(v, checkStepReplicas(old, new, cmd)...)
 	v = append(v, checkStepDetached(&old, &new, cmd)...)
+	v = append(v, checkStepKept(&old, &new, cmd)...)
 	return append(append(v, checkStepNodes(old, new, cmd)...), checkStepWatchdogs(old, new, cmd)...)
 }
 

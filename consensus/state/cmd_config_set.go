@@ -59,6 +59,7 @@ func (cmd ConfigSet) install(c applyContext) {
 			c.recordAddedDuringMove(&g, c.s.Config.Group(g.Name), gc)
 			g.reconcileClientFailures(c.s.Config.Group(g.Name), gc)
 			g.aliasHeldToConfig(gc)
+			c.noteKeepSetting(&g, gc)
 			groups = append(groups, g)
 		}
 	}
@@ -68,6 +69,7 @@ func (cmd ConfigSet) install(c applyContext) {
 		}
 	}
 	for i := range groups {
+		cmd.inheritLastEpoch(c, &groups[i])
 		cmd.pinRunningGroup(c, &groups[i])
 		cmd.applyStartSetting(c, &groups[i])
 	}
@@ -79,6 +81,23 @@ func (cmd ConfigSet) install(c applyContext) {
 	c.refreshFenceDevices()
 	c.reconcilePowerCuts(&was)
 	c.reconcileAlerts(&was)
+}
+
+// inheritLastEpoch gives an unowned group the latest epoch of the groups that had its promotable resources until now. The
+// reports of replicas are dated by that epoch (Copy.After). If it returned to 0 with a renaming, the oldest reports would
+// count as current.
+func (cmd ConfigSet) inheritLastEpoch(c applyContext, g *Group) {
+	gc := cmd.Config.Group(g.Name)
+	if !c.has(RuleEpochFollowsReplica) || gc == nil || g.Epoch != 0 {
+		return
+	}
+	for i := range gc.Resources {
+		if r := &gc.Resources[i]; r.Copies == Promoted {
+			if previous := c.s.Group(c.s.GroupOf(r.ID)); previous != nil {
+				g.LastEpoch = max(g.LastEpoch, previous.LastEpoch)
+			}
+		}
+	}
 }
 
 // pinRunningGroup directs an unowned group to the node on which it already runs. This happens in the entry that

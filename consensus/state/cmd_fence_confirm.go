@@ -35,6 +35,7 @@ func (cmd FenceConfirm) apply(c applyContext) Result {
 		c.endOwnership(g, evidenceReason(f, ev))
 		c.dropIfUnconfigured(name)
 	}
+	c.forgetFormerOwners(func(x FormerOwner) bool { return x.Owner.SameBoot(f.Target) })
 	c.reconcileHeldResources()
 	c.recordPowerCuts(f.ID)
 	c.s.trimFences(c.s.Fences)

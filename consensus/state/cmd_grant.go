@@ -95,6 +95,7 @@ func (cmd Grant) apply(c applyContext) Result {
 	g.LastEpoch = ids.Epoch(c.index)
 	g.Held, g.HeldStart, g.HeldStop = gc.Resources, gc.StartTimeout, gc.StopTimeout
 	g.HeldParallel, g.HeldAt, g.Dropped = gc.Parallel, 0, nil
+	g.MayBeKept = gc.KeepWithoutQuorum
 	g.RevokeAt = 0
 	g.RevokeFor = 0
 	g.Why = clipReason(cmd.Why)

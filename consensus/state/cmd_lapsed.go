@@ -10,7 +10,7 @@ import (
 )
 
 // Lapsed ends an ownership without a release and without fencing, because all resources that the owner may be
-// running have expired or are harmless (rule 2).
+// running have expired or are harmless (rule 2). The owner becomes a [FormerOwner].
 type Lapsed struct {
 	Group ids.Group `json:"group"`
 	Epoch ids.Epoch `json:"epoch"`
@@ -37,6 +37,7 @@ func (cmd Lapsed) apply(c applyContext) Result {
 		r = r.With("resource", string(fenced[0])).With("standbys", JoinNodes(c.s.DetachedStandbys(g, fenced[0])))
 		r.Code = reason.ProvenDetached
 	}
+	c.recordFormerOwner(g)
 	c.endOwnership(c.mutableGroup(cmd.Group), r)
 	c.dropIfUnconfigured(cmd.Group)
 	c.reconcileHeldResources()

@@ -6,7 +6,7 @@ import (
 )
 
 // NodeLeave announces a clean shutdown in two steps. With Done false, the node asks to give up its groups. With
-// Done true, it reports that it owns no groups and is exiting.
+// Done true, it reports that it runs no groups and is exiting.
 type NodeLeave struct {
 	Inc  ids.Incarnation `json:"inc"`
 	Done bool            `json:"done,omitempty"`
@@ -21,6 +21,7 @@ func (cmd NodeLeave) apply(c applyContext) Result {
 	}
 	n := c.mutableNode(cmd.Inc.Node)
 	n.Leaving, n.Left = true, cmd.Done
+	c.forgetFormerOwners(func(f FormerOwner) bool { return cmd.Done && f.Owner.Node == cmd.Inc.Node })
 	return Result{}
 }
 

@@ -40,6 +40,7 @@ func (cmd NodeRemove) apply(c applyContext) Result {
 		c.s.Removed = keepLast(append(others, cmd.Name), maxRemovedNodes)
 	}
 	c.dropNodeReplicas(cmd.Name)
+	c.forgetFormerOwners(func(f FormerOwner) bool { return f.Owner.Node == cmd.Name })
 	c.releaseDrainOf(cmd.Name)
 	if c.s.Votes.Overruled == cmd.Name {
 		c.s.Votes.Overruled = ""

@@ -73,6 +73,7 @@ func (c applyContext) endOwnership(g *Group, why reason.Reason) {
 	g.LapseFor = 0
 	g.LapseDeadline = 0
 	g.StartedAt = 0
+	g.MayBeKept = false
 	g.Why, g.Since = why, c.at
 	g.MonitorSeen, g.Restart, g.RestartAt = 0, "", 0
 }

@@ -45,6 +45,9 @@ func (cmd ReplicaSet) apply(c applyContext) Result {
 	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node && !addsSelf {
 		return refuse(reason.RefusedUnknown, "what", "other node", "name", clip(string(cmd.Node)))
 	}
+	if cmd.Complete && !addsSelf && c.has(RuleOnlyListedNodesJoinSync) && !c.s.listsNodeFor(cmd.Resource, cmd.Node) {
+		return refuse(reason.RefusedLate, "resource", string(cmd.Resource))
+	}
 	r := c.mutableReplica(cmd.Resource)
 	others := slices.ContainsFunc(r.Complete, func(n ids.Node) bool { return n != cmd.Node })
 	switch {
@@ -58,6 +61,12 @@ func (cmd ReplicaSet) apply(c applyContext) Result {
 		c.removeFromSync(r, cmd.Node, cmd.Why, cmd.Bytes)
 	}
 	return Result{}
+}
+
+// listsNodeFor reports whether the configuration lists node n for the group of resource r.
+func (s *State) listsNodeFor(r ids.Resource, n ids.Node) bool {
+	gc := s.Config.Group(s.GroupOf(r))
+	return gc != nil && slices.Contains(gc.Nodes, n)
 }
 
 func (cmd ReplicaSet) describe() string {

@@ -17,13 +17,14 @@ type Settled struct {
 	At uint64 `json:"at"`
 }
 
-// apply releases the reservations of the dropped resources and of their disks.
+// apply releases the reservations of the dropped resources and of their disks. After a Lapse they stay, because the wait
+// was derived from them.
 func (cmd Settled) apply(c applyContext) Result {
 	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
 	g := c.mutableGroup(cmd.Group)
-	if g.HeldAt != cmd.At || len(g.Dropped) == 0 {
+	if g.HeldAt != cmd.At || len(g.Dropped) == 0 || g.LapseAt != 0 && c.has(RuleLapseFixesResources) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
 	g.Dropped = nil
@@ -47,7 +48,7 @@ func (cmd Settled) ownership() ownershipRef {
 	return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, cmd.At}
 }
 func (cmd Settled) isReflected(_ *State, g *Group) bool {
-	return g.HeldAt != cmd.At || len(g.Dropped) == 0
+	return g.HeldAt != cmd.At || len(g.Dropped) == 0 || g.LapseAt != 0
 }
 
 func (cmd Settled) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }

@@ -84,6 +84,8 @@ var commands = [...]commandKind{
 	57: kindOf[NodeDrain](9),
 	58: kindOf[ReadReport](9),
 	59: kindOf[NodeDeadline](9),
+	60: kindOf[FormerOwnerStopped](10),
+	61: kindOf[KeepEnded](10),
 }
 
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.

@@ -133,6 +133,8 @@ type GroupConfig struct {
 	// OnStopFail is the response to a failed stop: OnStopFailFence, OnStopFailBlock, or "" for at most one
 	// fence.
 	OnStopFail string `json:"on_stop_fail,omitempty"`
+	// KeepWithoutQuorum is set by 'on_quorum_loss: keep'. The owner then does not stop the group when its lease ends (format 10).
+	KeepWithoutQuorum bool `json:"keep_without_quorum,omitempty"`
 	// Connectivity is ConnectivityIgnore if the ping nodes do not affect the group's placement, and ""
 	// otherwise.
 	Connectivity string `json:"connectivity,omitempty"`

@@ -18,7 +18,7 @@ import (
 // operator enables it with [Raise]. Until then, every node can be downgraded. A log begins in format 1, and the
 // founding node of a new cluster raises the format first. Formats 2 to 6 were never released.
 // The constants of type [Rule] describe what each format has changed.
-const Format = 9
+const Format = 10
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the
 // release supports. If Format exceeds ReleasedFormat, new commands and fields belong to Format. If the two are
@@ -29,7 +29,7 @@ const Format = 9
 const ReleasedFormat, ReleasedKind = 9, 59
 
 // firstVersionByFormat maps each format to the first version of picket that supports it.
-var firstVersionByFormat = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0"}
+var firstVersionByFormat = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0", 10: "0.4.0"}
 
 // OldestCompatibleVersion returns the oldest version of picket that can read the log in its current format.
 func (s *State) OldestCompatibleVersion() string {
@@ -200,6 +200,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		}
 		if c.Groups[i].ConnectionDrain != 0 {
 			needs(RuleConnectionDrain, "connection_drain")
+		}
+		if c.Groups[i].KeepWithoutQuorum {
+			needs(RuleKeepWithoutQuorum, "on_quorum_loss")
 		}
 		if c.Groups[i].OnStopFail != "" {
 			needs(RuleStopFailurePolicy, "on_stop_fail")

@@ -78,9 +78,10 @@ func (r ResourceConfig) RenewalLifetime() time.Duration {
 func (g *GroupConfig) Proof() RequiredProof { return combinedProof(g.Resources) }
 
 // Proof returns the proof that all resources that the group's owner may be running need together. It is ProofFencing if
-// the group has no owner, or if the owner has claimed a disk that would not reject it after a failover.
+// the group has no owner, if the owner may keep it without a lease, or if the owner has claimed a disk that would not reject
+// it after a failover.
 func (g *Group) Proof() RequiredProof {
-	if g.Epoch == 0 || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.hasExpiringReservation(d) }) {
+	if g.Epoch == 0 || g.MayBeKept || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.hasExpiringReservation(d) }) {
 		return RequiredProof{Kind: ProofFencing}
 	}
 	return combinedProof(append(slices.Clip(g.Held), g.Dropped...)) // This copies nothing unless a resource was dropped.

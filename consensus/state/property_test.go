@@ -312,6 +312,14 @@ func (g generator) command() state.Command {
 		}
 		return state.NodeLinks{Inc: g.inc(), Links: []state.LinkAddr{{Interface: pick(g, "eth0", ""), Addr: pick(g, "10.0.0.1", "10.0.0.9", "10.9.0.1", "::1%"+strings.Repeat("z", 600))}}}
 	case 14, 15:
+		if i := slices.IndexFunc(g.s.Groups, func(x state.Group) bool { return x.MayBeKept }); i >= 0 && g.oneIn(2) {
+			x := g.s.Groups[i]
+			return state.KeepEnded{Group: x.Name, Inc: x.Owner, Epoch: x.Epoch, Revision: g.s.Revision - uint64(pick(g, 0, 0, 1))}
+		}
+		if len(g.s.FormerOwners) > 0 && g.oneIn(2) {
+			f := pick(g, g.s.FormerOwners...)
+			return state.FormerOwnerStopped{Inc: pick(g, f.Owner, g.inc()), Epochs: []ids.Epoch{pick(g, f.Epoch, 1)}}
+		}
 		if g.oneIn(4) {
 			return state.NodeDeadline{Inc: g.inc(), Deadline: state.AddressDeadline{Seq: uint64(g.intN(4)), After: pick(g, time.Second, 0, -1, time.Minute, 1<<62), Problem: g.text()}}
 		}

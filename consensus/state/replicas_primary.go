@@ -44,7 +44,8 @@ func (s *State) UnexpectedPrimaries() (out []Primary) {
 //
 // A node marks such a report by setting After to the group's latest epoch. The last report of a former owner
 // also has Primary set until it is replaced, but has an older After. A report counts until its boot is
-// confirmed down, whether or not the node is reachable.
+// confirmed down, whether or not the node is reachable. The report of a [FormerOwner] does not count, because that
+// primary can acknowledge no write.
 func (s *State) UnexpectedPrimary(g *Group, r ids.Resource, except ids.Node) *Copy {
 	x := s.Replica(r)
 	for i := 0; x != nil && i < len(x.Copies); i++ {
@@ -60,6 +61,9 @@ func (s *State) isUnexpectedPrimary(g *Group, x *Replica, c *Copy) bool {
 		return false // Before the first grant, PromotionCandidates chooses among the primaries.
 	}
 	if !c.Primary || c.After != g.LastEpoch || c.Node == g.Owner.Node || s.LatestReplicaReport(x.Resource, c.Node) == nil {
+		return false
+	}
+	if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {
 		return false
 	}
 	if gc := s.Config.Group(g.Name); gc == nil || !slices.Contains(gc.Nodes, c.Node) {

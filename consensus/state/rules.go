@@ -186,3 +186,17 @@ const (
 	// RuleUnansweredChecks lets an owner announce a health check that has not answered.
 	RuleUnansweredChecks Rule = 9
 )
+
+// The rules of format 10.
+const (
+	// RuleFormerOwners remembers an owner whose ownership has lapsed, until it reports its stop or is confirmed down.
+	RuleFormerOwners Rule = 10
+	// RuleEpochFollowsReplica gives a group the latest epoch of the group from which it takes over a promotable resource.
+	RuleEpochFollowsReplica Rule = 10
+	// RuleLapseFixesResources refuses to release dropped resources while their group is waiting for expiry.
+	RuleLapseFixesResources Rule = 10
+	// RuleOnlyListedNodesJoinSync refuses to add a node to the in-sync set unless the resource's group lists it.
+	RuleOnlyListedNodesJoinSync Rule = 10
+	// RuleKeepWithoutQuorum lets a group keep running when its owner loses quorum.
+	RuleKeepWithoutQuorum Rule = 10
+)

@@ -84,6 +84,8 @@ type State struct {
 	RolledBack   RollbackRecord       `json:"rolled_back,omitzero"`
 	// Drain is the drain lock (format 9).
 	Drain Drain `json:"drain,omitzero"`
+	// FormerOwners lists the lapsed ownerships whose resources have not been reported as stopped, oldest first (format 10).
+	FormerOwners []FormerOwner `json:"former_owners,omitempty"`
 }
 
 // Role determines whether a node may own groups.
@@ -204,7 +206,8 @@ type Group struct {
 	// HeldAt is the log index of the entry that last changed Held after the grant, or 0 if none has. The owner
 	// applies such a change while the group keeps running.
 	HeldAt uint64 `json:"held_at,omitempty"`
-	// LastEpoch is the epoch of the most recent grant. It remains set when the group has no owner.
+	// LastEpoch is the epoch of the most recent grant. It remains set when the group has no owner. From format 10 on, it
+	// can also be inherited from the group that had one of this group's promotable resources.
 	LastEpoch ids.Epoch `json:"last_epoch"`
 	// Why is the reason for the last change of ownership.
 	Why reason.Reason `json:"why"`
@@ -218,6 +221,9 @@ type Group struct {
 	LapseFor time.Duration `json:"lapse_for,omitempty"`
 	// LapseDeadline is the address deadline on which LapseFor is based, or 0 if it is based on the lifetime (format 9).
 	LapseDeadline time.Duration `json:"lapse_deadline,omitempty"`
+	// MayBeKept is set while the owner may keep the group running without a lease, so that no proof that depends on time is
+	// accepted (rule 32, format 10). It outlasts GroupConfig.KeepWithoutQuorum until the owner reports KeepEnded.
+	MayBeKept bool `json:"may_be_kept,omitempty"`
 	// Stopped is set if an operator or the cluster configuration requires that no node runs the group.
 	Stopped bool `json:"stopped,omitempty"`
 	// StoppedBy names the operator who stopped the group. For a group that the configuration keeps stopped, it

@@ -145,6 +145,9 @@ func (c applyContext) pinWatchdogBound(f *Fence, n *Node) {
 	if ok, _ := f.Watchdog.IsAdmissibleEvidence(f.WatchdogAny); !ok || n.Guard == nil || len(f.Groups) == 0 {
 		return
 	}
+	if slices.ContainsFunc(f.Groups, func(g ids.Group) bool { return c.s.Group(g).MayBeKept }) {
+		return // Rule 32 accepts no proof that depends on time.
+	}
 	t := c.s.Config.Timing
 	f.Watchdog.Longest = max(n.Guard.Longest, f.Watchdog.Timeout+t.WatchdogMargin)
 	f.Watchdog.Held = n.Guard.Held

@@ -3,6 +3,7 @@
 package postgresql
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -97,5 +98,33 @@ func TestFormerPrimaryKeepsWaiting(t *testing.T) {
 	}
 	if err := p.a.db.Start(p.ctx(), epoch, false); !errors.Is(err, errOwnershipEnded) {
 		t.Errorf("a late promotion returned %v", err)
+	}
+}
+
+// TestUnlistedStandbyIsAwaitedUntilItsExclusion checks that commits keep waiting for a node whose Include may still be
+// committed, even if a new configuration has removed the node from the group.
+func TestUnlistedStandbyIsAwaitedUntilItsExclusion(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	p.failIncludes = true
+	p.updatePeer("b", func(b *resources.Peer) { b.Complete = false })
+	p.tendUntil("an Include of b has an unknown outcome", func() bool { return p.sawEvent("perhaps") })
+
+	// The primary applies a configuration without b, and is cut off before it learns of the Include that follows in the log.
+	p.must(errors.Join(p.b.db.Close(), p.b.db.stopServer(p.ctx())))
+	p.mu.Lock()
+	p.view.Nodes, p.failExcludes = p.view.Nodes[:1], true
+	p.mu.Unlock()
+	p.a.tend()
+
+	ctx, cancel := context.WithTimeout(p.ctx(), 5*time.Second)
+	defer cancel()
+	c, err := p.a.db.connect(ctx)
+	p.must(err)
+	defer c.Close(ctx)
+	if _, err := execSQL(ctx, c, "insert into public.t values (2)"); err == nil {
+		t.Errorf("a commit was acknowledged without b, whose exclusion has failed; synchronous_standby_names is %q", p.a.sql("show synchronous_standby_names"))
 	}
 }

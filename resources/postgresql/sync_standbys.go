@@ -137,8 +137,9 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 		}
 	}
 	for _, n := range active {
-		if v.Node(n).Name == "" { // The node has left the group and is not in the set.
-			d.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0)
+		// Such a node is not in the set, but its addition may still be committed until a removal has been.
+		if v.Node(n).Name == "" && !d.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0) {
+			names = append(names, n)
 		}
 	}
 	slotStandbys := withInSyncStandbys(names, d.cluster.View())

@@ -18,8 +18,8 @@ type pendingState struct {
 }
 
 // Precheck applies an entry to a copy of the state before this leader submits it, and runs the checks that
-// every node runs once the entry is committed. A committed entry that violates an invariant would crash the
-// daemon on every node, and again at each restart, because the nodes replay the log.
+// every node runs once the entry is committed. A committed entry that violates an invariant would crash every
+// daemon of version 0.3.0 or earlier, and again at each restart, because the nodes replay the log.
 //
 // The entry is tested twice: on the latest applied state, on which the decision to propose it was based, and on
 // the state after the entries in flight.

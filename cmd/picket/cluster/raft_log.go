@@ -60,8 +60,15 @@ func (l Log) submitChecked(ctx context.Context, data []byte, done func()) (func(
 		return nil, err
 	}
 	return func() error {
-		defer done()
 		_, _, err := p.Wait(ctx)
+		if ctx.Err() == nil {
+			done()
+			return err
+		}
+		go func() { // The entry may still be committed. Raft settles that at the latest when the term or the process ends.
+			defer done()
+			_, _, _ = p.Wait(context.Background())
+		}()
 		return err
 	}, nil
 }

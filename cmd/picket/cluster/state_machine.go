@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strconv"
 	"sync"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -38,9 +39,9 @@ type StateMachine struct {
 	pending pendingState
 }
 
-// Apply applies one committed entry and returns its state.Result. It panics if the entry cannot be decoded or
-// violates an invariant, because a node must not guess what a committed entry means (rule 17). The leader has
-// already tested the entry with Precheck.
+// Apply applies one committed entry and returns its state.Result. It panics if the entry cannot be decoded, because a
+// node must not guess what a committed entry means (rule 17). An entry that violates an invariant, although the leader
+// has tested it with Precheck, is refused.
 func (r *StateMachine) Apply(index, term uint64, data []byte) any {
 	return r.ApplyAll(index, term, [][]byte{data})[0]
 }
@@ -70,15 +71,8 @@ func (r *StateMachine) applyBatch(index, term uint64, entries []state.Entry) []s
 		entries = entries[:1]
 	}
 	old, e := r.State(), entries[0]
-	applied := core.ApplyEntries(old, index, term, entries)
+	applied := r.applyChecked(old, index, term, entries)
 	next := applied.State
-	if v := r.violations(old, next, e.Cmd); len(v) > 0 {
-		which := fmt.Sprintf("entry %d", index)
-		if len(applied.Entries) > 1 {
-			which = fmt.Sprintf("entries %d to %d", index, next.Index)
-		}
-		panic(fmt.Sprintf("committed %s (%T) violated invariant %s: %s", which, e.Cmd, v[0].Rule, v[0].Text))
-	}
 	r.mu.Lock()
 	r.state = next
 	r.mu.Unlock()
@@ -93,6 +87,28 @@ func (r *StateMachine) applyBatch(index, term uint64, entries []state.Entry) []s
 		r.Changed()
 	}
 	return applied.Results
+}
+
+// applyChecked is like core.ApplyEntries, but skips an entry that violates an invariant. Every node does the same, whereas a panic
+// would end every daemon of the cluster, and again at each restart.
+//
+// It does panic if old already violates one. No entry can have caused that, so this node's copy of the state is damaged, and
+// skipping would make it ignore every entry while it reports them as applied.
+func (r *StateMachine) applyChecked(old state.State, index, term uint64, entries []state.Entry) core.AppliedBatch {
+	applied, e := core.ApplyEntries(old, index, term, entries), entries[0]
+	v := r.violations(old, applied.State, e.Cmd)
+	if len(v) == 0 {
+		return applied
+	}
+	if len(applied.Entries) > 1 {
+		return r.applyChecked(old, index, term, entries[:1])
+	}
+	if damage := state.Check(old); len(damage) > 0 {
+		panic(fmt.Sprintf("the state before committed entry %d violates invariant %s: %s", index, damage[0].Rule, damage[0].Text))
+	}
+	why := reason.New(reason.EntrySkipped, "entry", strconv.FormatUint(index, 10), "what", state.DescribeCommand(e.Cmd),
+		"rule", v[0].Rule, "why", v[0].Text)
+	return core.SkipEntry(old, index, term, e, why)
 }
 
 // Snapshot returns the encoding of the current state.

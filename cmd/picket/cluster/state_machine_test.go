@@ -2,10 +2,14 @@ package cluster
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -117,4 +121,57 @@ func TestBrokenSnapshot(t *testing.T) {
 	if now := m.State(); now.Digest() != was.Digest() || *restored != 0 || *changed != 0 {
 		t.Error("a rejected snapshot changed the state or triggered a callback")
 	}
+}
+
+// TestViolatingEntryIsSkipped checks that a committed entry which violates an invariant changes nothing but the index, and that later
+// entries are applied. In format 9, a Settled that follows a Lapse is such an entry.
+func TestViolatingEntryIsSkipped(t *testing.T) {
+	m, applied, _, _ := newRecordingStateMachine()
+	commit := func(cmd state.Command) state.Result {
+		return m.Apply(m.State().Index+1, 1, encodeEntry(t, cmd)).(state.Result)
+	}
+	must := func(cmd state.Command) {
+		t.Helper()
+		if r := commit(cmd); !r.OK() {
+			t.Fatalf("%s: %s", state.DescribeCommand(cmd), r.Refused)
+		}
+	}
+	configure := func(lifetime time.Duration) {
+		timing, _ := state.Profile("")
+		address := state.ResourceConfig{ID: "ip:10.9.0.1", IP: &state.IPResource{Prefix: netip.MustParsePrefix("10.9.0.1/24"), Interface: "eth0", Lifetime: lifetime}}
+		group := state.GroupConfig{Name: "web", Nodes: []ids.Node{"node1"}, Resources: []state.ResourceConfig{address}, StartTimeout: time.Minute, StopTimeout: time.Minute}
+		must(state.ConfigSet{Base: m.State().Revision,
+			Config: state.Config{Cluster: "demo", Timing: timing, Nodes: []state.NodeConfig{{Name: "node1"}}, Groups: []state.GroupConfig{group}}})
+	}
+	must(state.Raise{To: 9})
+	must(admitNode1())
+	must(state.NodeUp{Node: "node1", Boot: "a", Session: 1, Version: state.VersionWithFormat("test")})
+	configure(5 * time.Second)
+	must(state.Grant{Group: "web", To: m.State().Nodes[0].Up, Revision: m.State().Revision})
+	configure(3 * time.Second)
+	g := m.State().Groups[0]
+	must(state.Lapse{Group: "web", Epoch: g.Epoch})
+
+	want := m.State()
+	want.Index++
+	r := commit(state.Settled{Group: "web", Inc: g.Owner, Epoch: g.Epoch, At: g.HeldAt})
+	if r.Refused.Code != reason.EntrySkipped || (*applied)[len(*applied)-1].Result.Refused.Code != reason.EntrySkipped {
+		t.Errorf("got %q, want the entry to be skipped", r.Refused)
+	}
+	if m.State().Digest() != want.Digest() {
+		t.Error("the skipped entry has changed the state")
+	}
+	must(state.Lapsed{Group: "web", Epoch: g.Epoch, At: want.Groups[0].LapseAt, Waited: time.Minute})
+}
+
+// TestDamagedStatePanics checks that a node whose state already violates an invariant does not go on by skipping every entry.
+func TestDamagedStatePanics(t *testing.T) {
+	m, _, _, _ := newRecordingStateMachine()
+	m.state.Groups = []state.Group{{Name: "web", Epoch: 1}}
+	defer func() {
+		if v := fmt.Sprint(recover()); !strings.Contains(v, "the state before committed entry 7") {
+			t.Errorf("panic %q", v)
+		}
+	}()
+	m.Apply(7, 1, encodeEntry(t, admitNode1()))
 }

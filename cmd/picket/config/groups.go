@@ -23,7 +23,7 @@ const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 
 var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
-		"parallel", "restarts", "on_stop_fail", "connection_drain", "proof", "start", "beside", "checks", "client_check", "replica_of"},
+		"parallel", "restarts", "on_stop_fail", "on_quorum_loss", "connection_drain", "proof", "start", "beside", "checks", "client_check", "replica_of"},
 	planned: []string{"failure_limit", "managed"},
 	hints: map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint,
 		"max_lag": replicaOfHint, "spread": replicaOfHint},
@@ -95,6 +95,8 @@ func (r *clusterReader) readGroup(f field) {
 			g.Restarts = r.readRateLimit("restarts of "+subject, k, state.MaxRestarts, state.MaxRestartWindow)
 		case "on_stop_fail":
 			g.OnStopFail = r.readOnStopFail(subject, k)
+		case "on_quorum_loss":
+			g.KeepWithoutQuorum = r.readOnQuorumLoss(subject, g.Name, k)
 		case "proof":
 			r.readProof(subject, g.Name, k)
 		case "resources":

@@ -71,6 +71,8 @@ func groupJSONSchema() *jsonSchema {
 		"restarts": jsonRateLimit("How often a failed resource is restarted on the same node before the group moves.").withDefault("3 in 10m"),
 		"on_stop_fail": jsonEnum("The response to a failed stop. 'fence' fences the node, and 'block' keeps the group there until the stop "+
 			"succeeds. By default, the node is fenced if the group can then fail over.", state.OnStopFailFence, state.OnStopFailBlock),
+		"on_quorum_loss": jsonEnum("The response to a loss of quorum. 'keep' leaves the group running, and requires that it fails over "+
+			"only after its node is confirmed off.", quorumLossStop, quorumLossKeep).withDefault(quorumLossStop),
 		"connectivity": jsonEnum("'ignore' prevents ping results and missing heartbeats on the client network from moving the group.",
 			state.ConnectivityIgnore),
 		"proof": jsonEnum("'expiry' allows failover without a fence device, after the group's virtual IPs and disk reservations have expired. "+

@@ -80,6 +80,9 @@ func (rec *reconciler) Exclude(ctx context.Context, n ids.Node, why string, lack
 	if _, err := rec.selfIncarnation(&s); err != nil {
 		return err
 	}
+	if s.Node(n) == nil {
+		return nil // Its removal from the cluster has had the same effect, and the log would refuse the entry.
+	}
 	return rec.opts.Commit(ctx, rec.plan(&s, rec.id).ExcludeEntry(n, why, lacks))
 }
 

@@ -115,13 +115,16 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 	case reason.Leaderless:
 		cause = fmt.Sprintf("%s; %s has had no leader for %s", why.Get("why"), self, why.Get("age"))
 	}
-	var here, unknown []ids.Group
+	var here, kept, unknown []ids.Group
 	for _, g := range wanted {
 		serves := func(l core.LocalGroup) bool { return l.Name == g && l.Phase == resources.PhaseRunning && !l.Expired }
-		if slices.ContainsFunc(v.Local, serves) {
-			here = append(here, g)
-		} else {
+		switch i := slices.IndexFunc(v.Local, serves); {
+		case i < 0:
 			unknown = append(unknown, g)
+		case v.Local[i].Kept:
+			kept = append(kept, g)
+		default:
+			here = append(here, g)
 		}
 	}
 	add := func(groups []ids.Group, state, impact, cause string) {
@@ -144,6 +147,7 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 	}
 	add(unknown, control.TroubleUnknown, "not running on "+self, cause+"; "+self+" cannot tell what is running on other nodes")
 	add(here, control.TroubleDanger, "running on "+self+" only until its lease expires", cause)
+	add(kept, control.TroubleDanger, "running on "+self+", but cannot fail over", cause)
 	return out
 }
 

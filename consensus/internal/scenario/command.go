@@ -72,6 +72,8 @@ import (
 //	settled G [at=INDEX]
 //	lapse G why=CODE
 //	lapsed G waited=D [at=INDEX]
+//	formerstopped G [by=INC]
+//	keepended G [rev=R]
 //	disk G RESOURCE DEVICE NAME[~][,NAME[~]]...
 //	want G stopped|started
 //	restart G [RESOURCE]
@@ -276,6 +278,18 @@ func parseLapseCommand(s state.State, l *Line, g ids.Group, epoch ids.Epoch) sta
 	return state.Lapsed{Group: g, Epoch: epoch, At: l.Uint("at", at), Waited: l.Duration("waited", 0)}
 }
 
+// parseFormerOwnerStopped returns the report that ends the oldest record of a former owner of g.
+func parseFormerOwnerStopped(s state.State, l *Line, g ids.Group) state.Command {
+	var cmd state.FormerOwnerStopped
+	if i := slices.IndexFunc(s.FormerOwners, func(f state.FormerOwner) bool { return f.Group == g }); i >= 0 {
+		cmd = state.FormerOwnerStopped{Inc: s.FormerOwners[i].Owner, Epochs: []ids.Epoch{s.FormerOwners[i].Epoch}}
+	}
+	if by, ok := l.Args["by"]; ok {
+		cmd.Inc = ParseIncarnation(s, by)
+	}
+	return cmd
+}
+
 func parseGroupCommand(s state.State, l *Line) state.Command {
 	g := ids.Group(l.Word(1))
 	var inc ids.Incarnation
@@ -296,6 +310,10 @@ func parseGroupCommand(s state.State, l *Line) state.Command {
 		return state.Revoke{Group: g, Epoch: epoch, Why: parseReason(*l), For: l.Duration("for", 10*time.Second)}
 	case "lapse", "lapsed":
 		return parseLapseCommand(s, l, g, epoch)
+	case "keepended":
+		return state.KeepEnded{Group: g, Inc: inc, Epoch: epoch, Revision: l.Uint("rev", s.Revision)}
+	case "formerstopped":
+		return parseFormerOwnerStopped(s, l, g)
 	case "released":
 		c := state.Released{Group: g, Inc: inc, Epoch: epoch, Why: parseReason(*l)}
 		if gr := s.Group(g); gr != nil && l.HasWord("told") {

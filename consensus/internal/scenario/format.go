@@ -46,6 +46,9 @@ func FormatState(s state.State) string {
 	for _, g := range s.Groups {
 		writeGroup(&b, g)
 	}
+	for _, f := range s.FormerOwners {
+		fmt.Fprintf(&b, "former owner of %s: %s epoch=%d lasting=%v\n", f.Group, f.Owner, f.Epoch, f.Lasting)
+	}
 	writeReplicas(&b, s)
 	for _, f := range s.Fences {
 		writeFence(&b, f)

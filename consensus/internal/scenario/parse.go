@@ -163,7 +163,7 @@ func ParseResource(w string) state.ResourceConfig {
 	return state.ResourceConfig{ID: ids.Resource("disk:" + w), Monitor: 5 * time.Second}
 }
 
-// parseFailurePolicies sets the group's reactions to failures from the restarts, onstopfail and onfail
+// parseFailurePolicies sets the group's reactions to failures from the restarts, onstopfail, onquorumloss and onfail
 // arguments.
 func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 	if n, window, ok := strings.Cut(l.Args["restarts"], "/"); ok {
@@ -171,7 +171,7 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 		d, _ := time.ParseDuration(window)
 		g.Restarts = &state.Limit{Count: count, Window: d}
 	}
-	g.OnStopFail = l.Args["onstopfail"]
+	g.OnStopFail, g.KeepWithoutQuorum = l.Args["onstopfail"], l.Args["onquorumloss"] == "keep"
 	for i, w := range splitList(l.Args["onfail"]) {
 		if i < len(g.Resources) {
 			g.Resources[i].OnFail = w

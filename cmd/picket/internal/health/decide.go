@@ -61,6 +61,10 @@ func decide(f facts, c check) verdict {
 	conf, g := f.state.Config.Group(c.group), f.state.Group(c.group)
 	served := f.serving.Group(c.group)
 	if conf == nil || g == nil {
+		// A daemon that has started without quorum cannot read the log, but serves a group that it keeps (rule 32).
+		if c.roles&(roleActive|roleRunning) != 0 && served.Serves(f.now) && served.Kept {
+			return verdict{ok: true, lease: c.group}
+		}
 		return verdict{undecided: served.IsUndecided()}
 	}
 	if c.roles == roleRunning && !slices.ContainsFunc(conf.Resources, servesOnEachNode) {

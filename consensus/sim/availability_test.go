@@ -1,0 +1,61 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+var availabilityRuns = flag.Int("availability-runs", byTier(12, 1000), "how many worlds TestAvailability runs")
+
+// TestAvailability checks the availability rule in random worlds that combine every kind of proof with every operator mode, with
+// reloads, renames and rollbacks, and with starts and stops that fail or hang.
+func TestAvailability(t *testing.T) {
+	var mu sync.Mutex
+	var longest time.Duration
+	var longestSeed uint64
+	forEachSeed(*availabilityRuns, func(seed uint64) bool {
+		r, down := runLastingWorld(seed)
+		mu.Lock()
+		defer mu.Unlock()
+		if *printTrace {
+			fmt.Println(strings.Join(r.Trace, "\n"))
+		}
+		if len(r.Violations) > 0 {
+			t.Errorf("seed %d (go test ./consensus/sim -run %s -from %[1]d -availability-runs 1 -tell):\nVIOLATION %[3]s",
+				seed, t.Name(), strings.Join(r.Violations, "\nVIOLATION "))
+			return false
+		}
+		if down > longest {
+			longest, longestSeed = down, seed
+		}
+		return true
+	})
+	t.Logf("in %d worlds, the longest outage without an excuse took %v (seed %d)", *availabilityRuns, longest, longestSeed)
+}
+
+// availabilityMutants each cause an outage that the availability rule must find without a scripted scenario. The last one removes the
+// rule that makes 'on_quorum_loss: keep' safe.
+var availabilityMutants = []mutant{
+	{"availability: a group is granted to a node that cannot stop it", []sourceEdit{
+		{"plan/former_owners.go", "if former == nil {", "if true {"},
+		{"core/owner_former.go", `if blocker.stopFailure == "" {`, "if true {"}}, 300, caughtByAvailability},
+	{"availability: a node with an unfinished stop gets no lease", []sourceEdit{
+		{"core/owner.go", `return !o.mayBeRunningAsOwner() || o.leader != "" && current != o.streakLeader`, "return !o.mayBeRunning()"}}, 1000, caughtByAvailability},
+	{"availability: a reload lets the addresses of an unmanaged group expire", []sourceEdit{
+		{"core/owner_expiry.go", "if !l.leftover || g.Phase", "if true || g.Phase"}}, 300, caughtByAvailability},
+	{"availability: the report of a former primary blocks a renamed group", []sourceEdit{
+		{"state/cmd_config_set.go", "if !c.has(RuleEpochFollowsReplica) ||", "if true ||"},
+		{"state/replicas_primary.go", "if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {", "if false {"}}, 1000, caughtByAvailability},
+	{"availability: a node that cannot stop a renamed group is not fenced", []sourceEdit{
+		{"plan/stop_failure.go", "heir != nil && heir != g && heir.Epoch == 0 {", "false {"}}, 1000, caughtByAvailability},
+	{"availability: a kept group stops without quorum", []sourceEdit{
+		{"core/owner_keep.go", "if !k.allowed || l.state != localActive {", "if true {"}}, 300, caughtByAvailability},
+	{"availability: a kept group is not restarted without quorum", []sourceEdit{
+		{"core/owner_keep.go", "case !k.inEffect || k.unmanaged:", "case true:"}}, 3000, caughtByAvailability},
+	{"availability: a kept group fails over by expiry before its owner knows", []sourceEdit{
+		{"state/keep.go", "		g.MayBeKept = true\n	}", "		g.MayBeKept = true\n	} else {\n		g.MayBeKept = false\n	}"}}, 3000, caughtByAvailability},
+}

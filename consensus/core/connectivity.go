@@ -233,7 +233,7 @@ func (v *connectivityTracker) facts(leaderAge time.Duration, generationAge func(
 			relevant := func(nic string) bool { return slices.Contains(f.Up, nic) && !slices.Contains(w.status.Walled, nic) }
 			pass := v.nics[n.Name]
 			f.Heard, f.Unheard, f.Passing = filter(pass.working, relevant), filter(pass.failing, relevant), v.now-pass.since
-			f.Since = min(f.Since, f.Passing)
+			f.Unconfirmed, f.Since = filter(pass.unconfirmed, relevant), min(f.Since, f.Passing)
 			out = append(out, f)
 			continue
 		}

@@ -265,8 +265,7 @@ func (c *Core) handleOtherEvent(ev Event) {
 	case DiskSpace:
 		c.handleDiskSpace(e)
 	case StartBlockers:
-		c.startBlockers = e
-		c.requestReplan()
+		c.setStartBlockers(e)
 	case Inspected:
 		c.inspection = (*plan.Inspection)(&e)
 		c.requestReplan()

@@ -252,7 +252,9 @@ func (d *leader) facts() plan.Facts {
 		}
 		for _, fl := range g.Failures {
 			if fl.ExcludesNode() {
-				f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: ageOrStartTimer(d.times.failure, fl.Index, d.now)})
+				f.Failures = append(f.Failures, plan.FailureFact{
+					Entry: fl.Index, Age: ageOrStartTimer(d.times.failure, fl.Index, d.now), Repaired: slices.Contains(d.repaired, fl.Index),
+				})
 			}
 		}
 	}

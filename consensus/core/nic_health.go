@@ -19,9 +19,10 @@ import (
 
 // nicHealth classifies the NICs of one node. Heartbeats pass in both directions on the working NICs, and none
 // arrive or none get out on the failing ones. The state of a NIC in neither list is unknown. since is when the
-// lists last changed.
+// lists last changed. A NIC keeps its class while the reports are inconclusive, and is then listed in unconfirmed.
 type nicHealth struct {
 	working, failing []string
+	unconfirmed      []string
 	since            time.Duration
 }
 
@@ -37,7 +38,11 @@ func (v *connectivityTracker) updateNICHealth() {
 		n := &v.st.Nodes[i]
 		prev, next := v.nics[n.Name], nicHealth{}
 		for _, a := range n.Links {
-			switch pass, known := v.judgeNIC(n, a, slices.Contains(prev.failing, a.Interface)); {
+			pass, known := v.judgeNIC(n, a, slices.Contains(prev.failing, a.Interface))
+			if !known {
+				next.unconfirmed = append(next.unconfirmed, a.Interface)
+			}
+			switch {
 			case !known && slices.Contains(prev.working, a.Interface), known && pass:
 				next.working = append(next.working, a.Interface)
 			case !known && slices.Contains(prev.failing, a.Interface), known:
@@ -46,6 +51,9 @@ func (v *connectivityTracker) updateNICHealth() {
 		}
 		if next.since = prev.since; !slices.Equal(next.working, prev.working) || !slices.Equal(next.failing, prev.failing) {
 			next.since = v.now
+			v.requestReplan()
+		}
+		if !slices.Equal(next.unconfirmed, prev.unconfirmed) {
 			v.requestReplan()
 		}
 		updated[n.Name] = next

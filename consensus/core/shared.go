@@ -27,6 +27,7 @@ type shared struct {
 	stage         stage           // current stage of the node's lifecycle
 	disk          DiskSpace       // free space for this node's Raft log
 	startBlockers StartBlockers
+	repaired      []uint64         // log indexes of the failed starts whose cause is gone
 	inspection    *plan.Inspection // nil unless Options.Inspects is set
 	leader        ids.Node         // the current leader, or "" if none is known
 	term          uint64

@@ -1,6 +1,11 @@
 package core
 
-import "github.com/picket-ha/picket/consensus/plan"
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
 
 // StartBlockers is an event that lists everything that the nodes were last found unable to start. Every node
 // receives it, so that a node that becomes the leader after an owner has failed already has the list.
@@ -22,4 +27,17 @@ func (d *leader) currentStartBlockers() []plan.StartBlocker {
 		}
 	}
 	return out
+}
+
+// setStartBlockers replaces the start blockers, and ends the backoff of each failed start whose blocker has disappeared.
+func (c *shared) setStartBlockers(list StartBlockers) {
+	isObsolete := func(entry uint64) bool {
+		return !slices.ContainsFunc(c.st.Groups, func(g state.Group) bool {
+			return slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == entry })
+		})
+	}
+	c.repaired = append(slices.DeleteFunc(c.repaired, isObsolete), plan.RepairedFailures(&c.st, c.startBlockers, list)...)
+	slices.Sort(c.repaired)
+	c.repaired, c.startBlockers = slices.Compact(c.repaired), list
+	c.requestReplan()
 }

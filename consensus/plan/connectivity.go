@@ -31,6 +31,9 @@ type ReachFact struct {
 	Heard   []string      `json:"heard,omitempty"`
 	Unheard []string      `json:"unheard,omitempty"`
 	Passing time.Duration `json:"passing,omitempty"`
+	// Unconfirmed lists the NICs in Up that have a heartbeat link whose current state is unknown, for example
+	// because the NIC has lost its address. Heard and Unheard then hold the last known state, if there is one.
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
 	// Err, if set, is why the node cannot send pings at all. The state of the ping nodes is then unknown.
 	Err string `json:"err,omitempty"`
 	// Absent lists the NICs for virtual IPs that do not exist on the node, and NICs lists the interfaces that
@@ -78,6 +81,7 @@ type nodeConnectivity struct {
 	reached       int    // number of ping nodes that respond
 	// heard and unheard list the NICs on which heartbeats do and do not pass.
 	heard, unheard []string
+	unconfirmed    []string // the NICs that should carry heartbeats, and are not currently known to carry anything
 }
 
 // connectivityForNICs evaluates the report for a group that uses the given NICs. If ignore is true, it considers only
@@ -105,10 +109,13 @@ func (r ReachFact) connectivityForNICs(c *state.Connectivity, nics []string, ign
 		}
 	}
 	for _, n := range nics {
+		isPinged := out.reached > 0 && c.Interface == n // A ping reply on the NIC also shows that it works.
+		if !ignore && !isPinged && slices.Contains(r.Unconfirmed, n) {
+			out.unconfirmed = append(out.unconfirmed, n)
+		}
 		switch {
 		case ignore:
-		case slices.Contains(r.Heard, n) || out.reached > 0 && c.Interface == n:
-			// A ping reply on the NIC also shows that it works.
+		case slices.Contains(r.Heard, n) || isPinged:
 			out.heard = append(out.heard, n)
 		case slices.Contains(r.Unheard, n):
 			out.unheard = append(out.unheard, n)
@@ -157,6 +164,35 @@ func (x nodeConnectivity) unheardNIC(y nodeConnectivity) string {
 		}
 	}
 	return ""
+}
+
+// unconfirmedNIC returns a NIC on which y's heartbeats have passed and x's are not known to pass, or "" if there is none.
+func (x nodeConnectivity) unconfirmedNIC(y nodeConnectivity) string {
+	for _, n := range x.unconfirmed {
+		if slices.Contains(y.heard, n) {
+			return n
+		}
+	}
+	return ""
+}
+
+// UnconfirmedNIC returns a NIC of the running group g that carries heartbeats on its owner, but is not known to carry them on
+// node to. It returns "" if there is none.
+func (f Facts) UnconfirmedNIC(s *state.State, g *state.Group, to ids.Node) string {
+	conf := s.Config.Group(g.Name)
+	if conf == nil || g.Phase != state.PhaseStarted {
+		return ""
+	}
+	nics := addressInterfaces(conf)
+	return f.connectivityOf(s, conf, to, nics).unconfirmedNIC(f.connectivityOf(s, conf, g.Owner.Node, nics))
+}
+
+// connectivityOf evaluates the report of node n for the given NICs of a group.
+func (f Facts) connectivityOf(s *state.State, conf *state.GroupConfig, n ids.Node, nics []string) (x nodeConnectivity) {
+	if at := slices.IndexFunc(f.Reach, func(r ReachFact) bool { return r.Node == n }); at >= 0 {
+		x = f.Reach[at].connectivityForNICs(s.Config.Connectivity, nics, conf.Connectivity == state.ConnectivityIgnore)
+	}
+	return x
 }
 
 // connectivityRanking compares the nodes of one group by their connectivity to the group's client network.
@@ -237,13 +273,8 @@ func (p *placement) addressProbeExclusion(s *state.State, f Facts, n ids.Node) r
 		if i < 0 || !fl.Start || p.group.Epoch != 0 || f.retryDelayOnNode(fl) == 0 {
 			continue
 		}
-		connectivityOf := func(n ids.Node) (x nodeConnectivity) {
-			if at := slices.IndexFunc(f.Reach, func(r ReachFact) bool { return r.Node == n }); at >= 0 {
-				x = f.Reach[at].connectivityForNICs(s.Config.Connectivity, []string{p.conf.Resources[i].IP.Interface}, p.conf.Connectivity == state.ConnectivityIgnore)
-			}
-			return x
-		}
-		if nic := connectivityOf(n).unheardNIC(connectivityOf(fl.Node)); nic != "" {
+		nics := []string{p.conf.Resources[i].IP.Interface}
+		if nic := f.connectivityOf(s, p.conf, n, nics).unheardNIC(f.connectivityOf(s, p.conf, fl.Node, nics)); nic != "" {
 			return reason.New(reason.NicUnheard, "node", string(n), "interface", nic, "to", string(fl.Node))
 		}
 	}
@@ -387,6 +418,8 @@ func (s *connectivityRanking) unmetFailbackCondition(to, owner ids.Node) string 
 		return x.firstDownNIC + " has a carrier there"
 	case len(x.unheard) > 0:
 		return "heartbeats arrive on " + x.unheard[0] + " there"
+	case x.unconfirmedNIC(y) != "":
+		return "heartbeats arrive on " + x.unconfirmedNIC(y) + " there"
 	case healthyFor < required:
 		return "that node has been healthy for " + formatDuration(required)
 	case !known || (len(s.nics) == 0 && s.conf == nil):

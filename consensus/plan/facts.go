@@ -195,6 +195,8 @@ type RevokeFact struct {
 type FailureFact struct {
 	Entry uint64        `json:"entry"`
 	Age   time.Duration `json:"age"`
+	// Repaired is true if an examination has found that the cause of a failed start is gone.
+	Repaired bool `json:"repaired,omitempty"`
 }
 
 // sortedFacts returns a copy of f with its lists sorted, so that the order in which they were collected does not

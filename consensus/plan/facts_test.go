@@ -30,7 +30,7 @@ import (
 //	doing G RESOURCE for=D [op=start|stop|monitor] [failed] [unasked] [incomplete] [why=T] [e=EPOCH]
 //	unserved G for=D [failed] [older] [unowned=D]
 //	reach N [has=P,P] [misses=P,P] [up=NIC,NIC] [down=NIC,NIC] [off=NIC] [heard=NIC]
-//	       [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
+//	       [unheard=NIC unconfirmed=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
 //	ahead N M for=D                       N has reached more ping nodes than M
 //	cannot G N RESOURCE [unreachable]     a start blocker
 //	probe G N OUTCOME [for=D] [run=R] [recovering] [discounted]
@@ -101,7 +101,8 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: ids.Group(l.Word(1)), Age: l.Duration("age", 0)})
 		case "reach":
 			f.Reach = append(f.Reach, plan.ReachFact{Node: ids.Node(l.Word(1)), Reached: splitList(l.Args["has"]), Missing: splitList(l.Args["misses"]), Up: splitList(l.Args["up"]),
-				Down: splitList(l.Args["down"]), Heard: splitList(l.Args["heard"]), Unheard: splitList(l.Args["unheard"]), Passing: l.Duration("passing", time.Minute), Err: l.Args["err"], Since: l.Duration("since", time.Minute), Pending: l.HasWord("pending"),
+				Down: splitList(l.Args["down"]), Heard: splitList(l.Args["heard"]), Unheard: splitList(l.Args["unheard"]),
+				Unconfirmed: splitList(l.Args["unconfirmed"]), Passing: l.Duration("passing", time.Minute), Err: l.Args["err"], Since: l.Duration("since", time.Minute), Pending: l.HasWord("pending"),
 				Off: splitList(l.Args["off"]), Absent: splitList(l.Args["absent"]), NICs: splitList(l.Args["nics"])})
 		case "probe":
 			g, outcome := ids.Group(l.Word(1)), plan.ProbeOutcome(l.Word(3))

@@ -29,7 +29,11 @@ func StartRetryDelay(n int) time.Duration {
 // if it may be started now.
 func (f Facts) retryDelayOnNode(fl state.Failure) time.Duration {
 	for _, x := range f.Failures {
-		if x.Entry == fl.Index {
+		switch {
+		case x.Entry != fl.Index:
+		case x.Repaired:
+			return 0
+		default:
 			return max(0, StartRetryDelay(fl.Count)-x.Age)
 		}
 	}

@@ -77,3 +77,20 @@ func startBlockerConditions(f Facts) []Condition {
 	}
 	return out
 }
+
+// RepairedFailures returns the log indexes of the failed starts whose cause is gone: one examination found that the node could
+// not start the resource that failed, and the next one did not.
+func RepairedFailures(s *state.State, before, after []StartBlocker) (entries []uint64) {
+	for _, b := range before {
+		g := s.Group(b.Group)
+		if g == nil || slices.ContainsFunc(after, func(a StartBlocker) bool { return compareByGroupAndNode(a, b) == 0 && a.Resource == b.Resource }) {
+			continue
+		}
+		for _, fl := range g.Failures {
+			if fl.Start && fl.Node == b.Node && fl.Resource == b.Resource {
+				entries = append(entries, fl.Index)
+			}
+		}
+	}
+	return entries
+}

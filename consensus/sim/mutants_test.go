@@ -86,7 +86,7 @@ var safetyMutants = []mutant{
 	{"a start may use a lease that was requested before the grant", []sourceEdit{
 		{"lease/owner.go", "o.granted.k != 0 && o.granted.at >= since &&", "o.granted.k != 0 &&"}}, 32, ""},
 	{"an owner does not stop its groups when its lease runs out", []sourceEdit{
-		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {", "if true {"}}, 16, ""},
+		{"core/owner_stop.go", "o.trackKeeping(l, isOver) || !isOver {", "o.trackKeeping(l, isOver) || true {"}}, 16, ""},
 	{"the core does not ask to be woken when a wait ends", []sourceEdit{
 		{"core/wake.go", "\ts.nextWake = min(s.nextWake, at)\n", ""}}, 0, caughtByCore},
 	{"the leader permits a power command without a quorum round", []sourceEdit{

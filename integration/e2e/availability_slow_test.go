@@ -17,8 +17,7 @@ import (
 // two nodes have no power, and when they return.
 func TestKeepWithoutQuorum(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) {
-		o.BeforeApply, o.Config = lbtest.Prepare, clusterFile(nil, "", "")
-		o.Config = strings.Replace(o.Config, "  web:\n", "  web:\n    on_quorum_loss: keep\n", 1)
+		o.BeforeApply, o.File = lbtest.Prepare, clusterFile([]string{"node1", "node2", "node3"}, "", "    on_quorum_loss: keep\n")
 	})
 	withoutQuorum := func(s *scenario, during func()) {
 		for _, n := range s.otherMembers() {
@@ -51,5 +50,28 @@ func TestKeepWithoutQuorum(t *testing.T) {
 			s.must(s.Lab.StartDaemon(s.ctx, s.owner))
 			s.readUntilSuccess(w)
 		})
+	})
+}
+
+// TestMoveNeedsWorkingNIC checks that neither a failback nor an operator takes a working service to a node whose NIC has become
+// the port of a bridge that forwards nothing, and that the group returns when the NIC works again.
+func TestMoveNeedsWorkingNIC(t *testing.T) {
+	tc := newCluster(t, func(o *cluster.Options) {
+		o.File = clusterFile([]string{"node1", "node2", "node3"}, "", "    failback: true\n")
+	})
+	tc.runScenario("bridge-port", func(s *scenario) {
+		const preferred = "node1"
+		address := s.publicAddr(preferred) + "/24"
+		s.must(s.Lab.StopDaemon(s.ctx, preferred))
+		other := s.awaitWebOwner(func(n string) bool { return n != preferred })
+		s.runOn(preferred, "sh", "-ec", "ip link add br0 type bridge; ip address del "+address+" dev eth0; ip link set eth0 master br0")
+		s.must(s.Lab.StartDaemon(s.ctx, preferred))
+		s.awaitOutput(other, "status", "heartbeats arrive on eth0 there")
+		if out := s.runPicketRefused(other, "group", "move", cluster.WebGroup, "--to", preferred); !strings.Contains(out, "eth0") {
+			s.Errorf("the refusal does not name the NIC:\n%s", out)
+		}
+		s.assertRunsOnFor(other, 5*time.Second)
+		s.runOn(preferred, "sh", "-ec", "ip link del br0; ip address add "+address+" dev eth0")
+		s.awaitWebOwner(isNode(preferred))
 	})
 }

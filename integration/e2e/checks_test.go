@@ -5,6 +5,7 @@ package e2e
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -86,6 +87,27 @@ func TestBuiltInChecks(t *testing.T) {
 		s.runOn("node2", "rm", "/run/unfit")
 		s.runPicket("node1", "group", "cleanup", cluster.WebGroup)
 		s.assertNoFencing()
+	})
+	tc.runScenario("a repaired precondition ends the backoff", func(s *scenario) {
+		everywhere := func(argv ...string) {
+			for _, n := range []string{"node1", "node2", "node3"} {
+				s.runOn(n, argv...)
+			}
+		}
+		failedStarts := func() int { return strings.Count(s.eventLog(), "[START_FAILED_HERE]") }
+		before := failedStarts()
+		everywhere("touch", "/run/unfit")
+		// After four failed starts, the backoff of a node is 40 seconds.
+		s.awaitStatusWithin(2*time.Minute, "each node has failed four times", func(cluster.Status) bool { return failedStarts() >= before+12 })
+		everywhere("rm", "/run/unfit")
+		s.pollUntil("the group is running", func() bool {
+			why := strings.Join(strings.Fields(s.runPicket("node1", "why", cluster.WebGroup)), " ")
+			if strings.Contains(why, "next attempt on that node is in 2s") {
+				s.Fatalf("the backoff has run its course:\n%s", why)
+			}
+			return isWebRunning(s.awaitStatus("the status is known", func(cluster.Status) bool { return true }))
+		})
+		s.runPicket("node1", "group", "cleanup", cluster.WebGroup)
 	})
 	tc.runScenario("a cloned check moves the group only to a better node", func(s *scenario) {
 		for _, n := range []string{"node1", "node2", "node3"} {

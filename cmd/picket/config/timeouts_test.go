@@ -25,10 +25,10 @@ func TestApplyRequiredTimes(t *testing.T) {
 		pgStop              time.Duration
 		warns               []string
 	}{
-		{name: "open", start: 200 * time.Second, stop: 220 * time.Second, pgStop: 130 * time.Second},
+		{name: "open", start: 200 * time.Second, stop: 210 * time.Second, pgStop: 130 * time.Second},
 		{name: "side by side", group: "parallel: true", start: 140 * time.Second, stop: 140 * time.Second, pgStop: 130 * time.Second},
 		{name: "the group's stop is a person's", group: "stop_timeout: 3m", start: 200 * time.Second, stop: 3 * time.Minute},
-		{name: "the interval is a person's", pg: ", monitor: 2s", start: 200 * time.Second, stop: 220 * time.Second, pgStop: 130 * time.Second},
+		{name: "the interval is a person's", pg: ", monitor: 2s", start: 200 * time.Second, stop: 210 * time.Second, pgStop: 130 * time.Second},
 		{
 			name:  "too short",
 			group: "stop_timeout: 10s",

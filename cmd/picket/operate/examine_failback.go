@@ -54,6 +54,8 @@ type inspectionScope struct {
 	// joinedNodes counts the nodes that have ever been up. It is set even if no group needs an inspection, because a
 	// node that joins after a configuration was applied has never been examined.
 	joinedNodes int
+	// lastFailedStart is the log index of the latest failed start, whose cause an examination may find. It is always set.
+	lastFailedStart uint64
 }
 
 // inspectionScopeOf returns the scope of an inspection of s, and whether any group needs one.
@@ -61,6 +63,13 @@ func inspectionScopeOf(s *state.State) (scope inspectionScope, needed bool) {
 	for _, n := range s.Nodes {
 		if n.Version != "" {
 			scope.joinedNodes++
+		}
+	}
+	for _, g := range s.Groups {
+		for _, f := range g.Failures {
+			if f.Start {
+				scope.lastFailedStart = max(scope.lastFailedStart, f.Index)
+			}
 		}
 	}
 	if !slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return plan.NeedsFailbackInspection(&g) }) {

@@ -33,7 +33,7 @@ const (
 const callShareBlockers = "examined"
 
 // Run examines the nodes periodically while this node is the leader, until ctx is canceled, and after a node
-// has joined. If a group has failback enabled, it also does so as soon as a node has started or the configuration
+// has joined or a start has failed. If a group has failback enabled, it also does so as soon as a node has started or the configuration
 // has changed.
 func (r *Examiner) Run(ctx context.Context) error {
 	var due time.Time

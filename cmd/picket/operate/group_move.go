@@ -31,8 +31,8 @@ best node. The group stays there as long as that node can run it. If the group h
 the preferred node for that time, after which the cluster configuration applies again.
 
 The move is refused if the node lacks a script, an agent or a systemd unit that the group
-needs. If the node's replica is catching up, the command waits up to five seconds and is
-then refused. If the move cannot happen yet, for example because the group is stopped, the
+needs, or if its network interface is not known to work. If the node's replica is catching
+up, the command waits up to five seconds and is then refused. If the move cannot happen yet, for example because the group is stopped, the
 command says what it is waiting for.`,
 		Example: "  picket group move web --to node2",
 		Flags: func(f Flags, op *control.Operation) func() error {
@@ -141,6 +141,11 @@ func (r *Operations) moveToTarget(ctx context.Context, op control.Operation, s s
 		if err := r.recheckMoveTarget(ctx, op); err != nil {
 			return control.Answer{}, err
 		}
+	}
+	if nic := v.Facts.UnconfirmedNIC(&s, g, to); nic != "" && !op.Force {
+		return control.Answer{}, control.Refused(string(reason.NicUnheard),
+			fmt.Sprintf("group %s was not moved because no heartbeats are known to pass on %s of %s, so clients may not reach it there", g.Name, nic, to),
+			fmt.Sprintf("check %s on %s and repeat the command, or add --force to try anyway", nic, to))
 	}
 	if excluded.Code == reason.CopyBehind || excluded.Code == reason.CopyBusy {
 		if err := r.awaitReplicaReady(ctx, g.Name, to); err != nil {

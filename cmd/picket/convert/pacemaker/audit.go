@@ -158,9 +158,10 @@ func (im *importer) auditQuorum() {
 	case "ignore":
 		im.noteUnsafe(0, "",
 			"with no-quorum-policy=ignore, every partition of a split cluster kept running resources (split brain); "+
-				"picket stops resources on nodes without quorum")
+				"picket stops resources on nodes without quorum, unless their group has 'on_quorum_loss: keep'")
 	case "freeze", "demote", "fence", "suicide":
-		im.noteMapped(0, "", "no-quorum-policy=%s is not available: in picket, a node without quorum stops its resources", p)
+		im.noteMapped(0, "", "no-quorum-policy=%s is not available: in picket, a node without quorum stops its resources, "+
+			"unless their group has 'on_quorum_loss: keep'", p)
 	}
 	if len(im.nodes) > 2 {
 		return

@@ -44,3 +44,34 @@ func TestPowerOnAfterLatePowerOff(t *testing.T) {
 		}
 	}
 }
+
+// TestNodeWithDataIsNotWoken checks that a node without quorum does not power on a peer that may be hibernating with data that
+// another node has taken over.
+func TestNodeWithDataIsNotWoken(t *testing.T) {
+	boot := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}
+	unknown := state.Attempt{N: 1, Device: "d", Op: fencing.OpOff, Begin: 6}
+	foundOff := state.Attempt{N: 2, Device: "d", Op: fencing.OpOff, Begin: 7, End: 8,
+		Report: &fencing.Report{Outcome: fencing.OutcomeOff, AlreadyOff: true}}
+	for what, c := range map[string]struct {
+		fence    state.Fence
+		watchdog *state.WatchdogConfig
+		want     bool // whether a node with data is powered on
+	}{
+		"no failover can have happened":      {fence: state.Fence{Attempts: []state.Attempt{unknown}}, want: true},
+		"another attempt found it off":       {fence: state.Fence{Attempts: []state.Attempt{unknown, foundOff}}},
+		"the watchdog's time may have ended": {fence: state.Fence{Attempts: []state.Attempt{unknown}}, watchdog: &state.WatchdogConfig{}},
+		"the watchdog's time has ended": {
+			fence: state.Fence{Attempts: []state.Attempt{unknown}, Confirmed: 9, Evidence: &state.Evidence{Kind: state.ByWatchdog}},
+		},
+	} {
+		for _, r := range []state.ResourceConfig{{ID: "data"}, {ID: "stateless", Twice: true}} {
+			c.fence.ID, c.fence.Target, c.fence.Devices = 5, boot, []state.FenceDevice{{ID: "d"}}
+			s := &state.State{Format: state.Format, Nodes: []state.Node{{Name: "n1", Up: boot}}, Fences: []state.Fence{c.fence}}
+			s.Config.Nodes = []state.NodeConfig{{Name: "n1", Watchdog: c.watchdog}}
+			s.Config.Groups = []state.GroupConfig{{Name: "g", Nodes: []ids.Node{"n1"}, Resources: []state.ResourceConfig{r}}}
+			if _, device := PowerToRestore(s, "n1"); (device != nil) != (c.want || r.Twice) {
+				t.Errorf("%s, with resource %s: the node is powered on: %t", what, r.ID, device != nil)
+			}
+		}
+	}
+}

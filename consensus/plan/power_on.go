@@ -142,7 +142,8 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 		owed, _ := PendingPowerOn(s, fe)
 		for _, a := range slices.Backward(fe.Attempts) {
 			d := fe.DeviceOf(&a)
-			if d != nil && !wasAlreadyOff(fe) && (a.Device == owed || a.MayStillPowerOff() || fe.IsOpen() && didPowerOff(a)) && !fe.HasOtherDevicesInLevel(a.Device) {
+			mayBeOff := a.Device == owed || a.MayStillPowerOff() && isSafeToWake(s, fe) || fe.IsOpen() && didPowerOff(a)
+			if d != nil && !wasAlreadyOff(fe) && mayBeOff && !fe.HasOtherDevicesInLevel(a.Device) {
 				return fe, d
 			}
 		}
@@ -151,6 +152,17 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 		}
 	}
 	return nil, nil
+}
+
+// isSafeToWake reports whether the target of a fence may be powered on although it could be hibernating. That is the case if it
+// cannot have had data when it went off, or if no other node can have taken its data over. A node without quorum may not have
+// applied the newest entries, so an open fence counts only if it has nothing with which a leader could have confirmed it.
+func isSafeToWake(s *state.State, fe *state.Fence) bool {
+	n, conf := s.Node(fe.Target.Node), s.Config.Node(fe.Target.Node)
+	if n == nil || n.Up.Boot != fe.Target.Boot || !s.MayHoldData(n.Name) { // Rule 16 keeps data away from a later boot.
+		return true
+	}
+	return fe.IsOpen() && !slices.ContainsFunc(fe.Attempts, reportsOff) && (conf == nil || conf.Watchdog == nil)
 }
 
 // isSupersededByLaterFence reports whether a later, confirmed fence of the same node is now responsible for

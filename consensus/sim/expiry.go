@@ -87,7 +87,7 @@ func (w *World) reapplyConfigAfterUpgrade() {
 
 // extendAddresses extends the addresses of the given groups, as the daemon does for a new lease grant. The
 // extension happens at a random moment before the deadline. It never happens afterward, because the kernel
-// would kill the real process at the deadline.
+// would cancel the request of the real process at the deadline.
 func (p *process) extendAddresses(a core.ExtendAddresses) {
 	m, w := p.m, p.m.w
 	for _, g := range a.Groups {

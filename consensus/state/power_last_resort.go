@@ -29,3 +29,9 @@ func holdsData(resources []ResourceConfig) bool {
 func (s *State) exposesDataToPowerOff(g *Group, resources []ResourceConfig) bool {
 	return s.Has(RulePowerOffBarsOnlyData) && !s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) && s.HasPendingPowerOff(g.Owner.Node) && holdsData(resources)
 }
+
+// MayHoldData reports whether node n owns, or is configured to run, a group that holds data.
+func (s *State) MayHoldData(n ids.Node) bool {
+	return slices.ContainsFunc(s.Config.Groups, func(g GroupConfig) bool { return slices.Contains(g.Nodes, n) && holdsData(g.Resources) }) ||
+		slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Owner.Node == n && holdsData(g.Held) })
+}

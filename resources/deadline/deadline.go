@@ -33,7 +33,8 @@ type sigevent struct {
 	value  uint64
 	signo  int32
 	notify int32
-	_      [48]byte
+	thread int32
+	_      [44]byte
 }
 
 // RunBefore calls f, which must be quick, and returns its error. at is a CLOCK_BOOTTIME reading. If no more
@@ -44,18 +45,32 @@ func (d *Timer) RunBefore(at time.Duration, f func() error) error {
 		return ErrLate
 	}
 	if !d.created {
-		ev := sigevent{signo: int32(unix.SIGKILL)} // notify is SIGEV_SIGNAL, which is 0.
-		if _, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ev)),
-			uintptr(unsafe.Pointer(&d.id))); errno != 0 {
-			return fmt.Errorf("cannot create the kernel timer that enforces the lease deadline: %w", errno)
+		if err := d.create(sigevent{signo: int32(unix.SIGKILL)}); err != nil { // notify is SIGEV_SIGNAL, which is 0.
+			return err
 		}
-		d.created = true
 	}
-	if err := d.set(at); err != nil { // A deadline that has already passed fires at once.
-		return fmt.Errorf("cannot set the kernel timer that enforces the lease deadline: %w", err)
+	if err := d.arm(at); err != nil {
+		return err
 	}
 	err := f()
 	return errors.Join(err, d.set(0))
+}
+
+func (d *Timer) create(ev sigevent) error {
+	if _, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ev)),
+		uintptr(unsafe.Pointer(&d.id))); errno != 0 {
+		return fmt.Errorf("cannot create the kernel timer that enforces the lease deadline: %w", errno)
+	}
+	d.created = true
+	return nil
+}
+
+// arm starts the timer. A deadline that has already passed fires at once.
+func (d *Timer) arm(at time.Duration) error {
+	if err := d.set(at); err != nil {
+		return fmt.Errorf("cannot set the kernel timer that enforces the lease deadline: %w", err)
+	}
+	return nil
 }
 
 // set arms the timer for the given time, or disarms it if at is 0.

@@ -9,14 +9,14 @@ import (
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
-// Every lease grant causes a request for each expiring address, and the kernel kills the process if such a request is still in
-// progress when the grant ends (see deadline.Timer). The types in this file keep a backlog of requests away from that time.
+// Every lease grant causes a request for each expiring address, and a request that is still in the kernel when the grant ends
+// cannot be canceled (see deadline.Write). The types in this file keep a backlog of requests away from that time.
 
 // unpacedRequests is the number of requests for which a lease grant can be used until its end.
 const unpacedRequests = 32
 
-// grantPacer ends a burst of requests early. Otherwise a backlog would keep the kernel's timer armed up to the last permitted
-// moment of every grant, when even a short delay of the process is fatal. It is not safe for concurrent use.
+// grantPacer ends a burst of requests early. Otherwise a backlog would use every grant up to its last permitted
+// moment, and delay the requests of the next one. It is not safe for concurrent use.
 type grantPacer []grantUse
 
 // grantUse records the use of one lease grant. Its times are CLOCK_BOOTTIME readings.

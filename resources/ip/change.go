@@ -18,9 +18,8 @@ import (
 // addrWriter adds and removes addresses. It builds the netlink requests itself, because the netlink library
 // cannot set the metric of an address's route.
 type addrWriter struct {
-	socket   *nl.NetlinkSocket
-	deadline deadline.Timer
-	pacer    grantPacer
+	socket *nl.NetlinkSocket
+	pacer  grantPacer
 }
 
 // open opens the netlink socket in the network namespace of the calling thread.
@@ -36,7 +35,6 @@ func (c *addrWriter) open() error {
 
 func (c *addrWriter) close() {
 	if c.socket != nil {
-		c.deadline.Close()
 		c.socket.Close()
 	}
 }
@@ -50,6 +48,11 @@ func (c *addrWriter) execute(r *nl.NetlinkRequest) error {
 	if err := c.socket.Send(r); err != nil {
 		return err
 	}
+	return c.receiveResult(r)
+}
+
+// receiveResult returns the kernel's result for a request that has been sent.
+func (c *addrWriter) receiveResult(r *nl.NetlinkRequest) error {
 	for {
 		var ack [unix.SizeofNlMsghdr + 4]byte // struct nlmsghdr, and the error of struct nlmsgerr (netlink(7))
 		n, from, err := unix.Recvfrom(c.socket.GetFd(), ack[:], unix.MSG_DONTWAIT)
@@ -70,7 +73,7 @@ func (c *addrWriter) execute(r *nl.NetlinkRequest) error {
 
 // executeBefore sends a request before the given CLOCK_BOOTTIME reading, or fails with deadline.ErrLate.
 //
-// A thread that waits in the kernel for the network configuration lock cannot be stopped, even by SIGKILL, and
+// A thread that waits in the kernel for the network configuration lock cannot be stopped by any signal, and
 // its request would take effect whenever the lock is released. executeBefore therefore first waits for the lock
 // with a harmless request, which removes an address from the nonexistent interface 0.
 func (c *addrWriter) executeBefore(before time.Duration, r *nl.NetlinkRequest) error {
@@ -86,7 +89,10 @@ func (c *addrWriter) executeBefore(before time.Duration, r *nl.NetlinkRequest) e
 		return deadline.ErrLate
 	}
 	grant.requests++
-	return c.deadline.RunBefore(before, func() error { return c.execute(r) })
+	if err := deadline.Write(before, c.socket.GetFd(), r.Serialize()); err != nil {
+		return err
+	}
+	return c.receiveResult(r)
 }
 
 // newAddrRequest builds a netlink message about the address p on the interface with the given index

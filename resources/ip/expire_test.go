@@ -19,8 +19,8 @@ import (
 // fakeLease simulates a node's lease for an expiring address.
 type fakeLease struct{ until atomic.Int64 }
 
-// grant issues a grant that lasts until expire is called. With a short grant, the kernel would kill the test
-// process whenever it was not scheduled in time (see deadline.Timer).
+// grant issues a grant that lasts until expire is called. A short grant would be missed whenever the test
+// process was not scheduled in time.
 func (l *fakeLease) grant() { l.until.Store(int64(deadline.Now() + time.Hour)) }
 
 // expire ends the grant.

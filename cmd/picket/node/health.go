@@ -19,7 +19,6 @@ import (
 // healthParts holds the health endpoint and what it needs from the operating system.
 type healthParts struct {
 	endpoint *health.Endpoint
-	timer    deadline.Timer
 
 	mu       sync.Mutex
 	listener *net.TCPListener // nil unless the endpoint is listening
@@ -29,13 +28,13 @@ type healthParts struct {
 // other nodes depend on the leases that the core publishes to it.
 func (n *Node) createHealthEndpoint() {
 	n.health.endpoint = health.New(health.Options{
-		Self:      n.self,
-		Session:   n.session,
-		Shadow:    n.ca.Shadow,
-		Clock:     BootClock,
-		State:     n.replica.State,
-		Replica:   func(id ids.Resource) health.Replica { return n.resourceReplicas.Health(id) },
-		RunBefore: n.health.timer.RunBefore,
+		Self:        n.self,
+		Session:     n.session,
+		Shadow:      n.ca.Shadow,
+		Clock:       BootClock,
+		State:       n.replica.State,
+		Replica:     func(id ids.Resource) health.Replica { return n.resourceReplicas.Health(id) },
+		WriteBefore: deadline.WriteConn,
 	})
 }
 
@@ -67,7 +66,6 @@ func (n *Node) serveHealth() {
 		n.log.Info("serving the health endpoint", "url", "http://"+ln.Addr().String()+"/groups/GROUP")
 		n.health.setListener(ln.(*net.TCPListener))
 		defer n.health.setListener(nil)
-		defer n.health.timer.Close()
 		return n.health.endpoint.Serve(ctx, ln)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // These constants bound the work that clients can cause, because the daemon runs with real-time priority. Each connection
@@ -53,9 +54,8 @@ type Options struct {
 	Clock   func() time.Duration
 	State   func() state.State
 	Replica func(ids.Resource) Replica
-	// RunBefore calls write unless the time at is too close, and ensures that the process does not get to finish write
-	// after that time (see resources/deadline). Calls never overlap.
-	RunBefore func(at time.Duration, write func() error) error
+	// WriteBefore writes b to c before the time at, or writes nothing and returns deadline.ErrLate.
+	WriteBefore func(at time.Duration, c net.Conn, b []byte) error
 }
 
 // Endpoint answers the health checks of load balancers.
@@ -171,22 +171,25 @@ func (e *Endpoint) awaitVerdict(ctx context.Context, c check) verdict {
 func (e *Endpoint) respondUnderLease(c net.Conn, method string, group ids.Group) (tried bool) {
 	e.leaseMu.Lock()
 	defer e.leaseMu.Unlock()
-	write := func() error {
-		tried = true
-		return respond(c, method, http.StatusOK, "")
-	}
 	switch g := e.serving.Load().Group(group); {
 	case !g.Serves(e.opts.Clock()):
+		return false
 	case g.Expires:
-		_ = e.opts.RunBefore(g.Until, write)
-	default:
-		_ = write()
+		return !errors.Is(e.opts.WriteBefore(g.Until, c, formatResponse(method, http.StatusOK, "")), deadline.ErrLate)
 	}
-	return tried
+	_ = respond(c, method, http.StatusOK, "")
+	return true
 }
 
-// respond sends a whole response with a single write. If text is empty, the body is the name of the status.
+// respond sends a whole response with a single write.
 func respond(c net.Conn, method string, status int, text string) error {
+	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout)) // If the connection is closed, the write fails.
+	_, err := c.Write(formatResponse(method, status, text))
+	return err
+}
+
+// formatResponse returns an HTTP response. If text is empty, the body is the name of the status.
+func formatResponse(method string, status int, text string) []byte {
 	if text == "" {
 		text = http.StatusText(status)
 	}
@@ -199,7 +202,5 @@ func respond(c net.Conn, method string, status int, text string) error {
 	if method != http.MethodHead {
 		b = append(b, body...)
 	}
-	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout)) // If the connection is closed, the write fails.
-	_, err := c.Write(b)
-	return err
+	return b
 }

@@ -3,7 +3,6 @@ package health
 import (
 	"bufio"
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // pipeListener is a listener for in-memory connections, which work under the virtual clock of synctest.
@@ -162,20 +162,21 @@ func TestWithdrawalOvertakesADecision(t *testing.T) {
 	})
 }
 
-// TestExpiringGroupIsAnsweredUnderADeadline checks that the 200 for such a group is written only through Options.RunBefore,
+// TestExpiringGroupIsAnsweredUnderADeadline checks that the 200 for such a group is written only through Options.WriteBefore,
 // and that Publish cannot run at the same time.
 func TestExpiringGroupIsAnsweredUnderADeadline(t *testing.T) {
 	var endpoint *Endpoint
 	late := false
 	withEndpoint(t, func(o *Options) {
-		o.RunBefore = func(at time.Duration, write func() error) error {
+		o.WriteBefore = func(at time.Duration, c net.Conn, b []byte) error {
 			if at != time.Hour || endpoint.leaseMu.TryLock() {
 				t.Errorf("the write has the deadline %v, or does not hold the lock", at)
 			}
 			if late {
-				return errors.New("too late")
+				return deadline.ErrLate
 			}
-			return write()
+			_, err := c.Write(b)
+			return err
 		}
 	}, func(e *testEndpoint) {
 		endpoint = e.Endpoint

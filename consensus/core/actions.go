@@ -73,6 +73,9 @@ type RunEntry struct {
 	// Keep is true if the group may keep running without a lease (rule 32). Unmanaged is true if it must not be adopted then.
 	Keep      bool `json:"keep,omitempty"`
 	Unmanaged bool `json:"unmanaged,omitempty"`
+	// Disks and Added are copied from the log if Keep is true, because the next process may be unable to read them there.
+	Disks []state.Disk          `json:"disks,omitempty"`
+	Added []state.AddedResource `json:"added,omitempty"`
 }
 
 // Run requests one resource operation. Exactly one RunDone with the same Serial answers it.

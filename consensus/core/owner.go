@@ -43,12 +43,12 @@ type grantScan struct {
 func newOwner(s *shared, r *reportQueue) *owner {
 	o := &owner{shared: s, reports: r, groupSet: groupSet{byName: map[ids.Group]*localGroup{}}, timedOutStarts: map[ids.Group]int{}}
 	o.declined = map[ids.Group]ids.Epoch{}
-	o.watchdog, o.disks = newWatchdog(s, o), diskClaims{shared: s, reports: r, activeGroup: o.activeGroup, record: o.reserveRecordAction}
+	o.watchdog, o.disks = newWatchdog(s, o), diskClaims{shared: s, reports: r, activeGroup: o.activeGroup, groupInLog: o.groupInLog, record: o.reserveRecordAction}
 	o.disks.history.releasedAt = map[groupClaim]uint64{}
 	for _, e := range s.opt.Record {
 		l := newLocalGroup(e, s.now, true)
 		l.grace, l.diskKeys = e.Grace, recordedDiskKeys(e)
-		l.keep.allowed, l.keep.unmanaged = e.Keep, e.Unmanaged
+		l.keep = keepState{allowed: e.Keep, recorded: e.Keep, unmanaged: e.Unmanaged, disks: e.Disks, added: e.Added}
 		o.put(l)
 	}
 	o.deadline = newAddressDeadline(o, r)
@@ -311,6 +311,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		o.restartIfOrdered(l, g)
 		o.stepAddedResources(l, g)
 	}
+	o.withdrawRecordedKeep(l)
 	o.reportRemovedResourcesStopped(l, g)
 	o.reportFailures(l, g)
 }
@@ -356,6 +357,7 @@ func (o *owner) fillRecordAction() {
 	}
 	var out []RunEntry
 	for _, l := range o.sortedGroups() {
+		l.keep.recorded = l.mayBeKept()
 		if l.recorded = l.state.holdsGrant() && !l.isStopped(); l.recorded {
 			grace := o.timing.Lease - o.timing.StopBudget
 			if l.grace > 0 && o.st.Revision == 0 {
@@ -372,8 +374,10 @@ func (o *owner) fillRecordAction() {
 				Grace:     grace,
 				Armed:     o.watchdog.armedTimeout(),
 				DiskKeys:  l.diskKeysToRecord(),
-				Keep:      l.keep.allowed && l.state == localActive,
+				Keep:      l.keep.recorded,
 				Unmanaged: l.keep.unmanaged,
+				Disks:     l.keep.disks,
+				Added:     l.keep.added,
 			})
 		}
 	}
@@ -441,7 +445,7 @@ func (o *owner) leaseView() *LeaseView {
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
 		out = append(out, LocalGroup{Name: l.name, Phase: l.runner.Phase(), MayRun: l.state.holdsGrant() && !l.isStopped(),
-			Expired: o.areAddressesSilent(l), Resources: l.runner.Resources(), Kept: l.keep.allowed && l.state == localActive})
+			Expired: o.areAddressesSilent(l), Resources: l.runner.Resources(), Kept: l.mayBeKept()})
 	}
 	return out
 }
@@ -449,9 +453,11 @@ func (o *owner) groupViews() (out []LocalGroup) {
 // activeGroup returns the named group if it has the given serial, is active, and is still granted to this
 // incarnation. Otherwise it returns nil.
 func (o *owner) activeGroup(name ids.Group, serial uint64) *localGroup {
-	l, g := o.byName[name], o.st.Group(name)
-	if l == nil || l.serial != serial || l.state != localActive ||
-		g == nil || g.Epoch != l.epoch || l.epoch == 0 || g.Owner != o.inc {
+	l := o.byName[name]
+	if l == nil || l.serial != serial || l.state != localActive {
+		return nil
+	}
+	if g := o.groupInLog(l); g == nil || g.Epoch != l.epoch || l.epoch == 0 || g.Owner != o.inc {
 		return nil
 	}
 	return l

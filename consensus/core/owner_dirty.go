@@ -41,7 +41,7 @@ func (o *owner) needsVisit(l *localGroup) bool {
 func (o *owner) hasNothingPending(l *localGroup, g *state.Group) bool {
 	return !l.leftover && !l.wasUnmanaged && len(l.pendingFailures)+len(l.dropped) == 0 &&
 		g != nil && g.Owner == o.inc && g.Epoch == l.epoch &&
-		g.HeldAt <= l.heldAt && g.RestartAt <= l.lastRestart && len(g.Dropped)+len(g.Added) == 0 && !o.st.IsUnmanaged(g) && !l.keep.inEffect
+		g.HeldAt <= l.heldAt && g.RestartAt <= l.lastRestart && len(g.Dropped)+len(g.Added)+len(l.keep.added) == 0 && !o.st.IsUnmanaged(g) && !l.keep.inEffect
 }
 
 // isSteady reports whether all of the group's resources are running, nothing is pending, and the log agrees.

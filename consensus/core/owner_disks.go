@@ -63,6 +63,7 @@ type diskClaims struct {
 	*shared
 	reports     *reportQueue
 	activeGroup func(ids.Group, uint64) *localGroup
+	groupInLog  func(*localGroup) *state.Group
 	record      func()          // requests a Record, which precedes all later actions
 	requests    []*mountRequest // operations that are waiting to mount a disk
 	history     diskHistory
@@ -108,11 +109,11 @@ func (m *diskClaims) step() {
 		case l == nil:
 			m.emit(DiskAnswer{Token: a.Token, Final: true, Why: "the group is being stopped on this node"})
 			return true
-		case !m.st.Has(state.RuleObjectClaims):
+		case !m.st.Has(state.RuleObjectClaims) && !l.keep.allowed: // A kept group may have no log to read.
 			m.emit(DiskAnswer{Token: a.Token, OK: true})
 			return true
 		}
-		g := m.st.Group(a.Group)
+		g := m.groupInLog(l)
 		switch claimed := g.ClaimedDisk(a.Disk); {
 		case claimed == nil:
 			m.claim(l, a.Disk)

@@ -16,9 +16,9 @@ func (o *owner) hasLostOwnership(l *localGroup) bool {
 	return l.state.holdsGrant() && uint64(l.epoch) <= o.st.Index && (g == nil || g.Epoch != l.epoch)
 }
 
-// mayBeRunningAsOwner is like mayBeRunning, but leaves out the groups whose ownership has ended.
+// mayBeRunningAsOwner is like mayBeRunning, but leaves out the groups whose ownership has ended, and those that run without a lease.
 func (o *owner) mayBeRunningAsOwner() bool {
-	return slices.ContainsFunc(o.sortedGroups(), func(l *localGroup) bool { return !l.isStopped() && !o.hasLostOwnership(l) })
+	return slices.ContainsFunc(o.sortedGroups(), func(l *localGroup) bool { return !l.isStopped() && !l.keep.inEffect && !o.hasLostOwnership(l) })
 }
 
 // reportFormerGroupsStopped reports those of this boot's former ownerships under which nothing runs any longer.

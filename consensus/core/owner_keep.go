@@ -1,6 +1,8 @@
 package core
 
 import (
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/plan"
@@ -16,6 +18,11 @@ type keepState struct {
 	// allowed is true if the log, or the record of an earlier process, lets the group run without a lease. unmanaged is true if
 	// nothing may be started then.
 	allowed, unmanaged bool
+	// recorded is true if the newest Record lets the next process keep the group.
+	recorded bool
+	// disks and added are the fields of the group in the log that the next process needs to adopt it without quorum.
+	disks []state.Disk
+	added []state.AddedResource
 	// inEffect is true while the group runs without a lease.
 	inEffect bool
 	// servesUntil replaces the end of the lease for the health endpoint. It is a short time ahead, so that a process whose core
@@ -29,9 +36,12 @@ type keepState struct {
 // syncKeepSetting follows the log's decision on whether the group may be kept. The record is rewritten before the log is told that the
 // permission has ended, because the next process relies on the record until it has quorum.
 func (o *owner) syncKeepSetting(l *localGroup, g *state.Group) {
-	allowed := o.st.IsKeptWithoutQuorum(g)
-	if unmanaged := allowed && o.st.IsUnmanaged(g); allowed != l.keep.allowed || unmanaged != l.keep.unmanaged {
-		l.keep.allowed, l.keep.unmanaged = allowed, unmanaged
+	k, now := &l.keep, keepState{}
+	if o.st.IsKeptWithoutQuorum(g) && !o.watchdog.mayFire() { // A watchdog that has been removed may still be armed.
+		now = keepState{allowed: true, unmanaged: o.st.IsUnmanaged(g), disks: g.Disks, added: g.Added}
+	}
+	if now.allowed != k.allowed || now.unmanaged != k.unmanaged || !slices.Equal(now.added, k.added) || !reflect.DeepEqual(now.disks, k.disks) {
+		k.allowed, k.unmanaged, k.disks, k.added = now.allowed, now.unmanaged, now.disks, now.added
 		o.reserveRecordAction()
 		o.wakeNow()
 	}
@@ -40,11 +50,30 @@ func (o *owner) syncKeepSetting(l *localGroup, g *state.Group) {
 	}
 }
 
+// mayBeKept reports whether the group may run without a lease, in this process and in the next.
+func (l *localGroup) mayBeKept() bool { return l.keep.allowed && l.state == localActive }
+
+// withdrawRecordedKeep rewrites the record of a group that may no longer be kept. That must precede any report that gives the
+// group back, or the next process could start it while another node owns it.
+func (o *owner) withdrawRecordedKeep(l *localGroup) {
+	if l.keep.recorded && !l.mayBeKept() {
+		o.reserveRecordAction()
+	}
+}
+
+// waitsToKeepGroup reports whether the log lets a group on this node run without a lease, which a watchdog would prevent.
+func (o *owner) waitsToKeepGroup() bool {
+	return slices.ContainsFunc(o.sortedGroups(), func(l *localGroup) bool {
+		g := o.st.Group(l.name)
+		return g != nil && g.Owner == o.inc && o.st.IsKeptWithoutQuorum(g)
+	})
+}
+
 // trackKeeping records whether the group runs without a lease, and reports whether it does. isLeaseOver tells whether any other group
 // would have to be stopped now.
 func (o *owner) trackKeeping(l *localGroup, isLeaseOver bool) bool {
 	k := &l.keep
-	if !k.allowed || l.state != localActive {
+	if !l.mayBeKept() || o.hasLostOwnership(l) {
 		k.inEffect, k.servesUntil = false, 0
 		return false
 	}
@@ -70,7 +99,7 @@ func (o *owner) groupInLog(l *localGroup) *state.Group {
 		return o.st.Group(l.name)
 	}
 	return &state.Group{Name: l.name, Owner: o.inc, Epoch: l.epoch, Phase: state.PhaseStarted, Held: l.held, HeldAt: l.heldAt,
-		RestartAt: l.lastRestart, MayBeKept: true}
+		RestartAt: l.lastRestart, Disks: l.keep.disks, Added: l.keep.added, MayBeKept: true}
 }
 
 // tendKeptGroup does what the leader and the lease would otherwise arrange for a group that runs without them. It adopts the resources
@@ -81,6 +110,7 @@ func (o *owner) tendKeptGroup(l *localGroup, phase resources.Phase) bool {
 	case !k.inEffect || k.unmanaged:
 	case phase == resources.PhaseStopped && l.leftover:
 		l.startedAt = o.now
+		l.syncAddedResources(o.groupInLog(l))
 		o.emitRuns(l, l.runner.Start(o.now, l.epoch, true))
 		return true
 	case phase == resources.PhaseRunning:

@@ -195,7 +195,7 @@ func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
 		// A restarted daemon adopts only the addresses of an unmanaged group, so it relies on the log. To report the
 		// group as down would cause the outage that maintenance mode exists to prevent.
 		_, addressFailed := l.runner.Problem(o.now)
-		return l.leftover && o.st.IsUnmanaged(g) && !addressFailed
+		return l.leftover && (o.st.IsUnmanaged(g) || l.keep.inEffect && l.keep.unmanaged) && !addressFailed
 	default:
 		return false
 	}

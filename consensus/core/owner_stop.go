@@ -47,12 +47,10 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 		l.drainPhase = drainDone
 	}
 	o.raiseTimeouts(l)
-	if l.keep.allowed {
-		o.reserveRecordAction() // The next process must not keep, let alone restart, a group that is being stopped.
-	}
 	if l.state == localActive { // A stray remains a stray while it stops.
 		l.state = localStopping
 	}
+	o.withdrawRecordedKeep(l)
 	l.stopReason = why
 	l.stopBeganAt = o.now
 	l.markChanged()
@@ -67,7 +65,7 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 // isAwaitedBeyondLease reports whether the other nodes need this machine to be down if the group does not stop. Only such a group
 // can cause a reset (rule 22).
 func (o *owner) isAwaitedBeyondLease(l *localGroup) bool {
-	return l.state != localStray && !endsByExpiry(l) && !o.hasLostOwnership(l)
+	return l.state != localStray && !endsByExpiry(l) && !l.keep.allowed && !o.hasLostOwnership(l)
 }
 
 // expediteStop hastens a stop whose lease is ending. It cancels a start that the stop would wait for (rule 6). If a watchdog is

@@ -19,6 +19,7 @@ const (
 // names is omitted:
 //
 //	Unknown, Armed           -> Relaxed   nothing runs here, and every grant has been given back
+//	Armed                    -> Relaxed   the watchdog is withdrawn, and a group is to be kept without quorum
 //	Unknown, Relaxed, Failed -> Arming    a group needs the watchdog (from Failed, only after a pause)
 //	Arming                   -> Armed     the device has been armed
 //	Arming, Armed            -> Failed    the device could not be armed, or has been lost
@@ -60,6 +61,7 @@ type watchdog struct {
 type guardedGroups interface {
 	mayBeRunning() bool
 	hasUnreleasedGroups() bool
+	waitsToKeepGroup() bool
 	lastGrantedRenewal() (time.Duration, bool)
 	reserveRecordAction()
 	stopRunningGroups(why reason.Reason)
@@ -111,6 +113,10 @@ func (w *watchdog) minRenewalTimeForStart(grantedAt time.Duration) time.Duration
 func (w *watchdog) step() {
 	switch {
 	case w.phase == watchdogArming:
+	case w.isArmed() && w.isWithdrawn() && w.groups.waitsToKeepGroup():
+		w.relax()
+		w.groups.reserveRecordAction()
+		w.wakeNow()
 	case w.groups.mayBeRunning():
 		w.armForRunningGroups()
 	case !w.groups.hasUnreleasedGroups():
@@ -120,7 +126,13 @@ func (w *watchdog) step() {
 	}
 }
 
-// relax emits a WatchdogRelax, once, because nothing is running. A process that has just started does so too,
+// isWithdrawn reports whether no fence of this boot can rely on the watchdog, because both the configuration and this node have
+// removed it from the log.
+func (w *watchdog) isWithdrawn() bool {
+	return w.inc.Gen != 0 && !w.wantsWatchdog() && w.declaredWatchdog() == nil && !w.st.IsMarkedForFencing(w.opt.Self, w.opt.Boot)
+}
+
+// relax emits a WatchdogRelax, once, because nothing is running or the watchdog is withdrawn. A process that has just started does so too,
 // because its predecessor may have ended after stopping everything but before relaxing the watchdog.
 func (w *watchdog) relax() {
 	if w.relaxSent || (w.phase == watchdogUnknown && !w.wantsWatchdog() && w.st.Revision != 0) {

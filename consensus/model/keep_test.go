@@ -22,6 +22,7 @@ type keepWorld struct {
 	keeps, recorded bool
 	report          state.Command // the owner's report that is in flight, or nil
 	changes         int           // how many configurations have been applied
+	released        bool          // whether the owner has given the group back
 	twoOwners       bool
 }
 
@@ -30,7 +31,9 @@ type keepModel struct {
 	apply applyFunc
 	// reportsBeforeRecord removes the rule that the owner rewrites its record before it reports KeepEnded.
 	reportsBeforeRecord bool
-	configs             map[string]state.Config
+	// releasesBeforeRecord does the same for the report that gives the group back.
+	releasesBeforeRecord bool
+	configs              map[string]state.Config
 }
 
 // keepConfigs differ in such a way that a change stops no resource, so that nothing but rule 32 delays the permission to lapse.
@@ -51,6 +54,15 @@ func (m keepModel) commit(w keepWorld, cmd state.Command) (keepWorld, bool) {
 }
 
 func (m keepModel) successors(w keepWorld, _ bool, yield func(string, keepWorld)) {
+	if next := w; w.released { // The log can grant the group to another node, and the former owner is cut off.
+		next.twoOwners = w.recorded
+		yield("the daemon restarts without quorum", next)
+		return
+	}
+	if next := w; !w.recorded || m.releasesBeforeRecord {
+		next.keeps, next.released = false, true
+		yield("the owner stops the group and gives it back", next)
+	}
 	for _, c := range keepConfigs {
 		if next, ok := m.commit(w, state.ConfigSet{Base: w.head().Revision, Config: m.configs[c[0]]}); ok && w.changes < maxKeepChanges {
 			next.changes++
@@ -97,7 +109,7 @@ func (m keepModel) lapse(w keepWorld, yield func(string, keepWorld)) {
 }
 
 func (w keepWorld) key() string {
-	key := fmt.Sprint(w.keeps, w.recorded, w.report, w.changes, w.twoOwners)
+	key := fmt.Sprint(w.keeps, w.recorded, w.report, w.changes, w.released, w.twoOwners)
 	for i := range w.log {
 		s := &w.log[i]
 		g := s.Group("web")
@@ -147,6 +159,7 @@ func TestEveryScheduleOfKeep(t *testing.T) {
 		{"the setting counts until the owner reports its end", keepModel{apply: forgetSetting}, false},
 		{"a report counts only for its own configuration", keepModel{apply: acceptOldReport}, false},
 		{"the record is written before the report", keepModel{apply: state.Apply, reportsBeforeRecord: true}, false},
+		{"the record is written before the release", keepModel{apply: state.Apply, releasesBeforeRecord: true}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.model.configs = configs

@@ -122,7 +122,7 @@ var safetyMutants = []mutant{
 	{"a leader does not count its own new boot as proof of a reboot", []sourceEdit{
 		{"core/leader_facts.go", "if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {", "if false {"}}, 1, ""},
 	{"a stale lease is not reset when nothing is running", []sourceEdit{
-		{"core/owner.go", "if o.lease.IsStreakStale(o.now) && !o.mayBeRunning() {", "if false {"}}, 1, caughtByCore},
+		{"core/owner.go", "if o.lease.IsStreakStale(o.now) && o.mayBeginNewStreak(current) {", "if false {"}}, 1, caughtByCore},
 	{"a resource that is dropped from a group is not reserved until it has stopped", []sourceEdit{
 		{"state/reserve.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
 		{"state/check_claims.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},

@@ -19,6 +19,7 @@ func (cmd FormerOwnerStopped) apply(c applyContext) Result {
 		return refuse(reason.RefusedStale, "node", clip(string(cmd.Inc.Node)))
 	}
 	c.forgetFormerOwners(cmd.covers)
+	c.reconcileHeldResources()
 	return Result{}
 }
 

@@ -81,6 +81,11 @@ func (u *UnfinishedStops) Blocking(group ids.Group, resources []ResourceConfig) 
 	return nil
 }
 
+// hasYetToStop reports whether node n is a former owner of something that resource r needs.
+func (s *State) hasYetToStop(n ids.Node, r ResourceConfig) bool {
+	return len(s.FormerOwners) > 0 && IndexUnfinishedStops(s.FormerOwners, n).Blocking("", []ResourceConfig{r}) != nil
+}
+
 // IsFormerPrimary reports whether a primary of resource r on boot b of node n is one that its standbys have fenced (rule 28).
 func (s *State) IsFormerPrimary(r ids.Resource, n ids.Node, b ids.Boot) bool {
 	return slices.ContainsFunc(s.FormerOwners, func(f FormerOwner) bool {

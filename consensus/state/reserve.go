@@ -141,7 +141,7 @@ func (r Reserved) ConflictReason(s *State, g ids.Group, res *ResourceConfig) rea
 // It is false for a resource that g already holds.
 func (r Reserved) mustWaitFor(s *State, g *Group, res ResourceConfig) bool {
 	why := r.ConflictReason(s, g.Name, &res)
-	return !why.IsZero() && !containsResource(g.Held, res)
+	return (!why.IsZero() || s.hasYetToStop(g.Owner.Node, res)) && !containsResource(g.Held, res)
 }
 
 // containsResource reports whether list contains a resource with the ID and the parameters of r.

@@ -154,8 +154,8 @@ soak: namespaces build ## repeat the demo's scenarios, checked by independent ob
 	$(WITH) lab go run ./integration/soak -picket bin/picket -count $${COUNT:-50}
 
 .PHONY: stress
-stress: namespaces build ## a healthy cluster under CPU and fsync load, with and without realtime scheduling (STRESS=10m each, TIMING=default)
-	$(WITH) lab go run ./integration/stress -picket bin/picket -for $${STRESS:-10m} -timing $${TIMING:-default}
+stress: namespaces build ## a healthy cluster under CPU, memory and fsync load, with and without realtime scheduling (STRESS=10m each, TIMING=default)
+	$(WITH) all go run ./integration/stress -picket bin/picket -for $${STRESS:-10m} -timing $${TIMING:-default}
 
 .PHONY: endurance
 endurance: namespaces build ## check for leaks of memory, file descriptors, goroutines and disk space during hours of failovers (FOR=2h; two nodes: PAIR=1)

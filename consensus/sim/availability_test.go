@@ -53,7 +53,7 @@ var availabilityMutants = []mutant{
 	{"availability: a node that cannot stop a renamed group is not fenced", []sourceEdit{
 		{"plan/stop_failure.go", "heir != nil && heir != g && heir.Epoch == 0 {", "false {"}}, 1000, caughtByAvailability},
 	{"availability: a kept group stops without quorum", []sourceEdit{
-		{"core/owner_keep.go", "if !k.allowed || l.state != localActive {", "if true {"}}, 300, caughtByAvailability},
+		{"core/owner_keep.go", "if !l.mayBeKept() || o.hasLostOwnership(l) {", "if true {"}}, 300, caughtByAvailability},
 	{"availability: a kept group is not restarted without quorum", []sourceEdit{
 		{"core/owner_keep.go", "case !k.inEffect || k.unmanaged:", "case true:"}}, 3000, caughtByAvailability},
 	{"availability: a kept group fails over by expiry before its owner knows", []sourceEdit{

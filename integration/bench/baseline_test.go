@@ -24,6 +24,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/internal/keepalived"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -125,7 +126,7 @@ func newKeepalivedLab(b *testing.B) *baselineLab {
 	if _, err := exec.LookPath("keepalived"); err != nil {
 		b.Skip("needs keepalived (apt-get install keepalived): not installed")
 	}
-	o := newBaselineLab(b, keepalivedCommand, tunedKeepalived("0.1").writeConfig)
+	o := newBaselineLab(b, keepalived.Command, tunedKeepalived("0.1").Write)
 	ctx := b.Context()
 	for _, n := range []string{"node1", "node2"} {
 		if err := o.lab.StartDaemon(ctx, n); err != nil {

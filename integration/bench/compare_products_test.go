@@ -7,13 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/integration/harness"
 	"github.com/picket-ha/picket/integration/internal/comparison"
+	"github.com/picket-ha/picket/integration/internal/keepalived"
 	"github.com/picket-ha/picket/integration/internal/pacemaker"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
@@ -85,55 +84,22 @@ func (picketManager) restore(context.Context, *comparedLab, string, comparison.E
 }
 
 // keepalivedManager runs keepalived. The first node is preferred, and takes the address back after each event.
-type keepalivedManager struct {
-	options    string // for the VRRP instance
-	priorities [3]int
-}
+type keepalivedManager struct{ keepalived.Config }
 
-// defaultKeepalived leaves the node that takes over at the default priority.
-var defaultKeepalived = keepalivedManager{priorities: [3]int{150, 100, 50}}
+var defaultKeepalived = keepalivedManager{keepalived.Default}
 
 // tunedKeepalived advertises at the given interval in seconds. The high priority of the first backup all but removes
 // the skew time that it would otherwise wait. If two nodes become master at once, higher_prio_send_advert makes the
 // winner announce the address again.
 func tunedKeepalived(interval string) keepalivedManager {
-	return keepalivedManager{"version 3\n  higher_prio_send_advert true\n  advert_int " + interval, [3]int{254, 253, 1}}
-}
-
-var keepalivedCommand = []string{"keepalived", "-n", "-l", "-G", "-f", "/etc/picket/keepalived.conf", "-p", "/run/ka.pid", "-r", "/run/ka-vrrp.pid"}
-
-const keepalivedConf = `global_defs {
-  router_id %s
-}
-vrrp_instance web {
-  interface eth0
-  virtual_router_id 60
-  priority %d
-  %s
-  virtual_ipaddress {
-    ` + cluster.VIP + `/24 dev eth0
-  }
-}
-`
-
-// writeConfig writes the configuration of the node with index i into dir.
-func (m keepalivedManager) writeConfig(dir, node string, i int) error {
-	return os.WriteFile(filepath.Join(dir, "keepalived.conf"), fmt.Appendf(nil, keepalivedConf, node, m.priorities[i], m.options), 0o600)
+	return keepalivedManager{keepalived.Config{Options: "version 3\n  higher_prio_send_advert true\n  advert_int " + interval, Priorities: [3]int{254, 253, 1}}}
 }
 
 func (keepalivedManager) programs() []string        { return []string{"keepalived"} }
 func (keepalivedManager) isDaemon(name string) bool { return name == "keepalived" }
 
 func (m keepalivedManager) start(ctx context.Context, o netlab.Options) (*cluster.Cluster, error) {
-	o.Daemon = keepalivedCommand
-	c, err := cluster.StartUnformed(ctx, cluster.Options{Lab: o})
-	if err != nil {
-		return nil, err
-	}
-	for i, n := range c.Nodes {
-		err = errors.Join(err, m.writeConfig(filepath.Join(o.Dir, "nodes", n, "etc"), n, i), c.Lab.StartDaemon(ctx, n))
-	}
-	return c, err
+	return m.Start(ctx, o)
 }
 
 func (keepalivedManager) awaitReady(ctx context.Context, l *comparedLab) (string, error) {
@@ -158,36 +124,6 @@ type pacemakerManager struct {
 	bmc   bool
 }
 
-// addressCIB takes the value of stonith-enabled and further resources, and yields the format string for
-// pacemaker.Start.
-//
-// Fencing only powers off, which is faster than
-// the default reboot. The load threshold keeps Pacemaker from throttling itself because of the other labs.
-const addressCIB = `<configuration>
-  <crm_config>
-    <cluster_property_set id="options">
-      <nvpair id="fencing" name="stonith-enabled" value="%t"/>
-      <nvpair id="action" name="stonith-action" value="off"/>
-      <nvpair id="load" name="load-threshold" value="10000%%%%"/>
-    </cluster_property_set>
-  </crm_config>
-  <nodes/>
-  <resources>
-    <primitive id="address" class="ocf" provider="heartbeat" type="IPaddr2">
-      <instance_attributes id="address-params">
-        <nvpair id="address-ip" name="ip" value="` + cluster.VIP + `"/>
-        <nvpair id="address-bits" name="cidr_netmask" value="24"/>
-        <nvpair id="address-nic" name="nic" value="eth0"/>
-      </instance_attributes>
-      <operations><op id="address-monitor" name="monitor" interval="10s"/></operations>
-    </primitive>
-%s  </resources>
-  <constraints/>
-  <rsc_defaults>
-    <meta_attributes id="defaults"><nvpair id="sticky" name="resource-stickiness" value="100"/></meta_attributes>
-  </rsc_defaults>
-</configuration>`
-
 func (m pacemakerManager) programs() []string {
 	list := []string{"corosync", "pacemakerd", "cibadmin", "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"}
 	if m.bmc {
@@ -201,15 +137,7 @@ func (pacemakerManager) isDaemon(name string) bool {
 }
 
 func (m pacemakerManager) start(ctx context.Context, o netlab.Options) (*cluster.Cluster, error) {
-	c, err := cluster.StartUnformed(ctx, cluster.Options{Lab: o})
-	if err != nil {
-		return nil, err
-	}
-	devices := "%.0s" // Omit the fence devices.
-	if m.bmc {
-		devices = "%s"
-	}
-	return c, pacemaker.Start(ctx, c, m.totem, fmt.Sprintf(addressCIB, m.bmc, devices), "crm_resource --locate -r address | grep 'on: node'")
+	return pacemaker.StartWithAddress(ctx, o, m.totem, m.bmc)
 }
 
 // idleControllerScript prints the designated controller, and fails unless it is idle and all nodes have joined it.

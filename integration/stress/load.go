@@ -6,23 +6,29 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/integration/harness"
 )
 
 // The program re-executes itself with one of these hidden first arguments to generate load.
 const (
-	argBurn  = "__stress-burn"
-	argWrite = "__stress-write"
+	argBurn     = "__stress-burn"
+	argWrite    = "__stress-write"
+	argAllocate = "__stress-allocate"
 )
 
 const (
 	// A writer fills a file of fileSize bytes, chunkSize bytes at a time. The file is more than a disk absorbs
 	// at once, but small enough to fit on any disk.
 	fileSize, chunkSize = 64 << 20, 1 << 20
+	// allocationSize is the amount of memory that an allocator fills at a time.
+	allocationSize = 512 << 20
 	// wakeInterval is the period of the ticker that measures the scheduling delay of an ordinary process.
 	wakeInterval = 10 * time.Millisecond
 )
@@ -36,8 +42,8 @@ func distributionMS(list []time.Duration) harness.Distribution {
 	return harness.NewDistribution(ms)
 }
 
-// runLoadIfRequested generates load if the process was started with argBurn or argWrite, and reports whether it
-// was.
+// runLoadIfRequested generates load if the process was started with one of the hidden arguments, and reports
+// whether it was.
 func runLoadIfRequested() bool {
 	if len(os.Args) < 2 {
 		return false
@@ -49,6 +55,9 @@ func runLoadIfRequested() bool {
 				return true
 			}
 		}
+	case argAllocate:
+		fmt.Fprintln(os.Stderr, "stress: the memory load stopped:", runMemoryLoad())
+		os.Exit(1)
 	case argWrite:
 		if err := runFsyncLoad(os.Args[2], os.Args[3]); err != nil {
 			fmt.Fprintln(os.Stderr, "stress: the fsync load stopped:", err)
@@ -57,6 +66,29 @@ func runLoadIfRequested() bool {
 		return true
 	}
 	return false
+}
+
+// runMemoryLoad keeps mapping memory, touching each of its pages and unmapping it. It returns only after an error.
+func runMemoryLoad() error {
+	for {
+		b, err := syscall.Mmap(-1, 0, allocationSize, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_PRIVATE|syscall.MAP_ANON)
+		if err != nil {
+			return err
+		}
+		for i := 0; i < len(b); i += os.Getpagesize() {
+			b[i] = 1
+		}
+		if err := syscall.Munmap(b); err != nil {
+			return err
+		}
+	}
+}
+
+// loadAverage returns the machine's load average over the last minute.
+func loadAverage() float64 {
+	var info unix.Sysinfo_t
+	_ = unix.Sysinfo(&info) // It fails only for an invalid pointer.
+	return float64(info.Loads[0]) / (1 << unix.SI_LOAD_SHIFT)
 }
 
 // runFsyncLoad writes to a file for the given number of seconds, with an fsync after each chunk. It re-creates
@@ -106,13 +138,13 @@ type machineLoad struct {
 	sleeperDone chan struct{}
 }
 
-// startLoad starts the load as ordinary processes at nice 0. The writers run for d, and the busy loops until
+// startLoad starts the load as ordinary processes at nice 0. The writers run for d, and the others until
 // stop is called. All of them are killed if this process exits.
 func startLoad(o options, dir string, d time.Duration) (*machineLoad, error) {
 	l := &machineLoad{quit: make(chan struct{}), sleeperDone: make(chan struct{})}
 	go l.measureWakeDelays()
-	for range o.burners {
-		if err := l.start(nil, argBurn); err != nil {
+	for _, arg := range slices.Concat(slices.Repeat([]string{argBurn}, o.burners), slices.Repeat([]string{argAllocate}, o.allocators)) {
+		if err := l.start(nil, arg); err != nil {
 			l.stop()
 			return nil, err
 		}
@@ -162,14 +194,14 @@ func (l *machineLoad) measureWakeDelays() {
 	}
 }
 
-// stop kills the busy loops and waits for the writers, which exit on their own. It returns the scheduling
+// stop kills the busy loops and the allocators, and waits for the writers, which exit on their own. It returns the scheduling
 // delays of an ordinary process and the durations of the writers' fsync calls.
 func (l *machineLoad) stop() (wake, sync harness.Distribution) {
 	close(l.quit)
 	<-l.sleeperDone
 	for _, c := range l.procs {
-		if c.Args[1] == argBurn {
-			_ = c.Process.Kill() // A busy loop never exits on its own.
+		if c.Args[1] != argWrite {
+			_ = c.Process.Kill() // It never exits on its own.
 		}
 		_ = c.Wait() // A writer reports its errors on stderr.
 	}

@@ -12,10 +12,10 @@ import (
 // markdown formats the results as a section for docs/evidence.
 func markdown(o options, began time.Time, runs []runResult) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%s %d busy loops and %d writers that fsync after every MiB, all\n"+
+	fmt.Fprintf(&b, "\n%s %d busy loops, %d allocators and %d writers that fsync after every MiB, all\n"+
 		"at nice 0 and on the same disk as the Raft logs; timing `%s`, three nodes, one fenced virtual IP, and one with\n"+
 		"`proof: expiry` on each node.\n\n",
-		harness.Provenance(replayCommand(o), began), o.burners, o.writers, o.timing)
+		harness.Provenance(replayCommand(o), began), o.burners, o.allocators, o.writers, o.timing)
 	var rows [][]string
 	row := func(name string, cell func(runResult) string) {
 		r := []string{name}
@@ -30,6 +30,14 @@ func markdown(o options, began time.Time, runs []runResult) string {
 	}
 	row("**unnecessary fences** (target: 0)", count(func(r runResult) int { return r.Fences }))
 	row("**elections**: term changes (target with realtime: 0)", count(func(r runResult) int { return r.Elections }))
+	row("**daemons killed or reset** (target: 0)", count(func(r runResult) int { return r.DaemonsEnded }))
+	row("load average", func(r runResult) string { return fmt.Sprintf("%.0f", r.Load) })
+	row("commits on one PostgreSQL connection", func(r runResult) string {
+		if r.Database == nil {
+			return "NOT TESTED"
+		}
+		return fmt.Sprint(r.Database.Commits)
+	})
 	row("group moves", count(func(r runResult) int { return r.Moves }))
 	row("links reported as failed", count(func(r runResult) int { return r.LinksDead }))
 	row("**unanswered requests** (target: 0)", func(r runResult) string {
@@ -73,11 +81,25 @@ func markdown(o options, began time.Time, runs []runResult) string {
 		)
 	}
 	for _, r := range runs {
+		b.WriteString(peerTable(r.Peers))
 		if len(r.EventLog) > 0 {
 			fmt.Fprintf(&b, "\nDaemon log messages, %s:\n\n    %s\n", r.Mode, strings.Join(r.EventLog, "\n    "))
 		}
 	}
 	return b.String()
+}
+
+// peerTable formats the results of the other cluster managers, if there are any.
+func peerTable(list []peerResult) string {
+	if len(list) == 0 {
+		return ""
+	}
+	rows := [][]string{{"in the same run", "power commands", "moves", "maximum simultaneous owners", "unanswered requests"}}
+	for _, p := range list {
+		rows = append(rows, []string{p.Name, fmt.Sprint(p.PowerCommands), fmt.Sprint(p.Moves), fmt.Sprint(p.MaxOwners),
+			fmt.Sprintf("%d of %d", p.Echo.Unanswered, p.Echo.Unanswered+p.Echo.Answered)})
+	}
+	return "\n" + harness.Table(rows...)
 }
 
 func formatMargin(margins []time.Duration) string {
@@ -105,13 +127,13 @@ func formatRatio(a, b float64) string {
 
 // replayCommand returns the command that repeats the runs with the same options.
 func replayCommand(o options) string {
-	if o.modes == "both" && o.burners == 4 && o.writers == 4 {
+	if o.modes == "both" && o.burners == defaultBurners && o.writers == defaultWriters && o.allocators == defaultAllocators && o.postgres && o.peers {
 		timing := ""
 		if o.timing != "default" {
 			timing = "TIMING=" + o.timing + " "
 		}
 		return fmt.Sprintf("%sSTRESS=%s make stress", timing, o.duration)
 	}
-	return fmt.Sprintf("go run ./integration/stress -picket %s -for %s -modes %s -burners %d -writers %d -timing %s",
-		o.picket, o.duration, o.modes, o.burners, o.writers, o.timing)
+	return fmt.Sprintf("go run ./integration/stress -picket %s -for %s -modes %s -burners %d -allocators %d -writers %d -postgres=%t -peers=%t -timing %s",
+		o.picket, o.duration, o.modes, o.burners, o.allocators, o.writers, o.postgres, o.peers, o.timing)
 }

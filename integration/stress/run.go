@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -25,12 +27,18 @@ const (
 // echoInterval is the time between two requests of the client to the same address.
 const echoInterval = 10 * time.Millisecond
 
+// maxObserverGap is long because the machine is overloaded on purpose, so an observer may well not be scheduled for a second.
+const maxObserverGap = 10 * time.Second
+
 // A runResult holds the measurements of one run.
 type runResult struct {
 	Mode                     string
 	Threads, RealtimeThreads int
 	Fences, Elections        int
 	Moves                    int
+	DaemonsEnded             int             // the number of daemons that were killed, or whose machine was reset
+	Load                     float64         // the load average at the end
+	Database                 *databaseResult // nil if the run had no database
 	MaxOwners                int
 	Observations             int
 	Violations               int
@@ -44,7 +52,8 @@ type runResult struct {
 	LeaderMargins, FollowerMargins []time.Duration
 	Entries                        uint64               // the number of Raft log entries committed
 	Wake, Sync                     harness.Distribution // scheduling delays and fsync durations, in ms
-	EventLog                       []string             // the unexpected events, for the report
+	Peers                          []peerResult
+	EventLog                       []string // the unexpected events, for the report
 }
 
 // failures describes each requirement that the run did not meet.
@@ -52,6 +61,12 @@ func (r runResult) failures() []string {
 	var out []string
 	if r.Fences > 0 {
 		out = append(out, fmt.Sprintf("%d needless fences", r.Fences))
+	}
+	if r.DaemonsEnded > 0 {
+		out = append(out, fmt.Sprintf("%d daemons ended", r.DaemonsEnded))
+	}
+	if db := r.Database; db != nil && (db.Failure != "" || db.Commits == 0) {
+		out = append(out, fmt.Sprintf("the database failed after %d commits: %s", db.Commits, db.Failure))
 	}
 	if r.MaxOwners > 1 || r.Violations > 0 {
 		out = append(out, fmt.Sprintf("the address had up to %d owners at one time, %d violations", r.MaxOwners, r.Violations))
@@ -99,11 +114,15 @@ func measureSchedulingMode(ctx context.Context, o options, mode string) (runResu
 	dir := filepath.Join(o.out, "lab-"+mode)
 	nodes := []string{"node1", "node2", "node3"}
 	file, vips := clusterConfig(nodes)
-	b, err := harness.FormCluster(ctx, dir, cluster.Options{
-		File: cluster.WithTiming(file, "default"),
-		Lab:  netlab.Options{Nodes: nodes, Picket: o.picket, EchoEvery: echoInterval},
-		VIPs: vips,
-	})
+	lab := netlab.Options{Nodes: nodes, Picket: o.picket, EchoEvery: echoInterval}
+	version, err := pgtest.Version()
+	if o.postgres {
+		if err != nil {
+			return r, fmt.Errorf("%w; -postgres=false runs the test without it", err)
+		}
+		lab.Own = pgtest.Dirs()
+	}
+	b, err := harness.FormCluster(ctx, dir, cluster.Options{File: cluster.WithTiming(file, "default"), Lab: lab, VIPs: vips})
 	if err != nil {
 		return r, err
 	}
@@ -113,13 +132,22 @@ func measureSchedulingMode(ctx context.Context, o options, mode string) (runResu
 			return r, err
 		}
 	}
+	if o.postgres {
+		if err := errors.Join(createDatabase(ctx, b, version), b.Lab.WatchVIP(ctx, databaseAddress)); err != nil {
+			return r, err
+		}
+		file, vips = file+databaseGroup(nodes, version), append(vips, databaseAddress)
+	}
 	if err := b.Apply(ctx, cluster.WithTiming(file, o.timing)); err != nil {
+		return r, err
+	}
+	if _, err := b.PicketChecked(ctx, nodes[0], "wait", "healthy", "--timeout", "2m"); err != nil {
 		return r, err
 	}
 	if err := harness.Sleep(ctx, 5*time.Second); err != nil {
 		return r, err
 	}
-	if err := r.measureUnderLoad(ctx, o, b, vips); err != nil {
+	if err := r.measureUnderLoad(ctx, o, b, vips, version); err != nil {
 		return r, err
 	}
 	if f := r.failures(); len(f) > 0 {
@@ -132,7 +160,18 @@ func measureSchedulingMode(ctx context.Context, o options, mode string) (runResu
 }
 
 // measureUnderLoad records the state of the cluster, runs the load, and then fills in r.
-func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.Testbed, vips []netip.Addr) error {
+func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.Testbed, vips []netip.Addr, pgVersion string) error {
+	var peerLabs []*peerLab
+	if o.peers && r.Mode == modeRealtime {
+		var err error
+		peerLabs, err = startPeers(ctx, o.out)
+		for _, l := range peerLabs {
+			defer l.Close()
+		}
+		if err != nil {
+			return err
+		}
+	}
 	before, err := moveGroupOffLeader(ctx, c.Cluster)
 	if err != nil {
 		return err
@@ -141,12 +180,16 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 	if err != nil {
 		return err
 	}
-	from, began := check.Now(), time.Now()
+	from, began, daemons := check.Now(), time.Now(), harness.DaemonPIDs()
 	l, err := startLoad(o, c.Dir, o.duration)
 	if err != nil {
 		return err
 	}
 	watch := watchMargins()
+	var writer sync.WaitGroup
+	if o.postgres {
+		writer.Go(func() { r.Database = new(writeToDatabase(ctx, c, pgVersion, o.duration)) })
+	}
 	for time.Since(began) < o.duration && err == nil {
 		err = harness.Sleep(ctx, min(20*time.Second, o.duration-time.Since(began)))
 		if err == nil {
@@ -156,16 +199,20 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 	to := check.Now()
 	margins, watchErr := watch.stop()
 	r.Threads, r.RealtimeThreads = harness.CountRealtimeThreads()
+	r.Load = loadAverage()
 	r.Wake, r.Sync = l.stop()
+	writer.Wait()
+	survivors := harness.DaemonPIDs()
+	r.DaemonsEnded = len(slices.DeleteFunc(daemons, func(pid int) bool { return slices.Contains(survivors, pid) }))
 	// The client reports once a second how many requests it has sent.
 	if err := errors.Join(err, watchErr, harness.Sleep(ctx, 2*time.Second)); err != nil {
 		return err
 	}
-	if len(margins) > 0 && len(margins) != len(c.Nodes) { // On a kernel without support, the report says that none was armed.
+	if len(margins) > 0 && len(margins) < len(c.Nodes) { // On a kernel without support, the report says that none was armed.
 		return fmt.Errorf("only %d of %d nodes armed an address deadline", len(margins), len(c.Nodes))
 	}
 	for addr, left := range margins {
-		if addr == expiringAddress(c.NodeIndex(before.Leader)) {
+		if addr == expiringAddress(c.NodeIndex(before.Leader)) || addr == databaseAddress && before.Group("db").Owner == before.Leader {
 			r.LeaderMargins = append(r.LeaderMargins, left)
 		} else {
 			r.FollowerMargins = append(r.FollowerMargins, left)
@@ -177,6 +224,13 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 	}
 	for _, vip := range vips {
 		r.Echo.add(h, vip, from, to)
+	}
+	for _, l := range peerLabs {
+		p, err := l.result(ctx, from, to)
+		if err != nil {
+			return fmt.Errorf("%s: %w", l.name, err)
+		}
+		r.Peers = append(r.Peers, p)
 	}
 	return r.collectResults(ctx, c, before, len(fences), began)
 }
@@ -234,8 +288,7 @@ func (r *runResult) collectResults(ctx context.Context, c *harness.Testbed, befo
 		}
 	}
 	r.countEvents(events, began)
-	// The machine is overloaded on purpose, so an observer may well not be scheduled for a second.
-	rep, err := c.CheckHistory(ctx, check.Options{MaxGap: 10 * time.Second})
+	rep, err := c.CheckHistory(ctx, check.Options{MaxGap: maxObserverGap})
 	if err != nil {
 		return err
 	}

@@ -107,7 +107,7 @@ func TestMarkdown(t *testing.T) {
 		MaxDelay: 1200 * time.Millisecond,
 	}
 	text := markdown(
-		options{duration: time.Minute, timing: "default", modes: "both", burners: 4, writers: 4},
+		options{duration: time.Minute, timing: "default", modes: "both", burners: defaultBurners, writers: defaultWriters, allocators: defaultAllocators, postgres: true, peers: true},
 		time.Now(),
 		[]runResult{a, b},
 	)

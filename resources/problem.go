@@ -20,6 +20,8 @@ type Problem struct {
 	Failed bool
 	// Unasked is set if the service could not be queried, although the kernel shows that it is running.
 	Unasked bool
+	// Left is the time until the resource's start or stop times out, or 0 if none is in progress.
+	Left time.Duration
 }
 
 // Problem returns the resource that keeps the group from serving, and false if there is none. That is the first
@@ -60,6 +62,9 @@ const (
 func (r *Runner) findProblem() (out Problem, ok bool) {
 	for _, e := range r.entries {
 		p := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
+		if e.hasPending(OpStart) || e.hasPending(OpStop) {
+			p.Left = max(0, e.op.deadline-r.now)
+		}
 		switch {
 		case r.phase == PhaseStopped && e.adoptionErr != "":
 			p.Op, p.Err, p.Failed = OpStart, e.adoptionErr, true

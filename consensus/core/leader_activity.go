@@ -52,7 +52,8 @@ func (d *leader) currentActivities() []plan.GroupActivity {
 	var out []plan.GroupActivity
 	for _, n := range slices.Sorted(maps.Keys(d.activity)) {
 		for _, x := range d.activity[n].list {
-			x.For += d.now - d.activity[n].at
+			age := d.now - d.activity[n].at
+			x.For, x.Left = x.For+age, max(0, x.Left-age)
 			out = append(out, x)
 		}
 	}

@@ -34,6 +34,7 @@ func (o *owner) activities() []plan.GroupActivity {
 			Failed:     x.Failed,
 			Unasked:    x.Unasked,
 			For:        o.now - x.Since,
+			Left:       x.Left,
 			Incomplete: l.firstStoppedAt != 0,
 		}
 		if g := o.st.Group(l.name); x.Op == resources.OpMonitor && o.st.ClientCheckRun(l.name) != 0 {

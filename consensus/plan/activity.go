@@ -34,6 +34,8 @@ type GroupActivity struct {
 	Why string `json:"why,omitempty"`
 	// For is how long the activity has lasted.
 	For time.Duration `json:"for"`
+	// Left is the time until the start or stop times out, or 0 if that is unknown.
+	Left time.Duration `json:"left,omitempty"`
 }
 
 // Outage records how long, according to the Raft log, no node has been serving a group. Failed is true if the

@@ -47,6 +47,8 @@ type GroupView struct {
 	State  string        `json:"state"`
 	Reason reason.Reason `json:"reason"`
 	Nodes  []Verdict     `json:"nodes"`
+	// TimeoutIn is the time until the start or stop that the group is waiting for times out, or 0 if that is unknown.
+	TimeoutIn time.Duration `json:"timeout_in,omitempty"`
 }
 
 // Is reports whether the group is in one of the given states.

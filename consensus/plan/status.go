@@ -18,6 +18,9 @@ func groupViews(s state.State, f Facts, v nodeViews, placements []placement) []G
 		c.placement = p
 		status, why := c.groupStatus()
 		gv := GroupView{Name: p.group.Name, State: string(status), Reason: why, Nodes: slices.Clone(p.verdicts)}
+		if d := f.activity(p.group); d != nil && gv.Is(state.GroupStarting, state.GroupStopping) {
+			gv.TimeoutIn = d.Left
+		}
 		for i := range gv.Nodes {
 			if p.group.Epoch != 0 && gv.Nodes[i].Node == p.group.Owner.Node {
 				gv.Nodes[i].Is = VerdictOwner

@@ -75,3 +75,21 @@ func TestMoveNeedsWorkingNIC(t *testing.T) {
 		s.awaitWebOwner(isNode(preferred))
 	})
 }
+
+// TestStatusShowsTimeout checks that the status says when a start that hangs will end.
+func TestStatusShowsTimeout(t *testing.T) {
+	const script = "#!/bin/sh\ncase $1 in\nstart) while [ -e /run/hang ]; do sleep 0.1; done; touch /run/up ;;\n" +
+		"stop) rm -f /run/up ;;\nstatus) [ -e /run/up ] || exit 3 ;;\n*) exit 2 ;;\nesac\n"
+	address := ipResource(cluster.VIP + "/24")
+	tc := newCluster(t, func(o *cluster.Options) { o.File = expiryClusterFile(address) })
+	tc.runScenario("start-hangs", func(s *scenario) {
+		s.setFileOnAllNodes("scripts/slow", script)
+		s.runPicket(s.owner, "group", "stop", cluster.WebGroup)
+		s.applyConfig(expiryClusterFile(address + "      - {script: /etc/picket/scripts/slow, start_timeout: 10m}\n"))
+		s.runOn("node1", "touch", "/run/hang")
+		s.runPicket(s.owner, "group", "start", cluster.WebGroup)
+		s.awaitOutput("node2", "status", "this times out in 9m")
+		s.runOn("node1", "rm", "/run/hang")
+		s.awaitStatus("the group is running", isWebRunning)
+	})
+}

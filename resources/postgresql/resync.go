@@ -391,8 +391,7 @@ func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more
 			}
 		}
 	}()
-	_, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir,
+	return m.runCopy(ctx, m.supervisorID(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir,
 		"--dbname", m.primary.connString(m.picketDir, resyncOptions+m.noTimeouts()),
 		"--slot", slotName(m.view.Self), "--checkpoint=fast", "--no-password", "--no-manifest", "--label", ownBackupLabel}, more...)...)
-	return err
 }

@@ -25,7 +25,7 @@ func (m *resyncJob) rewind(ctx context.Context, size int64) error {
 	}
 	return m.guardDataOverwrite(ctx, func() error {
 		for {
-			_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
+			err := m.runCopy(ctx, m.supervisorID(), m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
 				"--source-server", m.primary.connString(m.picketDir, resyncOptions+m.noTimeouts(), "dbname=postgres"))
 			// A client may have been faster. pg_rewind can be repeated only if it has not connected, and so has changed nothing.
 			if err == nil || !strings.Contains(err.Error(), "error: connection to server at ") || !m.awaitFreeConnection(patience) {

@@ -48,9 +48,28 @@ func (p instanceConfig) runProgram(ctx context.Context, j process.Job, argv ...s
 	if err != nil {
 		return process.Outcome{}, err
 	}
+	return programs.Run(ctx, withProgram(j, argv))
+}
+
+func withProgram(j process.Job, argv []string) process.Job {
 	j.Path, j.Args = argv[0], argv[1:]
 	j.Env = append(j.Env, "PATH="+process.SearchPath, "LC_ALL=C.UTF-8")
-	return programs.Run(ctx, j)
+	return j
+}
+
+// copyStallLimit is how long a copy from the primary may transfer nothing. It allows for the checkpoint with which a backup begins.
+const copyStallLimit = 10 * time.Minute
+
+// runCopy is like runAsPostgres for a program that copies data from the primary. TCP keepalives do not end its wait for a server
+// process that hangs on a machine that still acknowledges packets.
+func (p instanceConfig) runCopy(ctx context.Context, lane ids.Resource, argv ...string) error {
+	programs, err := p.node.Programs()
+	if err != nil {
+		return err
+	}
+	j := process.Job{Resource: lane, Action: filepath.Base(argv[0])}
+	out, err := programs.RunWhileProgressing(ctx, withProgram(j, asPostgres(argv...)), copyStallLimit)
+	return cmp.Or(err, exitError(j, out))
 }
 
 // exitError returns an error if a program has exited with a nonzero code.

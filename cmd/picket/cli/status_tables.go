@@ -165,6 +165,9 @@ type groupRow struct {
 // row refers to it instead of repeating the reason.
 func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.Headline) groupRow {
 	r := groupRow{groups: []control.GroupStatus{g}, state: formatGroupState(g.TypedState()), reason: sanitizeLine(g.Reason.Text)}
+	if left := (time.Duration(g.TimeoutInMS) * time.Millisecond).Round(time.Second); left > 0 {
+		r.reason += "; this times out in " + left.String()
+	}
 	ordinary := reason.Explain(reason.Code(g.Reason.Code)).Severity == reason.Info
 	if !ordinary {
 		r.reason += " " + bracketReasonCode(g.Reason.Code)

@@ -404,6 +404,9 @@ type GroupStatus struct {
 	// Pending is a change that the cluster has accepted and that State does not show yet, such as a restart that
 	// the active node has not begun. It is nil if there is none. Older daemons omit Pending and MoveTo.
 	Pending *ReasonText `json:"pending,omitempty"`
+	// TimeoutInMS is the time until the start or stop that the group is waiting for times out, in milliseconds. It is omitted
+	// if that is unknown.
+	TimeoutInMS int64 `json:"timeout_in_ms,omitempty"`
 	// MoveTo is the node to which an operator has moved the group, for as long as that request is in effect.
 	MoveTo string `json:"move_to,omitempty"`
 	// Resources lists the group's resources in start order.

@@ -321,7 +321,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	}
 	for _, p := range v.Plan.Groups {
 		if p.Name == g.Name {
-			out.State, out.Reason = p.State, ReasonText(p.Reason)
+			out.State, out.Reason, out.TimeoutInMS = p.State, ReasonText(p.Reason), p.TimeoutIn.Milliseconds()
 		}
 	}
 	out.ClientCheck = renderClientCheck(v, g)

@@ -93,3 +93,37 @@ func TestStatusShowsTimeout(t *testing.T) {
 		s.awaitStatus("the group is running", isWebRunning)
 	})
 }
+
+// TestTCPBlockedInOneDirection checks that a firewall that keeps an owner from connecting to the leader causes no outage and no
+// fencing, and that such a node can take a group over.
+func TestTCPBlockedInOneDirection(t *testing.T) {
+	tc := newCluster(t)
+	// block also cuts the connections that exist, as a firewall does when it is started.
+	block := func(s *scenario, node, hook string) (unblock func()) {
+		s.runOn(node, "nft", "add table inet oneway; add chain inet oneway c { type filter hook "+hook+" priority 0; }; "+
+			"add rule inet oneway c tcp dport 6940 drop")
+		return func() { s.runOn(node, "nft", "delete table inet oneway") }
+	}
+	tc.runScenario("into-the-leader", func(s *scenario) {
+		s.placeOwner(false)
+		unblock := block(s, s.awaitHealthy().Leader, "input")
+		s.sleep(25 * time.Second) // This is several leases, and includes attempts to connect again.
+		unblock()
+		s.assertNotMoved(s.awaitHealthy())
+		s.assertNoOutage()
+		s.assertNoFencing()
+	})
+	tc.runScenario("out-of-the-target", func(s *scenario) {
+		leader := s.awaitHealthy().Leader
+		others := slices.DeleteFunc(s.otherMembers(), func(n string) bool { return n == leader })
+		unblock := block(s, others[0], "output")
+		s.runPicket(leader, "group", "move", cluster.WebGroup, "--to", others[0])
+		s.awaitOutput(leader, "events", "group web runs on "+others[0])
+		s.sleep(10 * time.Second)
+		unblock()
+		if owner := s.awaitHealthy().Group(cluster.WebGroup).Owner; owner != others[0] {
+			s.Errorf("the group has left %s for %s", others[0], owner)
+		}
+		s.assertNoFencing()
+	})
+}

@@ -451,6 +451,11 @@ func (n *Node) startDriver() {
 	log := status.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}
 	n.driver.Start(log, network, driverMachine{n.resources, n.fences, n.voteStores, n.links, n})
 	n.lifecycle.OnStop("driver", func() error { n.driver.Stop(); return nil })
+	collector := &cluster.Collector{
+		Network: network, Call: n.caller.Call, Deliver: n.driver.HandleMessage, Self: n.self, IsLeader: n.raft.IsLeader, State: n.replica.State,
+		RenewInterval: func() time.Duration { return n.timing(n.replica.State()).Renew },
+	}
+	n.lifecycle.Go("collection of messages", collector.Run)
 }
 
 func (n *Node) raftLog() cluster.Log {

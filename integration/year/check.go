@@ -98,7 +98,8 @@ func (f *weekFacts) checkSplitBrain(report reportFunc) {
 	for _, inst := range f.instances {
 		for _, id := range inst.concurrent {
 			other := f.findInstance(id)
-			if other == nil || inst.manual || other.manual && other.stopRequested > inst.begin || bmcLied(other.node, inst.begin) {
+			if other == nil || inst.manual || other.manual && other.stopRequested > inst.begin || bmcLied(other.node, inst.begin) ||
+				other.node != inst.node && f.mayOutliveOwnership(other, inst.begin) {
 				continue
 			}
 			report(inst.begin, "picket started %s on %s while it ran on %s", inst.group, inst.node, other.node)

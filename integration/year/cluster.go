@@ -53,6 +53,7 @@ type labCluster struct {
 	observer      observer
 	stop          func()
 
+	expiry bool // as in scenario
 	// pgVersion is the version of PostgreSQL, or "" in a scenario without it. db is nil until that group has
 	// been added.
 	pgVersion string
@@ -69,7 +70,7 @@ func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*
 	if _, err := os.Stat("/usr/lib/ocf"); err != nil {
 		return nil, fmt.Errorf("%w: it has no /usr/lib/ocf: install resource-agents", netlab.ErrUnsupported)
 	}
-	lc := &labCluster{testEnv: env, members: nodeNames, release: s.release, witnessKind: s.witnessKind}
+	lc := &labCluster{testEnv: env, members: nodeNames, release: s.release, witnessKind: s.witnessKind, expiry: s.expiry}
 	lc.finalized.Store(s.release == "")
 	o := cluster.Options{Lab: netlab.Options{
 		Picket: env.binaries[s.release], Daemon: []string{"sh", "-c", unitScript}, RestartDaemon: 100 * time.Millisecond,
@@ -320,7 +321,7 @@ func (lc *labCluster) join(ctx context.Context, n int, node string) error {
 // currentConfig returns the cluster configuration with the active edits.
 func (lc *labCluster) currentConfig() clusterConfig {
 	f := clusterConfig{
-		members: lc.members, timing: lc.timing, comment: "the site",
+		members: lc.members, timing: lc.timing, comment: "the site", expiry: lc.expiry,
 		bmc: map[string]string{}, excludedNode: map[string]string{}, monitor: map[string]string{}, extraResource: map[string]string{},
 	}
 	if lc.db != nil {

@@ -17,6 +17,9 @@ var nodeNames = []string{"node1", "node2", "node3"}
 // stopTimeout is the stop_timeout of every group.
 const stopTimeout = 12 * time.Second
 
+// expiryGroupName is the group that fails over without fencing in a scenario with the line "expiry".
+const expiryGroupName = "web"
+
 // A groupSpec describes a resource group that consists of a service and its virtual IP.
 type groupSpec struct {
 	name, address string
@@ -106,6 +109,7 @@ type clusterConfig struct {
 	timing  string
 	comment string
 	alerts  string
+	expiry  bool // as in scenario
 	// pgVersion is the version of PostgreSQL, or "" if the configuration does not have that group.
 	pgVersion string
 	// bmc maps a node to another node whose BMC is configured in place of its own.
@@ -154,6 +158,9 @@ func (f clusterConfig) String() string {
 		}
 		fmt.Fprintf(&b, "  %s:\n    nodes: [%s]\n    resources: [%s]\n    start_timeout: %s\n    stop_timeout: %s\n    failback: %t\n",
 			g.name, strings.Join(allowed, ", "), list, startTimeout, stopTimeout, g.failback)
+		if f.expiry && g.name == expiryGroupName {
+			b.WriteString("    proof: expiry\n")
+		}
 		if g.after != "" {
 			fmt.Fprintf(&b, "    after: %s\n", g.after)
 		}

@@ -168,12 +168,21 @@ func (f *weekFacts) distrustsBMC(node, target string, t time.Duration) bool {
 	})
 }
 
+func (f *weekFacts) failsOverByExpiry(group string) bool { return f.expiry && group == expiryGroupName }
+
+// mayOutliveOwnership reports whether an instance may still run when another one starts at time t, because its group fails over by
+// expiry and its node could not stop it.
+func (f *weekFacts) mayOutliveOwnership(inst *instance, t time.Duration) bool {
+	s := span{max(0, inst.begin), t}
+	return f.failsOverByExpiry(inst.group) && (f.mayHaveLostLease(inst.node, s) || f.hadImpact(nodeStopFails|groupSlow, inst.node, "", s))
+}
+
 // canServe reports whether the nodes with quorum could run a group at time t.
 func (f *weekFacts) canServe(group string, t time.Duration) bool {
 	s := instant(t)
 	for _, n := range f.members {
 		unreachable := f.hadImpact(nodeUnreachable, n, "", s) || f.wasEverOffOrBooting(n, s) || !f.hadImpact(nodeLeaves, n, "", s) && !f.hadQuorum(n, s)
-		if unreachable && !f.canConfirmFence(n, s) || f.hadImpact(nodeInMaintenance, n, "", s) {
+		if unreachable && !f.failsOverByExpiry(group) && !f.canConfirmFence(n, s) || f.hadImpact(nodeInMaintenance, n, "", s) {
 			return false // The node may be the group's active node.
 		}
 	}

@@ -42,6 +42,7 @@ type weekFacts struct {
 	statusSamples []statusSample
 	// finalProblem describes why the cluster was not healthy at the end, or is "" if it was.
 	finalProblem string
+	expiry       bool // as in scenario
 	// db is nil in a week without the PostgreSQL group.
 	db *databaseFacts
 }

@@ -29,7 +29,7 @@ type options struct {
 	seed                          uint64
 	years, weeks                  int
 	print, kinds, shrink, verbose bool
-	postgres                      bool
+	postgres, expiry              bool
 }
 
 func main() {
@@ -43,6 +43,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the first year")
 	flag.IntVar(&o.years, "years", 1, "number of years to run in parallel, with consecutive seeds")
 	flag.IntVar(&o.weeks, "weeks", weeksPerYear, "number of weeks in each year")
+	flag.BoolVar(&o.expiry, "expiry", false, "let the group web fail over by address expiry instead of fencing")
 	flag.BoolVar(&o.postgres, "postgres", true, "add a replicated PostgreSQL group to generated years (requires root)")
 	flag.BoolVar(&o.print, "print", false, "print the generated scenarios without running them")
 	flag.BoolVar(&o.kinds, "kinds", false, "list the kinds of faults")
@@ -77,6 +78,9 @@ func selectScenarios(o options, files []string) (names []string, scenarios []sce
 		}
 		if o.postgres {
 			s = s.withDatabase(seed)
+		}
+		if s.expiry = o.expiry; s.expiry && s.release != "" {
+			return nil, nil, fmt.Errorf("the year of seed %d begins with an earlier release, so -expiry needs another seed", seed)
 		}
 		names, scenarios = append(names, name), append(scenarios, s)
 	}

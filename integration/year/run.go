@@ -69,7 +69,7 @@ func (env *testEnv) runScenario(ctx context.Context, dir string, s scenario, onW
 			if lc, err = newLabCluster(ctx, env, dir, s); err != nil {
 				return err
 			}
-			soFar = scenario{witnessNode: s.witnessNode, witnessKind: s.witnessKind, release: s.release, postgres: s.postgres, placement: s.placement}
+			soFar = scenario{witnessNode: s.witnessNode, witnessKind: s.witnessKind, release: s.release, postgres: s.postgres, expiry: s.expiry, placement: s.placement}
 		}
 		if err := lc.addDatabase(ctx); err != nil { // The previous week may have finalized an upgrade.
 			return errors.Join(err, lc.close())
@@ -79,7 +79,7 @@ func (env *testEnv) runScenario(ctx context.Context, dir string, s scenario, onW
 			return errors.Join(err, lc.close())
 		}
 		soFar.weeks = append(soFar.weeks, events)
-		weekOnly := scenario{witnessNode: s.witnessNode, witnessKind: s.witnessKind, postgres: f.db != nil, placement: f.placement, weeks: []week{events}}
+		weekOnly := scenario{witnessNode: s.witnessNode, witnessKind: s.witnessKind, postgres: f.db != nil, expiry: s.expiry, placement: f.placement, weeks: []week{events}}
 		if f.ranOldRelease {
 			weekOnly.release = s.release
 		}

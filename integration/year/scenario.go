@@ -19,6 +19,8 @@ type scenario struct {
 	release string
 	// postgres adds the PostgreSQL group: at the start, or after the upgrade from release has been finalized.
 	postgres bool
+	// expiry gives the group expiryGroupName the setting "proof: expiry".
+	expiry bool
 	// placement maps groups to the nodes to which they are moved before the first week.
 	placement map[string]string
 	weeks     []week
@@ -70,6 +72,9 @@ func (s scenario) String() string {
 	if s.postgres {
 		b.WriteString("postgres\n")
 	}
+	if s.expiry {
+		b.WriteString("expiry\n")
+	}
 	for _, g := range allGroups {
 		if n := s.placement[g.name]; n != "" {
 			fmt.Fprintf(&b, "placed %s %s\n", g.name, n)
@@ -119,6 +124,8 @@ func (s *scenario) parseLine(f []string) error {
 		s.witnessKind = f[1]
 	case len(f) == 1 && f[0] == "postgres":
 		s.postgres = true
+	case len(f) == 1 && f[0] == "expiry":
+		s.expiry = true
 	case len(f) == 1 && f[0] == "week":
 		s.weeks = append(s.weeks, nil)
 	case len(f) == 2 && f[0] == "release":
@@ -137,7 +144,7 @@ func (s *scenario) parseLine(f []string) error {
 		*w = append(*w, e)
 		return err
 	default:
-		return fmt.Errorf("write witness, pair bmc, pair machine, release COMMIT, postgres, placed GROUP NODE, week, or after that: TIME KIND GROUP WHERE LASTS VARIANT")
+		return fmt.Errorf("write witness, pair bmc, pair machine, release COMMIT, postgres, expiry, placed GROUP NODE, week, or after that: TIME KIND GROUP WHERE LASTS VARIANT")
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (wr *weekRunner) elapsed() time.Duration { return time.Duration(check.Now()
 // observations.
 func (lc *labCluster) runWeek(ctx context.Context, events week) (*weekFacts, error) {
 	wr := &weekRunner{labCluster: lc, start: check.Now(), inUse: map[string]bool{}}
-	f := &weekFacts{wallStart: time.Now(), nodes: lc.Nodes, members: lc.members, witnessKind: lc.witnessKind, ranOldRelease: !lc.finalized.Load(), placement: map[string]string{}}
+	f := &weekFacts{wallStart: time.Now(), nodes: lc.Nodes, members: lc.members, witnessKind: lc.witnessKind, expiry: lc.expiry, ranOldRelease: !lc.finalized.Load(), placement: map[string]string{}}
 	for _, g := range lc.groups() {
 		f.placement[g.name] = lc.observer.lastServingNode(g.name)
 	}

@@ -445,7 +445,7 @@ func (o *owner) leaseView() *LeaseView {
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
 		out = append(out, LocalGroup{Name: l.name, Phase: l.runner.Phase(), MayRun: l.state.holdsGrant() && !l.isStopped(),
-			Expired: o.areAddressesSilent(l), Resources: l.runner.Resources(), Kept: l.mayBeKept()})
+			Expired: o.areAddressesSilent(l), Resources: l.runner.Resources(), Kept: l.mayBeKept(), Failure: l.runner.Failure()})
 	}
 	return out
 }

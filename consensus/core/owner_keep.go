@@ -113,6 +113,9 @@ func (o *owner) tendKeptGroup(l *localGroup, phase resources.Phase) bool {
 		l.syncAddedResources(o.groupInLog(l))
 		o.emitRuns(l, l.runner.Start(o.now, l.epoch, true))
 		return true
+	case phase == resources.PhaseStartFailed:
+		o.retryKeptGroup(l)
+		return true
 	case phase == resources.PhaseRunning:
 		l.leftover = false
 		return o.restartFailedResource(l)
@@ -120,20 +123,46 @@ func (o *owner) tendKeptGroup(l *localGroup, phase resources.Phase) bool {
 	return false
 }
 
+// retryKeptGroup starts a kept group again whose start has failed. The group is given back only when the lease returns, because
+// until then no other node could be granted it.
+func (o *owner) retryKeptGroup(l *localGroup) {
+	if !o.admitKeptRestart(l) {
+		return
+	}
+	why := o.selfReason(reason.StartFailedHere, "group", string(l.name), "why", l.runner.Failure())
+	o.journal("group", 0, why, string(l.name), why.Text()+"; it is started again there")
+	l.leftover = false
+	requests := l.runner.Start(o.now, l.epoch, false)
+	o.reserveRecordAction()
+	o.emitRuns(l, requests)
+}
+
+// admitKeptRestart reports whether the delay since the previous restart of a kept group has passed, and if so, counts a restart.
+func (o *owner) admitKeptRestart(l *localGroup) bool {
+	k := &l.keep
+	if !o.reachedOrWakeAt(k.nextRestart) {
+		return false
+	}
+	k.restarts++
+	k.nextRestart, l.startedAt, l.pendingFailures = o.now+min(plan.StartRetryDelay(k.restarts), maxKeptRestartDelay), o.now, nil
+	o.reports.drop("monitor/" + string(l.name)) // It would cause another restart when quorum returns.
+	return true
+}
+
+// maxKeptRestartDelay is short because no leader looks for the repair, and no operator command works without quorum.
+const maxKeptRestartDelay = 20 * time.Second
+
 // restartFailedResource restarts the first failed resource of a kept group whose on_fail setting allows it. No other node can take
 // over, so the restart limit does not apply, but the delay between restarts grows.
 func (o *owner) restartFailedResource(l *localGroup) bool {
-	k, g := &l.keep, o.groupInLog(l)
+	g := o.groupInLog(l)
 	for _, r := range l.runner.Resources() {
 		if r.State != resources.StateFailed || g.OnFail(r.ID) != state.OnFailRestart || g.FindAdded(r.ID) != nil {
 			continue
 		}
-		if !o.reachedOrWakeAt(k.nextRestart) {
+		if !o.admitKeptRestart(l) {
 			return false
 		}
-		k.restarts++
-		k.nextRestart, l.startedAt, l.pendingFailures = o.now+plan.StartRetryDelay(k.restarts), o.now, nil
-		o.reports.drop("monitor/" + string(l.name)) // It would cause another restart when quorum returns.
 		why := o.selfReason(reason.MonitorFailed, "resource", string(r.ID), "group", string(l.name), "why", r.Err)
 		o.journal("group", 0, why, string(l.name), why.Text()+"; it is restarted there")
 		l.runner.Restart(o.now, r.ID)

@@ -277,3 +277,23 @@ func TestFailedStopOfKeptGroupResetsNothing(t *testing.T) {
 		t.Errorf("the machine is reset: %s", resets[0].Why.Text())
 	}
 }
+
+// TestKeptGroupIsRetriedWithoutQuorum checks that a kept group runs again after a restart has failed for a while.
+func TestKeptGroupIsRetriedWithoutQuorum(t *testing.T) {
+	b, record := newKeptOwner(t, "ip1,svc")
+	b.step(Leadership{Term: 2})
+	answerRuns(b, 10*secs, func(Run) string { return "" })
+	answerRuns(b, 5*time.Minute, func(r Run) string {
+		if r.Request.Resource == "disk:svc" && r.Request.Op != resources.OpStop {
+			return "exit 1"
+		}
+		return ""
+	})
+	if b.c.Serving().Group("web").Serves(b.now) {
+		t.Fatal("a group that cannot start is served")
+	}
+	answerRuns(b, maxKeptRestartDelay+5*secs, func(Run) string { return "" })
+	if record = newestRecord(b, record); !b.c.Serving().Group("web").Serves(b.now) || len(record) != 1 || !record[0].Keep {
+		t.Errorf("the group is not served after the repair, or is missing from the record %+v", record)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -93,6 +94,10 @@ func (o *owner) expediteStop(l *localGroup) {
 func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 	if l.drainPhase == drainWaiting {
 		return
+	}
+	// An operator who moves a group away from a slow start wants it served now, and the start's progress would be lost anyway.
+	if l.stopReason.Code == reason.Moved && l.runner.IsStarting() && o.elapsedOrWake(l.startedAt, plan.SlowOperationThreshold) {
+		o.emitRuns(l, l.runner.CancelStarts(o.now))
 	}
 	switch phase {
 	case resources.PhaseStopped, resources.PhaseStartFailed:

@@ -83,6 +83,8 @@ type LocalGroup struct {
 	Expired   bool // the lifetime of its addresses has passed without a lease grant
 	Resources []resources.ResourceState
 	Kept      bool // the group keeps running when the lease ends
+	// Failure is why the latest start or stop has failed, or "".
+	Failure string
 }
 
 // WithCurrentPlan returns the view with a plan that was made from the view's facts, so that the ages in the

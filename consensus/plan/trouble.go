@@ -252,7 +252,7 @@ func expiredLeaseTrouble(s state.State, f Facts, g *state.Group) Trouble {
 }
 
 // describeAwaitedResource describes the resource that a start or stop is waiting for. A stop does not interrupt a start,
-// because the start may be performing a recovery.
+// except for an operator's move, because the start may be performing a recovery.
 func describeAwaitedResource(activity *GroupActivity, r reason.Reason) string {
 	if activity.Op == "start" && r.Code == reason.Releasing {
 		return "the start of resource " + string(activity.Resource) + " must first finish or exceed its start_timeout"

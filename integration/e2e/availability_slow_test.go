@@ -49,6 +49,7 @@ func TestKeepWithoutQuorum(t *testing.T) {
 			s.must(s.Lab.Kill(s.ctx, s.owner))
 			s.must(s.Lab.StartDaemon(s.ctx, s.owner))
 			s.readUntilSuccess(w)
+			s.retryPicket(s.owner, "reload")
 		})
 	})
 }
@@ -76,7 +77,7 @@ func TestMoveNeedsWorkingNIC(t *testing.T) {
 	})
 }
 
-// TestStatusShowsTimeout checks that the status says when a start that hangs will end.
+// TestStatusShowsTimeout checks that the status says when a start that hangs will end, and that a move does not wait for that.
 func TestStatusShowsTimeout(t *testing.T) {
 	const script = "#!/bin/sh\ncase $1 in\nstart) while [ -e /run/hang ]; do sleep 0.1; done; touch /run/up ;;\n" +
 		"stop) rm -f /run/up ;;\nstatus) [ -e /run/up ] || exit 3 ;;\n*) exit 2 ;;\nesac\n"
@@ -89,8 +90,8 @@ func TestStatusShowsTimeout(t *testing.T) {
 		s.runOn("node1", "touch", "/run/hang")
 		s.runPicket(s.owner, "group", "start", cluster.WebGroup)
 		s.awaitOutput("node2", "status", "this times out in 9m")
-		s.runOn("node1", "rm", "/run/hang")
-		s.awaitStatus("the group is running", isWebRunning)
+		s.runPicket("node2", "group", "move", cluster.WebGroup, "--to", "node2")
+		s.awaitWebOwner(isNode("node2"))
 	})
 }
 
@@ -105,11 +106,13 @@ func TestTCPBlockedInOneDirection(t *testing.T) {
 		return func() { s.runOn(node, "nft", "delete table inet oneway") }
 	}
 	tc.runScenario("into-the-leader", func(s *scenario) {
-		s.placeOwner(false)
-		unblock := block(s, s.awaitHealthy().Leader, "input")
+		leader := s.placeOwner(false)
+		before := s.awaitHealthy().Group(cluster.WebGroup)
+		unblock := block(s, leader, "input")
 		s.sleep(25 * time.Second) // This is several leases, and includes attempts to connect again.
 		unblock()
-		s.assertNotMoved(s.awaitHealthy())
+		s.awaitHealthy()
+		s.assertSameAssignment(before)
 		s.assertNoOutage()
 		s.assertNoFencing()
 	})

@@ -108,6 +108,9 @@ func TestBuiltInChecks(t *testing.T) {
 			return isWebRunning(s.awaitStatus("the status is known", func(cluster.Status) bool { return true }))
 		})
 		s.runPicket("node1", "group", "cleanup", cluster.WebGroup)
+		s.runPicket("node1", "group", "move", cluster.WebGroup, "--to", "node3") // The next scenario begins there.
+		s.awaitWebOwner(isNode("node3"))
+		s.runPicket("node1", "group", "cleanup", cluster.WebGroup)
 	})
 	tc.runScenario("a cloned check moves the group only to a better node", func(s *scenario) {
 		for _, n := range []string{"node1", "node2", "node3"} {

@@ -356,7 +356,7 @@ func (r *Reloader) hasLostAddress() bool {
 }
 
 // awaitLeaseRenewal waits until the lease has been renewed by a request that was sent after the call. It returns
-// immediately if no group may run on this node. The new process must obtain its own renewal before this lease
+// immediately if no group on this node depends on the lease. The new process must obtain its own renewal before this lease
 // expires, so it must not start with an older lease that an election has partly used up.
 func (r *Reloader) awaitLeaseRenewal(ctx context.Context) error {
 	start := r.Clock()
@@ -364,7 +364,7 @@ func (r *Reloader) awaitLeaseRenewal(ctx context.Context) error {
 	defer cancel()
 	for {
 		v, err := r.View(ctx)
-		runs := slices.ContainsFunc(v.Local, func(g core.LocalGroup) bool { return g.MayRun })
+		runs := slices.ContainsFunc(v.Local, func(g core.LocalGroup) bool { return g.MayRun && !g.Kept })
 		if err == nil && (!runs || v.Lease != nil && v.Lease.Sent > start) {
 			return nil
 		}

@@ -366,6 +366,9 @@ func groupStateWithoutLeader(v core.View, g *state.Group) (state.GroupState, con
 		return loggedGroupState(g), ReasonText(reason.New(reason.LastKnown))
 	}
 	for _, l := range v.Local {
+		if l.Name == g.Name && l.Phase == resources.PhaseStartFailed {
+			return state.GroupFailed, ReasonText(reason.New(reason.StartFailedHere, "node", string(v.Inc.Node), "group", string(g.Name), "why", l.Failure))
+		}
 		if l.Name == g.Name && l.Phase != resources.PhaseStopped {
 			return loggedGroupState(g), ReasonText(reason.New(reason.LastKnown))
 		}

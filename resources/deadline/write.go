@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// cancelSignal cancels a write. Neither the Go runtime nor the C library uses this realtime signal.
+const cancelSignal = 62
+
 // Write writes b to the descriptor fd with one system call that begins before at, a CLOCK_BOOTTIME reading. If the
 // call cannot begin in time, Write writes nothing and returns ErrLate. The write must not block.
 //

@@ -16,9 +16,6 @@ import (
 // descheduled until after the deadline writes nothing. SIGKILL takes effect at the same point. A handler in Go would run on
 // another goroutine, and too late.
 
-// cancelSignal is a realtime signal that neither the Go runtime nor the C library uses.
-const cancelSignal = 62
-
 // cancelHandler and signalReturn are the addresses of functions in assembly language. The handler of a timer's signal stores 0 in
 // the 64-bit word to which the signal's value points. signalReturn is 0 if the kernel supplies that function.
 var cancelHandler, signalReturn uintptr

@@ -1,5 +1,3 @@
-//go:build amd64 || arm64
-
 package deadline
 
 import (
@@ -15,6 +13,9 @@ import (
 
 // newPipe returns the writing end of a pipe, and a function that returns what the pipe holds.
 func newPipe(t *testing.T) (fd int, read func() string) {
+	if runtime.GOARCH != "amd64" && runtime.GOARCH != "arm64" {
+		t.Skip("a late write kills the process on this architecture")
+	}
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_NONBLOCK|unix.O_CLOEXEC); err != nil {
 		t.Fatal(err)

@@ -103,10 +103,10 @@ func TestTimingDocument(t *testing.T) {
 			t.Errorf("profile %s: docs/timing.md says %v, but the code has %v", name, got, want)
 		}
 		for row, v := range map[string]time.Duration{
-			"Daemon restart (`restart_grace`)":        *tk["restart_grace"],
-			"Storage drain (`drain`)":                 *tk["drain"],
-			"Watchdog (`watchdog`)":                   *tk["watchdog"],
-			"Stopping without quorum (`stop_budget`)": *tk["stop_budget"],
+			"Daemon restart (`restart_grace`)":                         *tk["restart_grace"],
+			"Storage drain (`drain`)":                                  *tk["drain"],
+			"Watchdog (`watchdog`)":                                    *tk["watchdog"],
+			"Stopping without quorum, with a watchdog (`stop_budget`)": *tk["stop_budget"],
 		} {
 			if got, want := cellIn(guide, row), fmt.Sprintf("%g s", v.Seconds()); got != want {
 				t.Errorf("%s, %s: docs/timing.md says %s, the code %s", row, name, got, want)

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -28,13 +29,15 @@ type healthParts struct {
 // other nodes depend on the leases that the core publishes to it.
 func (n *Node) createHealthEndpoint() {
 	n.health.endpoint = health.New(health.Options{
-		Self:        n.self,
-		Session:     n.session,
-		Shadow:      n.ca.Shadow,
-		Clock:       BootClock,
-		State:       n.replica.State,
-		Replica:     func(id ids.Resource) health.Replica { return n.resourceReplicas.Health(id) },
-		WriteBefore: deadline.WriteConn,
+		Self:    n.self,
+		Session: n.session,
+		Shadow:  n.ca.Shadow,
+		Clock:   BootClock,
+		State:   n.replica.State,
+		Replica: func(id ids.Resource) health.Replica { return n.resourceReplicas.Health(id) },
+		WriteBefore: func(at time.Duration, c net.Conn, b []byte) bool {
+			return !errors.Is(deadline.WriteConn(at, c, b), deadline.ErrLate)
+		},
 	})
 }
 

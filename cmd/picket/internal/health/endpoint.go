@@ -17,7 +17,6 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // These constants bound the work that clients can cause, because the daemon runs with real-time priority. Each connection
@@ -54,8 +53,8 @@ type Options struct {
 	Clock   func() time.Duration
 	State   func() state.State
 	Replica func(ids.Resource) Replica
-	// WriteBefore writes b to c before the time at, or writes nothing and returns deadline.ErrLate.
-	WriteBefore func(at time.Duration, c net.Conn, b []byte) error
+	// WriteBefore writes b to c before the time at, and reports whether it tried to. It writes nothing after that time.
+	WriteBefore func(at time.Duration, c net.Conn, b []byte) (tried bool)
 }
 
 // Endpoint answers the health checks of load balancers.
@@ -175,7 +174,7 @@ func (e *Endpoint) respondUnderLease(c net.Conn, method string, group ids.Group)
 	case !g.Serves(e.opts.Clock()):
 		return false
 	case g.Expires:
-		return !errors.Is(e.opts.WriteBefore(g.Until, c, formatResponse(method, http.StatusOK, "")), deadline.ErrLate)
+		return e.opts.WriteBefore(g.Until, c, formatResponse(method, http.StatusOK, ""))
 	}
 	_ = respond(c, method, http.StatusOK, "")
 	return true

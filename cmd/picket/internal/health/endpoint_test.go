@@ -16,7 +16,6 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // pipeListener is a listener for in-memory connections, which work under the virtual clock of synctest.
@@ -168,15 +167,15 @@ func TestExpiringGroupIsAnsweredUnderADeadline(t *testing.T) {
 	var endpoint *Endpoint
 	late := false
 	withEndpoint(t, func(o *Options) {
-		o.WriteBefore = func(at time.Duration, c net.Conn, b []byte) error {
+		o.WriteBefore = func(at time.Duration, c net.Conn, b []byte) bool {
 			if at != time.Hour || endpoint.leaseMu.TryLock() {
 				t.Errorf("the write has the deadline %v, or does not hold the lock", at)
 			}
 			if late {
-				return deadline.ErrLate
+				return false
 			}
-			_, err := c.Write(b)
-			return err
+			_, _ = c.Write(b) // The client checks what arrives.
+			return true
 		}
 	}, func(e *testEndpoint) {
 		endpoint = e.Endpoint

@@ -54,6 +54,7 @@ const (
 	StepChange  = "change"   // the owner stops and starts resources of a group that keeps running
 	StepLater   = "later"    // such a change is deferred until the group or its node is managed again
 	StepUnsure  = "unsure"   // the group's final location depends on something that cannot be predicted
+	StepKeep    = "keep"     // the owner keeps the group running without quorum
 	StepHeld    = "held"     // in the end, the group runs nowhere or may still run on a failed node
 )
 

@@ -132,6 +132,7 @@ func (w *world) recordQuorumLoss() {
 			})
 		} else if w.s.IsKeptWithoutQuorum(&g) {
 			v.State, v.Reason = string(state.GroupRunning), reason.New(reason.KeptWithoutQuorum, "group", string(g.Name), "node", string(g.Owner.Node))
+			w.addStep(Step{Kind: StepKeep, Group: g.Name, Node: g.Owner.Node, Reason: v.Reason, Text: v.Reason.Text()})
 		} else {
 			v.State = string(state.GroupStopped)
 			w.addStep(Step{

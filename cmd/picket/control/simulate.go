@@ -43,7 +43,7 @@ func (q SimulateQuery) Check() *Error {
 // Step is one step in a predicted sequence of events.
 type Step struct {
 	// Kind is "lost", "elect", "quorum", "condemn", "power", "proof", "power-on", "revoke", "stop", "grant",
-	// "start", "fail", "change", "later", "unsure" or "held". README.md explains each kind.
+	// "start", "fail", "change", "later", "unsure", "keep" or "held". README.md explains each kind.
 	Kind string `json:"kind"`
 	// Node is the node concerned, if any.
 	Node string `json:"node,omitempty"`

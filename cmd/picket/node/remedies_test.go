@@ -136,6 +136,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.StopTooLong, reason.WaitsForLapse, reason.WatchdogCloses, reason.WatchdogSoft,
 		reason.WatchdogVirtual, reason.VoteSpent, reason.VoteWaits, reason.GoesOnAlone, reason.AloneByWord,
 		reason.NodeOverruled, reason.PrimaryByHand, reason.UnsafeQuorum,
+		reason.EntrySkipped, reason.FormerOwnerStopping, reason.FormerOwnerStuck, reason.KeptWithoutQuorum,
 	},
 }
 

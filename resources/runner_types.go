@@ -1,6 +1,7 @@
 package resources
 
 import (
+	"errors"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -148,3 +149,7 @@ type ResourceState struct {
 	// Err describes the last failure of the resource in one sentence. It is empty if the resource is healthy.
 	Err string
 }
+
+// ErrSuperseded is the cause with which the context of a start is canceled in favor of a stop. The start must then end. It may
+// continue after any other cancellation, which means that the daemon is exiting.
+var ErrSuperseded = errors.New("the start was canceled in favor of a stop")

@@ -201,14 +201,20 @@ type resourceOpKey struct{ serial, seq uint64 }
 // runResourceOp runs a resource operation in the background and posts its result. If the request supersedes an
 // operation that is still running, that operation is canceled first.
 func (d *Driver) runResourceOp(a core.Run) {
-	ctx, cancel := context.WithTimeout(d.ctx, a.Request.Timeout)
-	key, op := resourceOpKey{a.Serial, a.Request.Seq}, resourceOp{cancel, make(chan struct{})}
+	ctx, cancelWithCause := context.WithCancelCause(d.ctx)
+	ctx, cancel := context.WithTimeout(ctx, a.Request.Timeout)
+	supersede := cancel
+	if a.Request.Op == resources.OpStart {
+		supersede = func() { cancelWithCause(resources.ErrSuperseded) }
+	}
+	key, op := resourceOpKey{a.Serial, a.Request.Seq}, resourceOp{supersede, make(chan struct{})}
 	d.mu.Lock()
 	previous, supersedes := d.running[resourceOpKey{a.Serial, a.Request.Ends}]
 	d.running[key] = op
 	d.mu.Unlock()
 	cohort := d.cohort
 	d.spawn(func() {
+		defer cancelWithCause(nil)
 		defer cancel()
 		if supersedes {
 			previous.cancelAndWait(a.Request.Timeout)

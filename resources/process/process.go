@@ -25,6 +25,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/resources"
 )
 
 const (
@@ -222,10 +223,16 @@ func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 	case <-r.exited:
 		err = nil
 	case <-runCtx.Done():
-		if j.Service && errors.Is(ctx.Err(), context.Canceled) {
+		switch {
+		case j.Service && errors.Is(context.Cause(ctx), resources.ErrSuperseded):
+			grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), sigtermGrace)
+			defer cancel()
+			_ = sv.terminateTimedOut(grace, j, r) // A program that survives keeps blocking the resource.
+			err = fmt.Errorf("%s: %w", j.Action, resources.ErrSuperseded)
+		case j.Service && errors.Is(ctx.Err(), context.Canceled):
 			// The daemon is shutting down. The action keeps running, and the next daemon process waits for it.
 			err = fmt.Errorf("%s continues while picket is stopped", j.Action)
-		} else {
+		default:
 			err = sv.terminateTimedOut(ctx, j, r)
 		}
 	}

@@ -33,7 +33,7 @@ type keepState struct {
 	nextRestart time.Duration
 }
 
-// syncKeepSetting follows the log's decision on whether the group may be kept. The record is rewritten before the log is told that the
+// syncKeepSetting follows the log's decision on whether the group may be kept. The record is rewritten before the owner reports that the
 // permission has ended, because the next process relies on the record until it has quorum.
 func (o *owner) syncKeepSetting(l *localGroup, g *state.Group) {
 	k, now := &l.keep, keepState{}

@@ -74,7 +74,7 @@ type localGroup struct {
 	deadline time.Duration
 	// silenceLoggedAt is the time up to which interruptions of the addresses have been logged.
 	silenceLoggedAt time.Duration
-	// nextAdoptionAt is when the addresses of an unmanaged group that have not been adopted are tried again.
+	// nextAdoptionAt is when the adoption of the remaining addresses of an unmanaged group is retried.
 	nextAdoptionAt time.Duration
 	// monitoredAt is when health checks of the group were last begun, or 0 if none have been.
 	monitoredAt time.Duration

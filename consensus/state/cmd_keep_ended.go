@@ -11,7 +11,7 @@ type KeepEnded struct {
 	Group ids.Group       `json:"group"`
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
-	// Revision identifies that configuration. The report says nothing about later ones, which may have had the setting again.
+	// Revision identifies that configuration. The report does not apply to later ones, which may have had the setting again.
 	Revision uint64 `json:"revision"`
 }
 

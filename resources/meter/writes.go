@@ -63,7 +63,7 @@ func WriteCounter(processes func() []int) func() uint64 {
 }
 
 // Transferred returns how many bytes a process has read and written, including pipes and cached files. ok is false if that is
-// unknown, or says nothing about its progress because the process is flushing data to disk.
+// unknown, or does not reflect its progress because the process is flushing data to disk.
 func Transferred(pid int) (n uint64, ok bool) {
 	dir := "/proc/" + strconv.Itoa(pid)
 	b, err := os.ReadFile(dir + "/io")

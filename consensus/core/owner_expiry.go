@@ -47,11 +47,22 @@ func (o *owner) extendExpiringResources() {
 	}
 }
 
+// InheritedAddresses returns the expiring addresses that a restarted daemon extends on ExtendAddresses before it has adopted them,
+// provided that they are present. A group that was in the middle of a change has none, because it is stopped.
+func (e RunEntry) InheritedAddresses() (list []state.ResourceConfig) {
+	for _, r := range e.Held {
+		if r.IsExpiringAddress() && len(e.Dropped) == 0 {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
 // adoptionRetryDelay is the time between two attempts to adopt an address of an unmanaged group.
 const adoptionRetryDelay = 2 * time.Second
 
-// adoptExpiringAddresses takes over the expiring addresses of an unmanaged group that an earlier process has left running. To
-// leave them alone would be to remove them, because only the process that has started an address extends it.
+// adoptExpiringAddresses takes over the expiring addresses of an unmanaged group that an earlier process has left running. Only
+// the process that has started an address announces it, and restores it after it has expired.
 func (o *owner) adoptExpiringAddresses(l *localGroup, g *state.Group) {
 	if !l.leftover || g.Phase != state.PhaseStarted || o.stage != lifeUp || !hasExpiringResource(l) || !o.leaseAllowsStart(l) {
 		return

@@ -179,3 +179,21 @@ func TestDeadlineSeeds(t *testing.T) {
 		t.Error("no failover relied on a deadline")
 	}
 }
+
+// TestAddressOutlastsASlowAdoption checks that a restarted daemon keeps an address whose start takes longer than its lifetime.
+func TestAddressOutlastsASlowAdoption(t *testing.T) {
+	const seed = 1
+	w, m := newDeadlineWorld(t, seed, Options{}, false)
+	r := w.ledger.head.Config.Group("db").Resources[0]
+	m.opFaults["start "+string(r.ID)] = "slow"
+	m.runRecord[0].Start = 4 * r.IP.Lifetime
+	m.killDaemon()
+	m.startDaemon()
+	took := w.runUntil("the address is adopted or gone", func() bool { return m.running[r.ID] == nil || m.running[r.ID].startedBy == m.proc })
+	if m.running[r.ID] == nil {
+		w.violationf("the address was gone after %v", took)
+	} else if took < r.IP.Lifetime+maxKernelDelay {
+		w.violationf("the adoption took only %v, which proves nothing", took)
+	}
+	w.reportViolations(t, seed)
+}

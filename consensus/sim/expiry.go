@@ -85,6 +85,17 @@ func (w *World) reapplyConfigAfterUpgrade() {
 	}
 }
 
+// inheritAddresses lets a new process extend the addresses in the record before it has adopted them.
+func (p *process) inheritAddresses() {
+	for _, e := range p.m.runRecord {
+		for _, r := range e.InheritedAddresses() {
+			if run := p.m.running[r.ID]; run != nil {
+				run.inheritedBy = p
+			}
+		}
+	}
+}
+
 // extendAddresses extends the addresses of the given groups, as the daemon does for a new lease grant. The
 // extension happens at a random moment before the deadline. It never happens afterward, because the kernel
 // would cancel the request of the real process at the deadline.
@@ -99,7 +110,7 @@ func (p *process) extendAddresses(a core.ExtendAddresses) {
 	}
 	p.after(d, func() {
 		for _, r := range m.runningResources() {
-			if run := m.running[r]; run.startedBy == p && slices.Contains(a.Groups, run.group) {
+			if run := m.running[r]; (run.startedBy == p || run.inheritedBy == p) && slices.Contains(a.Groups, run.group) {
 				m.extendAddress(r, run, a.Until)
 			}
 		}

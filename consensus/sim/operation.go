@@ -71,8 +71,10 @@ type runningResource struct {
 	outlivedOwnership bool
 	// hung is set if the resource serves no client and fails its health check until it is stopped.
 	hung bool
-	// startedBy is the process that started or adopted the resource. No other process extends its lifetime.
+	// startedBy is the process that started or adopted the resource. It extends the lifetime, and restores an expired address.
 	startedBy *process
+	// inheritedBy is a process that found the address in its record. It extends the address only while that is present.
+	inheritedBy *process
 }
 
 // resourceBehavior holds the settings that apply to all resource operations.

@@ -131,6 +131,7 @@ func (m *machine) startDaemon() {
 			InheritsAddressFilter: m.addrs.blocks != nil,
 		},
 	)
+	p.inheritAddresses()
 	p.audit = processAudit{startedAt: m.clock(), renewalSentAt: map[uint64]time.Duration{}}
 	w.tracef("%s starts picket (record: %t, %d groups)", m.name, m.hasRunRecord, len(m.runRecord))
 	p.raft = newRaftServer(p)

@@ -64,6 +64,9 @@ func (a *Address) expiredHint() string {
 // the background.
 func (a *Address) Extend() {
 	notify(a.granted)
+	if h := a.inheritance.Load(); h != nil {
+		notify(h.extendNow)
+	}
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
 	if a.announcer != nil && a.opt.Lifetime > 0 {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -113,6 +114,8 @@ type Address struct {
 	ns  *namespace
 
 	granted chan struct{} // wakes a start that waits for a lease grant
+
+	inheritance atomic.Pointer[inheritance] // set from Inherit until the address is started or stopped
 
 	mu        sync.Mutex // serializes Start, Stop, Monitor and Close
 	closed    bool
@@ -240,6 +243,7 @@ func (a *Address) Close() error {
 		return nil
 	}
 	a.closed = true
+	a.endInheritance()
 	a.stopAnnouncing()
 	a.cancelPreparation()
 	a.background.Wait()

@@ -102,6 +102,8 @@ type ifAddr struct {
 // duplicate address detection is in progress or has failed.
 func (f ifAddr) isUsable() bool { return f.flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == 0 }
 
+func (f ifAddr) hasLifetime() bool { return f.flags&unix.IFA_F_PERMANENT == 0 }
+
 // openNamespace returns a reference to the network namespace of the calling thread. The caller must release it
 // with unref.
 func openNamespace() (*namespace, error) {

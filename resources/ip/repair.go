@@ -66,6 +66,9 @@ func (s *namespace) triggerRepairsAndUnref() {
 	vips := s.registeredVIPs()
 	changed := s.changedHardwareAddrs(vips)
 	for _, a := range vips {
+		if h := a.inheritance.Load(); h != nil && !slices.ContainsFunc(all[a.opt.Prefix.Addr()], ifAddr.hasLifetime) {
+			notify(h.checkNow)
+		}
 		if !a.isInPlace(all[a.opt.Prefix.Addr()], listedAt) || misordered[a.opt.Prefix.Addr()] || changed[a] {
 			a.triggerRepairCheck()
 		}

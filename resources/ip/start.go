@@ -66,6 +66,7 @@ func (a *Address) configure(ctx context.Context, adopt bool) (bool, error) {
 		return false, err
 	}
 	if !present {
+		a.endInheritance()
 		err = a.probeAndAdd(ctx, v, l)
 	}
 	if present && a.opt.Lifetime > 0 { // The existing address may have an infinite lifetime.
@@ -92,6 +93,7 @@ func (a *Address) configure(ctx context.Context, adopt bool) (bool, error) {
 	a.announcerMu.Lock()
 	a.announcer = v
 	a.announcerMu.Unlock()
+	a.endInheritance() // This comes last, so that no lease grant is missed.
 	return present, nil
 }
 

@@ -22,6 +22,7 @@ func (a *Address) Stop(_ context.Context) error {
 	if a.closed {
 		return errClosed
 	}
+	a.endInheritance()
 	a.stopAnnouncing()
 	a.cancelPreparation()
 	if at := a.ownedLinkIndex(); at != 0 { // The address is normally still here, in which case one address list is enough.
@@ -75,6 +76,7 @@ func (a *Address) StopOwn(context.Context, bool) error {
 	if a.closed {
 		return errClosed
 	}
+	a.endInheritance()
 	a.cancelPreparation()
 	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	left := 0

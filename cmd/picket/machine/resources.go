@@ -74,6 +74,8 @@ type instance struct {
 	failedOp atomicString
 	// lastStart and lastStop are the latest start and stop requests, or nil.
 	lastStart, lastStop atomic.Pointer[resources.Request]
+	// group names the group whose lease grants apply. It is empty until the resource is inherited or started.
+	group atomicString
 	// claim asks the cluster to assign a disk to this node. It comes from the latest operation that may mount
 	// or check a disk.
 	claim atomic.Pointer[driver.Claim]

@@ -45,9 +45,7 @@ func (r *Resources) forgetRemoved() {
 			continue
 		}
 		keep[id] = true
-		if req := x.lastStart.Load(); req != nil {
-			granted[req.Group] = true
-		}
+		granted[ids.Group(x.group.Load())] = true
 	}
 	r.mu.Unlock()
 	for _, x := range removed {

@@ -34,6 +34,7 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 	switch req.Op {
 	case resources.OpStart:
 		x.lastStart.Store(&req)
+		x.group.Store(string(req.Group))
 		x.occupant.set(reason.Reason{})
 		begun, done = reason.ResourceAcquiring, reason.ResourceAcquired
 		run = func() error { return r.start(ctx, x, req, claim) }

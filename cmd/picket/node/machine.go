@@ -63,6 +63,7 @@ type machineParts struct {
 	duplicates    *machine.DuplicateDetector // finds local duplicates of resources that other nodes own; nil in a shadow cluster
 	deadlines     *machine.AddressDeadlines  // nil in a shadow cluster
 	realResources *machine.Resources         // nil in a shadow cluster
+	inherited     []core.RunEntry            // the groups that an earlier process may have left running
 	clientNetwork *machine.ClientNetwork
 	links         *machine.Links
 	fences        *machine.FenceDevices
@@ -93,6 +94,7 @@ func (n *Node) createMachineComponents() {
 	} else {
 		o.Deadlines = n.deadlines
 		r := machine.NewResources(o)
+		r.Inherit(n.inherited)
 		r.Lend = n.resourceReplicas.OwnerResource
 		n.resources, n.inspector, n.runProgram, n.duplicates, n.realResources = r, r, r.RunProgram, r.Copies, r
 	}

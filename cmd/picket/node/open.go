@@ -72,6 +72,7 @@ func (n *Node) openCore() error {
 		return err
 	}
 	entries, hasRecord := readRunRecord(runRecordPath(n.opt.Paths), n.host.Boot)
+	n.inherited = entries
 	n.heldVotes = readHeldVotes(n.heldVotesPath(), n.host.Boot, n.identity.KeyHash)
 	n.createHealthEndpoint()
 	o := driver.Options{

@@ -1,8 +1,12 @@
 package ip
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // A started address can be absent for two reasons. If it has expired, the next lease grant adds it again. If another
@@ -27,9 +31,9 @@ func (v *announcer) notePresence(found []ifAddr) {
 		if v.removed {
 			notify(v.announceNow)
 		}
-		v.removed = false
+		v.setRemoved(false)
 	case a.opt.Lifetime == 0 || time.Since(v.extendedAt) < a.opt.Lifetime-earlyExpiry:
-		v.removed = true
+		v.setRemoved(true)
 	}
 }
 
@@ -42,4 +46,43 @@ func (v *announcer) isStillRemoved() bool {
 		}
 	}
 	return v.removed
+}
+
+func (v *announcer) setRemoved(removed bool) {
+	if v.removed != removed {
+		v.removed = removed
+		v.addr.recordRemoval(removed)
+	}
+}
+
+// removalMarker returns the file whose existence tells the next process that the address was removed and has not merely expired.
+// It returns "" if no such file is kept.
+func (a *Address) removalMarker() string {
+	if a.opt.RunDir == "" || a.opt.Lifetime == 0 {
+		return ""
+	}
+	return filepath.Join(a.opt.RunDir, "removed-address-"+a.opt.Prefix.Addr().String())
+}
+
+// recordRemoval creates or deletes the removalMarker.
+func (a *Address) recordRemoval(removed bool) {
+	marker := a.removalMarker()
+	if marker == "" {
+		return
+	}
+	var err error
+	if removed {
+		err = os.WriteFile(marker, nil, 0o600)
+	} else if err = os.Remove(marker); os.IsNotExist(err) {
+		return
+	}
+	if err != nil {
+		a.log.Warn("failed to record whether another program has removed the virtual IP", "code", reason.StateFileNotSaved, "error", err)
+	}
+}
+
+// mustStayRemoved reports whether adding the absent address would be a repair that is not allowed now.
+func (a *Address) mustStayRemoved() bool {
+	_, err := os.Stat(a.removalMarker())
+	return err == nil && a.opt.MayRepair != nil && !a.opt.MayRepair()
 }

@@ -68,6 +68,9 @@ func (h *inheritance) checkPresence(maxAge time.Duration) {
 	if err != nil {
 		return
 	}
+	if removed := len(found) == 0; !removed || !h.mayHaveExpired() {
+		a.recordRemoval(removed)
+	}
 	h.link, h.present = l, slices.ContainsFunc(found, func(f ifAddr) bool {
 		return f.index == l.index && f.bits == a.opt.Prefix.Bits() && f.isUsable() && f.hasLifetime()
 	})

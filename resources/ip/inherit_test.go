@@ -4,6 +4,7 @@ package ip
 
 import (
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -79,4 +80,58 @@ func TestInheritanceClaimsNothing(t *testing.T) {
 			t.Errorf("the lifetime changed from %v to %v", before, remainingLifetime(l, a))
 		}
 	}
+}
+
+// TestRemovalOutlivesTheProcess checks that restarts in maintenance mode restore an expired address but not a removed one.
+func TestRemovalOutlivesTheProcess(t *testing.T) {
+	l, grants := newLab(t), &fakeLease{}
+	grants.grant()
+	var managed atomic.Bool
+	o := Options{RunDir: t.TempDir(), MayRepair: managed.Load}
+	a := startExpiring(t, l, o)
+	remove := func() {
+		l.n1.removeAddr("eth0", vipPrefix)
+		wantUnhealthy(t, a, "is no longer on eth0")
+	}
+	expire := func() {
+		l.n1.must(a.Close())
+		l.n1.removeAddr("eth0", vipPrefix)
+	}
+	restart := func(when string, want bool) {
+		t.Helper()
+		l.n1.must(a.Close())
+		a = inherit(l, grants, o)
+		extendInherited(t, a)
+		l.n1.must(a.Start(t.Context(), 1, true))
+		a.Extend()
+		if settle(t, a); l.n1.hasAddr("eth0", vipPrefix) != want {
+			t.Fatalf("%s: present = %t, want %t", when, !want, want)
+		}
+	}
+	expire()
+	restart("after expiry", true)
+	remove()
+	restart("after a removal", false)
+	restart("at the second restart", false)
+	wantNoAnnouncement(t, l, a)
+
+	l.n1.addAddr("eth0", vipPrefix, "")
+	a.Extend()
+	settle(t, a)
+	expire()
+	restart("after the operator has added it and it has expired", true)
+
+	l.n1.must(a.Close())
+	a = inherit(l, grants, o)
+	extendInherited(t, a)
+	grants.expire()
+	extendInherited(t, a) // No extension is in progress after this.
+	l.n1.removeAddr("eth0", vipPrefix)
+	NotifyNetworkChange()
+	wait.Until(t, time.Minute, "the removal is noticed", a.mustStayRemoved)
+	grants.grant()
+	restart("after a removal before the adoption", false)
+
+	managed.Store(true)
+	restart("once the group is managed", true)
 }

@@ -92,6 +92,8 @@ type Options struct {
 	// MayRepair, if set, reports whether picket may currently undo changes that other programs made to a
 	// started address. It must not call methods of the Address.
 	MayRepair func() bool
+	// RunDir is kind.Node.RunDir.
+	RunDir string
 	// OnRestored, if set, is called each time the address is restored after another program removed it. It must
 	// not call methods of the Address.
 	OnRestored func(kind.Restored)

@@ -33,6 +33,7 @@ var Kind = kind.Kind{
 			Source:       c.IP.Source,
 			Logger:       on.Log,
 			MayRepair:    on.MayRepair,
+			RunDir:       on.RunDir,
 			OnRestored:   on.OnRestored,
 			FormerMACs:   on.FormerMACs,
 			Lifetime:     c.IP.Lifetime,

@@ -203,7 +203,7 @@ func (v *announcer) restoreAddress(l link) (bool, error) {
 	if err := a.addAndWait(v.ctx, v, l); err != nil {
 		return false, err
 	}
-	v.removed = false
+	v.setRemoved(false)
 	a.log.Warn("restored the virtual IP after another program removed it",
 		"code", reason.ResourcePutBack, "on", l.name, "times", len(a.removals))
 	if a.opt.OnRestored != nil {

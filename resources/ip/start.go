@@ -32,17 +32,20 @@ const (
 // added the address. Start rejects the machine's own address, because a stop would remove it. The epoch is
 // ignored, because neither protocol carries a fencing token.
 //
+// If adopt is set and repairs are not allowed, Start succeeds without adding an expiring address whose removal by another
+// program has been recorded in Options.RunDir.
+//
 // With BGP, Start then waits until the routing daemon advertises the address. It leaves that to the first health check
 // if it adopts the address, so that a restart of picket is no stricter than the resource's failure policy.
 func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
-	present, err := a.configure(ctx, adopt)
-	if err != nil || a.opt.Announce != state.AnnounceBGP || adopt && present {
+	adopted, err := a.configure(ctx, adopt)
+	if err != nil || a.opt.Announce != state.AnnounceBGP || adopt && adopted {
 		return err
 	}
 	return a.checkRoute(ctx)
 }
 
-// configure adds or adopts the address and starts its announcer. It reports whether the address was present.
+// configure adds or adopts the address and starts its announcer. It reports whether it has adopted the address as it was.
 func (a *Address) configure(ctx context.Context, adopt bool) (bool, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -67,6 +70,13 @@ func (a *Address) configure(ctx context.Context, adopt bool) (bool, error) {
 	}
 	if !present {
 		a.endInheritance()
+		if adopt && a.mustStayRemoved() {
+			a.log.Warn("leaving the virtual IP absent until its group is managed again, because another program removed it",
+				"code", reason.ResourceTrouble)
+			v.removed = true
+			a.launchAnnouncer(v)
+			return true, nil
+		}
 		err = a.probeAndAdd(ctx, v, l)
 	}
 	if present && a.opt.Lifetime > 0 { // The existing address may have an infinite lifetime.
@@ -85,16 +95,22 @@ func (a *Address) configure(ctx context.Context, adopt bool) (bool, error) {
 	if v.socket == nil {
 		a.log.Info("duplicate address detection is unavailable for this virtual IP, so picket has not checked whether another machine has it")
 	}
-	a.markOwned(l)
-	v.start()
+	a.recordRemoval(false)
+	a.launchAnnouncer(v)
 	if present {
 		notify(v.checkNow) // An earlier daemon process or an administrator may have configured it differently.
 	}
+	return present, nil
+}
+
+// launchAnnouncer completes a start.
+func (a *Address) launchAnnouncer(v *announcer) {
+	a.markOwned(v.link)
+	v.start()
 	a.announcerMu.Lock()
 	a.announcer = v
 	a.announcerMu.Unlock()
 	a.endInheritance() // This comes last, so that no lease grant is missed.
-	return present, nil
 }
 
 // markOwned records that this process has added or adopted the address on l.

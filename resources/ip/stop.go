@@ -24,6 +24,7 @@ func (a *Address) Stop(_ context.Context) error {
 	}
 	a.endInheritance()
 	a.stopAnnouncing()
+	a.recordRemoval(false)
 	a.cancelPreparation()
 	if at := a.ownedLinkIndex(); at != 0 { // The address is normally still here, in which case one address list is enough.
 		if err := a.remove(at, a.opt.Prefix.Bits()); err != nil {

@@ -98,6 +98,8 @@ type Node struct {
 	Shadow bool
 	// StateDir is a local directory whose contents survive a reboot, or "" if there is none.
 	StateDir string
+	// RunDir is a directory whose contents survive a restart of the daemon but not a reboot, or "" if there is none.
+	RunDir string
 	// Previous is the resource with older parameters that this one replaces, or nil. It is closed after New has
 	// returned successfully.
 	Previous resources.Resource

@@ -37,6 +37,7 @@ func (insp *Inspector) nodeEnv() kind.Node {
 		Log:      insp.opts.Log,
 		Shadow:   insp.opts.Shadow,
 		StateDir: insp.opts.Kept,
+		RunDir:   insp.opts.Run,
 		Programs: func() (*process.Supervisor, error) { return insp.programs.get(insp.opts) },
 		Tools:    func() (string, error) { return insp.programs.installShims(filepath.Join(insp.opts.Kept, agentsDir)) },
 	}

@@ -41,6 +41,7 @@ type sigevent struct {
 // than Margin remains until then, RunBefore returns ErrLate without calling f. If f has not returned by then,
 // the kernel kills the process.
 func (d *Timer) RunBefore(at time.Duration, f func() error) error {
+	defer createMarker()() // This precedes the check, so that it does not use up the margin.
 	if Now()+Margin >= at {
 		return ErrLate
 	}

@@ -15,11 +15,12 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// stalledChildEnv makes the test binary stop itself with SIGSTOP inside RunBefore.
+// stalledChildEnv makes the test binary stop itself with SIGSTOP inside RunBefore. Its value is passed to TrackKills.
 const stalledChildEnv = "PICKET_TEST_LATE"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(stalledChildEnv) != "" {
+		TrackKills(os.Getenv(stalledChildEnv))
 		var d Timer
 		err := ErrLate
 		for errors.Is(err, ErrLate) { // A busy machine may use up the time before the call.
@@ -39,11 +40,21 @@ func TestMain(m *testing.M) {
 func TestStalledProcessIsKilled(t *testing.T) {
 	ctx := wait.Context(t, time.Minute)
 	cmd := exec.CommandContext(ctx, os.Args[0])
-	cmd.Env = append(os.Environ(), stalledChildEnv+"=1")
+	dir := t.TempDir()
+	cmd.Env = append(os.Environ(), stalledChildEnv+"="+dir)
 	out, err := cmd.CombinedOutput() // Nothing sends SIGCONT to the child.
 	var exit *exec.ExitError
 	if ctx.Err() != nil || !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != unix.SIGKILL {
 		t.Errorf("the process exited with %v, want SIGKILL from the kernel timer:\n%s", err, out)
+	}
+	defer markerDir.Store(nil)
+	if !TrackKills(dir) {
+		t.Error("the next process does not learn of the kill")
+	}
+	var d Timer
+	defer d.Close()
+	if err := d.RunBefore(Now()+time.Hour, func() error { return nil }); err != nil || TrackKills(dir) {
+		t.Errorf("a timely operation failed or counts as a kill: %v", err)
 	}
 }
 

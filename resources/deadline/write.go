@@ -15,7 +15,8 @@ const cancelSignal = 62
 // call cannot begin in time, Write writes nothing and returns ErrLate. The write must not block.
 //
 // Unlike a [Timer], Write lets a process survive that stalls between the check of the clock and the system call. That needs
-// a signal handler in assembly language, so on architectures other than amd64 and arm64, the process is killed.
+// a signal handler in assembly language, so on architectures other than amd64 and arm64, the process is killed
+// (see [TrackKills]).
 func Write(at time.Duration, fd int, b []byte) error {
 	if Now()+Margin >= at {
 		return ErrLate

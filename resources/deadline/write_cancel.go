@@ -3,8 +3,10 @@
 package deadline
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -14,10 +16,16 @@ import (
 // A kernel timer sends a signal to the writing thread at the deadline, and the signal's handler sets the length of the write to
 // zero. The kernel runs a handler before it lets the thread execute another instruction, so a thread that was stopped or
 // descheduled until after the deadline writes nothing. SIGKILL takes effect at the same point. A handler in Go would run on
-// another goroutine, and too late.
+// another goroutine, and too late. An ioctl is canceled in the same way, by making its argument invalid.
 
-// cancelHandler and signalReturn are the addresses of functions in assembly language. The handler of a timer's signal stores 0 in
-// the 64-bit word to which the signal's value points. signalReturn is 0 if the kernel supplies that function.
+// cancellation tells the handler to store value in word. The assembly code depends on its layout.
+type cancellation struct {
+	word  *uint64
+	value uint64
+}
+
+// cancelHandler and signalReturn are the addresses of functions in assembly language. The handler of a timer's signal performs
+// the cancellation to which the signal's value points. signalReturn is 0 if the kernel supplies that function.
 var cancelHandler, signalReturn uintptr
 
 // sigaction is struct sigaction of <asm/signal.h>.
@@ -37,10 +45,31 @@ const (
 
 // writeOrCancel calls beforeWrite, with which tests stall it, when the timer is armed.
 func writeOrCancel(at time.Duration, fd int, b []byte, beforeWrite func()) (int, error) {
-	// Pinning keeps the vector off the goroutine's stack, which can move.
-	var pinner runtime.Pinner
 	vector := &unix.Iovec{Base: unsafe.SliceData(b), Len: uint64(len(b))}
-	pinner.Pin(vector)
+	n, err := callOrCancel(at, &cancellation{&vector.Len, 0}, func() (uintptr, error) {
+		beforeWrite()
+		return syscallResult(unix.Syscall(unix.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(vector)), 1))
+	})
+	if err == nil && n == 0 && len(b) > 0 {
+		return 0, ErrLate
+	}
+	return int(n), err
+}
+
+func runOrCancel(at time.Duration, invalid InvalidArgument, call func() (uintptr, error)) (uintptr, error) {
+	n, err := callOrCancel(at, &cancellation{invalid.Word, invalid.Value}, call)
+	if errors.Is(err, invalid.Errno) && atomic.LoadUint64(invalid.Word) == invalid.Value {
+		return 0, ErrLate
+	}
+	return n, err
+}
+
+// callOrCancel runs call on a thread that performs the cancellation at the given time.
+func callOrCancel(at time.Duration, c *cancellation, call func() (uintptr, error)) (uintptr, error) {
+	// Pinning keeps both objects off the goroutine's stack, which can move.
+	var pinner runtime.Pinner
+	pinner.Pin(c)
+	pinner.Pin(c.word)
 	defer pinner.Unpin()
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -50,7 +79,7 @@ func writeOrCancel(at time.Duration, fd int, b []byte, beforeWrite func()) (int,
 	}
 	var t Timer
 	defer t.Close() // A signal that is already pending is handled before this returns.
-	err := t.create(sigevent{value: uint64(uintptr(unsafe.Pointer(&vector.Len))), signo: cancelSignal, notify: sigevThreadID, thread: int32(unix.Gettid())})
+	err := t.create(sigevent{value: uint64(uintptr(unsafe.Pointer(c))), signo: cancelSignal, notify: sigevThreadID, thread: int32(unix.Gettid())})
 	if err == nil {
 		err = t.arm(at)
 	}
@@ -60,15 +89,7 @@ func writeOrCancel(at time.Duration, fd int, b []byte, beforeWrite func()) (int,
 	if Now() >= at { // A timer that is armed after its time may need a moment to fire.
 		return 0, ErrLate
 	}
-	beforeWrite()
-	switch n, _, errno := unix.Syscall(unix.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(vector)), 1); {
-	case errno != 0:
-		return 0, errno
-	case n == 0 && len(b) > 0:
-		return 0, ErrLate
-	default:
-		return int(n), nil
-	}
+	return call()
 }
 
 // enableCancelSignal installs the handler and unblocks the signal on this thread. It does so for every write, because package

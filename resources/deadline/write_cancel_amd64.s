@@ -5,7 +5,9 @@ TEXT cancel<>(SB), NOSPLIT|NOFRAME, $0
 	CMPL 8(SI), $-2 // SI_TIMER
 	JNE  done
 	MOVQ 24(SI), AX
-	MOVQ $0, (AX)
+	MOVQ 0(AX), CX  // cancellation.word
+	MOVQ 8(AX), DX  // cancellation.value
+	MOVQ DX, (CX)
 
 done:
 	RET

@@ -6,7 +6,9 @@ TEXT cancel<>(SB), NOSPLIT|NOFRAME, $0
 	CMNW $2, R2 // SI_TIMER
 	BNE  done
 	MOVD 24(R1), R2
-	MOVD ZR, (R2)
+	MOVD 0(R2), R3  // cancellation.word
+	MOVD 8(R2), R4  // cancellation.value
+	MOVD R4, (R3)
 
 done:
 	RET

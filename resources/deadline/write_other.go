@@ -18,3 +18,13 @@ func writeOrCancel(at time.Duration, fd int, b []byte, beforeWrite func()) (n in
 	})
 	return n, err
 }
+
+func runOrCancel(at time.Duration, _ InvalidArgument, call func() (uintptr, error)) (n uintptr, err error) {
+	var t Timer
+	defer t.Close()
+	err = t.RunBefore(at, func() error {
+		n, err = call()
+		return err
+	})
+	return n, err
+}

@@ -11,11 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+func requireCancellation(t *testing.T) {
+	if runtime.GOARCH != "amd64" && runtime.GOARCH != "arm64" {
+		t.Skip("a late call kills the process on this architecture")
+	}
+}
+
 // newPipe returns the writing end of a pipe, and a function that returns what the pipe holds.
 func newPipe(t *testing.T) (fd int, read func() string) {
-	if runtime.GOARCH != "amd64" && runtime.GOARCH != "arm64" {
-		t.Skip("a late write kills the process on this architecture")
-	}
+	requireCancellation(t)
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_NONBLOCK|unix.O_CLOEXEC); err != nil {
 		t.Fatal(err)

@@ -2,9 +2,13 @@ package reservation
 
 import (
 	"fmt"
+	"math"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // devicePath is the Path for a block device of this machine. It changes reservations with the ioctls of
@@ -58,24 +62,43 @@ func (n devicePath) statusError(status uintptr) error {
 func (n devicePath) reservationIoctl(call uintptr, arg unsafe.Pointer) error {
 	return n.withFD(func(fd int) error {
 		status, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), call, uintptr(arg))
-		switch {
-		case errno == unix.EBADE:
-			return ErrConflict
-		case errno == unix.ENOTTY, errno == unix.EOPNOTSUPP, errno == unix.EINVAL:
-			return fmt.Errorf("/dev/%s does not support this type of reservation: %w", n.name, errno)
-		case errno != 0:
-			return errno
-		}
-		return n.statusError(status)
+		return n.ioctlError(status, errno)
 	})
 }
 
+// ioctlError converts the result of a reservation ioctl into an error, or nil for success.
+func (n devicePath) ioctlError(status uintptr, err error) error {
+	switch err {
+	case nil, unix.Errno(0):
+		return n.statusError(status)
+	case unix.EBADE:
+		return ErrConflict
+	case unix.ENOTTY, unix.EOPNOTSUPP, unix.EINVAL:
+		return fmt.Errorf("/dev/%s does not support this type of reservation: %w", n.name, err)
+	}
+	return err
+}
+
+// registration is struct pr_registration of linux/pr.h. flags includes the padding that follows that field.
+type registration struct {
+	oldKey, newKey Key
+	flags          uint64
+}
+
 func (n devicePath) Register(oldKey, newKey Key) error {
-	arg := struct {
-		oldKey, newKey Key
-		flags, pad     uint32
-	}{oldKey: oldKey, newKey: newKey}
-	return n.reservationIoctl(prRegister, unsafe.Pointer(&arg))
+	return n.reservationIoctl(prRegister, unsafe.Pointer(&registration{oldKey: oldKey, newKey: newKey}))
+}
+
+var _ cancelingPath = devicePath{}
+
+// registerBefore cancels a late request by setting all of its flags. The kernel rejects unknown flags before it calls the driver
+// (blkdev_pr_register in block/ioctl.c). Clearing the key would still send a command to the disk.
+func (n devicePath) registerBefore(at time.Duration, key Key) error {
+	return n.withFD(func(fd int) error {
+		arg := &registration{newKey: key}
+		invalid := deadline.InvalidArgument{Word: &arg.flags, Value: math.MaxUint64, Errno: unix.EOPNOTSUPP}
+		return n.ioctlError(deadline.Ioctl(at, fd, prRegister, unsafe.Pointer(arg), invalid))
+	})
 }
 
 func (n devicePath) Reserve(own Key) error {

@@ -29,6 +29,12 @@ type Path interface {
 	Look() (Status, error)
 }
 
+// cancelingPath is a Path that can cancel a late registration, as the path of every real disk can.
+type cancelingPath interface {
+	// registerBefore is like Register(0, key), but returns deadline.ErrLate unless it begins before the CLOCK_BOOTTIME reading at.
+	registerBefore(at time.Duration, key Key) error
+}
+
 // Disk is a whole disk with all of its paths.
 type Disk struct {
 	Name  string
@@ -373,8 +379,8 @@ func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
 // rejects writes through them.
 //
 // The disk is in use at this point. If the process were suspended here and resumed after another owner had
-// taken the disk, it would let this machine write again. registerNewPath therefore sets a timer with which the
-// kernel kills the process first.
+// taken the disk, it would let this machine write again. registerNewPath therefore has the kernel cancel a late
+// request or, for a Path that does not support that, kill the process.
 func (h *Hold) registerNewPaths(d Disk) error {
 	for _, p := range d.Paths {
 		if h.registered[p.Name()] {
@@ -407,6 +413,9 @@ func (h *Hold) registerNewPath(p Path) error {
 		f := func() error { return p.Register(0, h.Key) }
 		if h.GrantedUntil == nil {
 			return f()
+		}
+		if c, ok := p.(cancelingPath); ok {
+			return c.registerBefore(h.GrantedUntil(), h.Key)
 		}
 		return h.timer.RunBefore(h.GrantedUntil(), f)
 	})

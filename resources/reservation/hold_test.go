@@ -274,3 +274,34 @@ func TestReadInitiatorName(t *testing.T) {
 		t.Errorf("got %q and %q", a, b)
 	}
 }
+
+// stallingPath is a cancelingPath whose registrations begin at the time beginsAt.
+type stallingPath struct {
+	*fakePath
+	beginsAt time.Duration
+}
+
+func (p stallingPath) registerBefore(at time.Duration, key Key) error {
+	if p.beginsAt >= at {
+		return deadline.ErrLate
+	}
+	return p.Register(0, key)
+}
+
+// TestCanceledRegistrationIsRepeated checks that the late registration of a new path fails nothing, and waits for the next grant.
+func TestCanceledRegistrationIsRepeated(t *testing.T) {
+	m, until := newFakeDisk(), deadline.Now()+time.Hour
+	one, two := &fakePath{disk: m, initiator: "sdb"}, stallingPath{&fakePath{disk: m, initiator: "sdc"}, until}
+	h := newTestHold(5, one)
+	h.GrantedUntil = func() time.Duration { return until }
+	if err := h.Take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h.Find = func() ([]Disk, error) { return []Disk{{"disk", []Path{one, two}}}, nil }
+	for _, want := range []bool{false, true} {
+		if err := h.Check(t.Context()); err != nil || m.canWrite("sdc") != want {
+			t.Errorf("Check = %v with keys %v, want registered = %t", err, m.keys, want)
+		}
+		until += time.Second
+	}
+}

@@ -25,6 +25,7 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/deadline"
 	"github.com/picket-ha/picket/resources/ocf"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -92,6 +93,10 @@ func (n *Node) createMachineComponents() {
 		n.resources, n.inspector = shadow.NoResources{Done: inspector.Close}, shadow.Inspector{Inspector: inspector}
 		device = shadow.NewDryRunDevice
 	} else {
+		if deadline.TrackKills(o.Run) {
+			n.log.Warn("the previous daemon ended during an operation that its lease limits; the kernel kills a daemon that stalls there",
+				"code", reason.EventLoopStalled)
+		}
 		o.Deadlines = n.deadlines
 		r := machine.NewResources(o)
 		r.Inherit(n.inherited)

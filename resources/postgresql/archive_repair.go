@@ -177,11 +177,19 @@ func (s *diskState) runWALCommand(ctx context.Context, parameter, name, path str
 
 // runUserCommand runs a configured shell command as the user postgres, in the data directory.
 func (s *diskState) runUserCommand(ctx context.Context, j process.Job, command string) error {
+	j, argv, err := s.userCommand(j, command)
+	if err == nil {
+		_, err = s.runJob(ctx, j, argv...)
+	}
+	return err
+}
+
+// userCommand returns the job and the command line for runUserCommand.
+func (s *diskState) userCommand(j process.Job, command string) (process.Job, []string, error) {
 	u, err := user.Lookup("postgres")
 	if err != nil {
-		return err
+		return j, nil, err
 	}
 	j.Env = append(j.Env, "HOME="+u.HomeDir, "PGDATA="+s.dataDir)
-	_, err = s.runJob(ctx, j, asPostgres("/bin/sh", "-c", `umask 077; cd "$PGDATA" && exec /bin/sh -c "$0"`, command)...)
-	return err
+	return j, asPostgres("/bin/sh", "-c", `umask 077; cd "$PGDATA" && exec /bin/sh -c "$0"`, command), nil
 }

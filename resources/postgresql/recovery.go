@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/meter"
 )
 
 // A recovery replays WAL into restored data while the group is stopped. The server is isolated from clients, standbys and
@@ -126,7 +127,10 @@ func (d *Database) recoverData(ctx context.Context, v resources.View, plan Recov
 		if err == nil {
 			err = d.watchReplay(ctx, progress, func() bool { return !d.hasFile(recoverySignal) && d.isRunningPrimary() })
 		}
-		stopErr := d.stopServer(ctx)
+		stopErr := d.stopAfterReplay(ctx, err)
+		if errors.Is(err, meter.ErrStalled) {
+			return "", errors.Join(fmt.Errorf("the replay %w; check restore_command and the archive, and to continue, run: %s", err, recoverAdvice(v)), stopErr)
+		}
 		if err := cmp.Or(err, stopErr); err != nil {
 			return "", err
 		}
@@ -177,6 +181,7 @@ func (s *diskState) isolatedRecoverySettings() settings {
 	set := settings{
 		"listen_addresses": "", "hot_standby": "off", "recovery_target_action": "promote",
 		"archive_command": "", "archive_cleanup_command": "", "max_logical_replication_workers": "0",
+		"recovery_min_apply_delay": "0", // A delay would look like a stall.
 	}
 	if s.Version >= 15 {
 		set["archive_library"] = ""
@@ -188,8 +193,24 @@ func (s *diskState) isolatedRecoverySettings() settings {
 	return set
 }
 
-// watchReplay reports the progress of the server's replay until done returns true. It fails if the server exits.
+// watchReplay reports the progress of the server's replay until done returns true. It fails if the server exits, and
+// with meter.ErrStalled if the replay makes no progress.
 func (s *diskState) watchReplay(ctx context.Context, progress func(string), done func() bool) error {
+	poll := func(ctx context.Context) error { return s.pollReplay(ctx, progress, done) }
+	return meter.RunUntilStalled(ctx, restoreStallLimit, poll, s.serverProgress(), fileProgress(s.walDir()))
+}
+
+// stopAfterReplay stops the server after watchReplay has returned replayErr. Whatever has stalled a replay may also block the stop.
+func (s *diskState) stopAfterReplay(ctx context.Context, replayErr error) error {
+	if errors.Is(replayErr, meter.ErrStalled) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, stalledStopTimeout)
+		defer cancel()
+	}
+	return s.stopServer(ctx)
+}
+
+func (s *diskState) pollReplay(ctx context.Context, progress func(string), done func() bool) error {
 	for {
 		_ = s.refreshControlData(ctx) // The next round tries again.
 		if done() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/meter"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -188,7 +189,7 @@ func (m *resyncJob) runRestoreBackup(ctx context.Context) error {
 	if err := removeIfPresent(m.dataDir, "postmaster.pid"); err != nil {
 		return err
 	}
-	if err := m.runUserCommand(ctx, process.Job{Resource: m.supervisorID(), Action: "restore_backup"}, restoreBackupCommand(m.view)); err != nil {
+	if err := m.runRestoreBackupCommand(ctx); err != nil {
 		return err
 	}
 	if err := m.checkRestoredDatabase(ctx); err != nil {
@@ -202,6 +203,21 @@ func (m *resyncJob) runRestoreBackup(ctx context.Context) error {
 	}
 	_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("initdb"), "--sync-only", "--pgdata", m.dataDir)
 	return err
+}
+
+// runRestoreBackupCommand runs the command in restore_backup for as long as it makes progress.
+func (m *resyncJob) runRestoreBackupCommand(ctx context.Context) error {
+	programs, err := m.node.Programs()
+	if err != nil {
+		return err
+	}
+	j, argv, err := m.userCommand(process.Job{Resource: m.supervisorID(), Action: "restore_backup"}, restoreBackupCommand(m.view))
+	if err != nil {
+		return err
+	}
+	files := fileProgress(append([]string{m.dataDir, m.rec.WAL}, m.primary.Tablespaces...)...)
+	out, err := programs.RunWhileWorking(ctx, withProgram(j, argv), restoreStallLimit, files)
+	return cmp.Or(err, exitError(j, out))
 }
 
 func (m *resyncJob) checkRestoredDatabase(ctx context.Context) error {
@@ -237,6 +253,9 @@ func (m *resyncJob) catchUpFromArchive(ctx context.Context, restoreCommand strin
 			return st.drained || time.Since(changedAt) > catchUpPatience
 		})
 	}
-	stopErr := d.stopServer(ctx)
+	stopErr := d.stopAfterReplay(ctx, err)
+	if errors.Is(err, meter.ErrStalled) {
+		return stopErr // The primary may still have the remaining WAL.
+	}
 	return cmp.Or(err, stopErr)
 }

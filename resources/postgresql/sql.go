@@ -11,9 +11,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/resources/meter"
 )
 
 // sessionOptions keeps other people's settings from affecting picket's statements, and keeps those statements
@@ -147,18 +151,37 @@ func (s *diskState) psql(ctx context.Context, sql string) (rows [][]string, err 
 }
 
 // checkpointAndSelect makes a checkpoint over a separate connection, and returns the number that "select selectExpr"
-// yields afterward.
-func (s *diskState) checkpointAndSelect(ctx context.Context, selectExpr string) (int64, error) {
-	c, err := s.connect(ctx)
-	if err != nil {
-		return 0, err
+// yields afterward. It gives up if the checkpoint makes no progress, which does not affect the checkpoint itself.
+func (s *diskState) checkpointAndSelect(ctx context.Context, selectExpr string) (n int64, err error) {
+	var backend atomic.Uint32 // the process that evaluates selectExpr
+	selecting := meter.Working(func() ([]int, error) {
+		if pid := backend.Load(); pid != 0 {
+			return []int{int(pid)}, nil
+		}
+		return nil, nil
+	})
+	err = meter.RunUntilStalled(ctx, checkpointStallLimit, func(ctx context.Context) error {
+		c, err := s.connect(ctx)
+		if err != nil {
+			return err
+		}
+		defer c.Conn().Close()
+		// When ctx ends, pgconn cancels the statement, so repeated attempts do not use up the server's connections.
+		if _, err := execSQL(ctx, c, "checkpoint"); err != nil {
+			return err
+		}
+		backend.Store(c.PID())
+		r, err := execSQL(ctx, c, "select "+selectExpr)
+		if err == nil {
+			n = parseInt(r[0][0])
+		}
+		return err
+	}, s.serverProgress(), selecting)
+	if errors.Is(err, meter.ErrStalled) {
+		err = fmt.Errorf("a checkpoint on %s %w; check the server's log and its disks", s.node.Name, err)
+		s.node.Log.Warn("stopped waiting for a checkpoint", "code", reason.ReplicaActionFailed, "resource", s.id, "err", err)
 	}
-	defer c.Conn().Close()
-	r, err := execSQL(ctx, c, "checkpoint; select "+selectExpr)
-	if err != nil {
-		return 0, err
-	}
-	return parseInt(r[0][0]), nil
+	return n, err
 }
 
 // createRoles creates picket's database roles on the primary. Its commits do not wait for standbys, because no

@@ -12,33 +12,32 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// stallSamples is how many times the progress of a program is read within its limit.
-const stallSamples = 60
-
 // RunWhileProgressing is like Run for a probe whose duration depends on an amount of data. It terminates the program if that has
 // read and written nothing for the given limit. The processes that the program starts do not count, because one that streams
 // changes would hide that the copy itself has stalled.
 func (sv *Supervisor) RunWhileProgressing(ctx context.Context, j Job, limit time.Duration) (Outcome, error) {
-	stalled := fmt.Errorf("%s was terminated because it made no progress for %s", j.Action, limit)
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	go func() {
-		// Samples are counted instead of time, so that a pause of the machine is not held against the program.
-		for last, idle := uint64(0), 0; idle < stallSamples; idle++ {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(limit / stallSamples):
-			}
-			if n, ok := sv.transferredByProbe(j.Resource); !ok || n != last {
-				last, idle = n, -1
-			}
+	return sv.runUntilStalled(ctx, j, limit, meter.Changes(func() (uint64, bool) { return sv.transferredByProbe(j.Resource) }))
+}
+
+// RunWhileWorking is like RunWhileProgressing for a program of unknown structure. The work of any of its processes counts (see
+// [meter.Working]), and so does a true result of hasProgressed.
+func (sv *Supervisor) RunWhileWorking(ctx context.Context, j Job, limit time.Duration, hasProgressed func() bool) (Outcome, error) {
+	return sv.runUntilStalled(ctx, j, limit, hasProgressed, meter.Working(func() (pids []int, err error) {
+		list, err := sv.listProcs(j.Resource, classProbe)
+		for _, p := range list {
+			pids = append(pids, p.PID)
 		}
-		cancel(stalled)
-	}()
-	out, err := sv.Run(ctx, j)
-	if err != nil && errors.Is(context.Cause(ctx), stalled) {
-		err = stalled
+		return pids, err
+	}))
+}
+
+func (sv *Supervisor) runUntilStalled(ctx context.Context, j Job, limit time.Duration, tests ...func() bool) (out Outcome, err error) {
+	err = meter.RunUntilStalled(ctx, limit, func(ctx context.Context) (err error) {
+		out, err = sv.Run(ctx, j)
+		return err
+	}, tests...)
+	if errors.Is(err, meter.ErrStalled) {
+		err = fmt.Errorf("%s was terminated because it %w", j.Action, err)
 	}
 	return out, err
 }

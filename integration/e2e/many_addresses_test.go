@@ -161,6 +161,21 @@ func TestManyAddresses(t *testing.T) {
 				s.awaitStatus(n+" has rejoined", func(st cluster.Status) bool { return st.NodeNamed(n).Incarnation != was })
 			}
 		}},
+		{"removal-survives-a-reload", onOneNode[:2], func(s *addressScenario) {
+			s.spared = s.groups[1:]
+			removed := s.groups[0].addresses[0]
+			s.runPicket("node1", "node", "maintenance", "node1")
+			s.pollUntil("the removal is recorded", func() bool {
+				_, _ = s.Lab.Run(s.ctx, "node1", "ip", "address", "del", removed.String(), "dev", "eth0") // It fails once the address is gone.
+				return strings.Contains(s.runOn("node1", "ls", "/run/picket"), removed.Addr().String())
+			})
+			s.runPicket("node1", "reload")
+			s.awaitArmed()
+			if s.sleep(watchPeriod); slices.Contains(s.addressesOn("node1"), removed) {
+				s.Errorf("the reload has added %s again", removed)
+			}
+			s.runPicket("node1", "node", "online", "node1")
+		}},
 		{"groups-are-removed-and-added", withHostPrefixes(onOneNode), func(s *addressScenario) {
 			all := s.groups
 			s.spared = all[len(all)/2:]

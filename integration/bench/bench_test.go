@@ -32,6 +32,7 @@ var opt struct {
 	addressProfile bool
 	shape          string // the only address layout to measure, or empty for all
 	idle           time.Duration
+	idleBaseline   string
 	out            string
 	keep           bool
 	medians        map[string]float64 // by series name, in ms
@@ -62,6 +63,7 @@ func TestMain(m *testing.M) {
 	flag.BoolVar(&opt.addressProfile, "address-profile", false, "profile the daemons while many addresses move")
 	flag.StringVar(&opt.shape, "shape", "", "of many addresses, only this one, such as 50-addresses-in-1-groups")
 	flag.DurationVar(&opt.idle, "idle", 65*time.Second, "how long an idle cluster is watched (at least 60 s)")
+	flag.StringVar(&opt.idleBaseline, "idle-baseline", "", "another picket binary that Idle measures at the same time")
 	flag.StringVar(&opt.out, "out", "../../out/bench", "directory for the JSON lines")
 	flag.BoolVar(&opt.keep, "keep", false, "keep the labs' directories")
 	flag.Parse()

@@ -70,10 +70,7 @@ func BenchmarkGroups(b *testing.B) {
 		b.Fatal(err)
 	}
 	bc.reportStateSizes(b)
-	if err := bc.measureIdle(b, "fast"); err != nil {
-		b.Fatal(err)
-	}
-	b.ReportMetric(0, "ns/op")
+	reportIdleUsage(b, bc.awaitIdle(b, "timing fast"))
 }
 
 // measureStatusLatency measures "picket status" from process start to exit, on the leader and on a follower,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/internal/nonblock"
 )
 
 // Host identifies the machine and its current boot. Tests and labs supply their own values.
@@ -62,11 +63,11 @@ func BootClock() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
 func rawClock() time.Duration { return readClock(unix.CLOCK_MONOTONIC_RAW) }
 
 func readClock(clock int32) time.Duration {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(clock, &ts); err != nil {
-		panic("clock_gettime: " + err.Error())
+	now, err := nonblock.ReadClock(clock)
+	if err != nil {
+		panic(err)
 	}
-	return time.Duration(ts.Nano())
+	return now
 }
 
 // newSessionID returns a random, nonzero number that identifies this process.

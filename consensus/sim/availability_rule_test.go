@@ -174,7 +174,19 @@ func (j *availabilityJudge) canEndOwnership(g *state.Group) bool {
 	case m.takesPart():
 		return j.mayFenceForFailedStop(m, g)
 	}
-	return j.opt.Watchdog || !j.opt.NoFence && m.pluggedIn && !m.bmc.dead
+	return j.opt.Watchdog || !j.opt.NoFence && m.pluggedIn && !m.bmc.dead && (m.isOn() || j.canBelieveOff(&m.bmc))
+}
+
+// canBelieveOff reports whether a node has known the BMC long enough to rule out that it reports "off" only because it has restarted.
+func (j *availabilityJudge) canBelieveOff(b *bmc) bool {
+	return slices.ContainsFunc(j.machines, func(m *machine) bool {
+		if !m.takesPart() {
+			return false
+		}
+		_, hasSeenOn := m.proc.lastSeenOn[b]
+		since, answers := m.proc.answeringSince[b]
+		return hasSeenOn || answers && m.clock()-since >= minAnsweringTime
+	})
 }
 
 func (m *machine) failsToStart(gc *state.GroupConfig) bool {
@@ -195,7 +207,11 @@ func (j *availabilityJudge) mayFenceForFailedStop(m *machine, g *state.Group) bo
 	}
 	return !slices.ContainsFunc(st.OwnedGroups(m.name, m.boot), func(name ids.Group) bool {
 		gc := st.Config.Group(name)
-		return gc != nil && !slices.ContainsFunc(j.machines, func(o *machine) bool { return o != m && j.couldRun(o, gc) })
+		return gc != nil && !slices.ContainsFunc(j.machines, func(o *machine) bool {
+			// A group that works is not staked on a node where its last start has failed.
+			hasFailed := slices.ContainsFunc(st.Group(name).Failures, func(f state.Failure) bool { return f.Node == o.name && f.ExcludesNode() })
+			return o != m && j.couldRun(o, gc) && (name == g.Name || !hasFailed)
+		})
 	})
 }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -18,6 +19,9 @@ import (
 type lastingWorld struct {
 	availabilityJudge
 	repairs []func() // one for each fault or mode that is in effect
+	// victim is the machine that the latest fault has hit. Later events favor it, because many outages need several faults on one
+	// node, and then a group that comes to that node.
+	victim *machine
 }
 
 // lastingOptions derives a cluster from a seed. Each group has a kind of proof of its own.
@@ -122,7 +126,7 @@ func (w *lastingWorld) runUntilQuiet() {
 	}
 }
 
-// disturb repairs something, or adds a fault, a mode or a change. Most events concern the owner of a group.
+// disturb repairs something, or adds a fault, a mode or a change. Most events concern the owner of a group, or the victim.
 func (w *lastingWorld) disturb() {
 	w.noteDisturbance()
 	if w.chance(12 * len(w.repairs)) {
@@ -138,7 +142,11 @@ func (w *lastingWorld) disturb() {
 	if owner := w.machine(st.Group(gc.Name).Owner.Node); owner != nil && w.chance(70) {
 		m = owner
 	}
-	events := []func(*machine, *state.GroupConfig){w.breakNode, w.breakNode, w.breakResource, w.breakResource, w.setMode, w.setMode, w.reload, w.reconfigure, w.moveOrRestart}
+	if w.victim != nil && w.chance(30) {
+		m = w.victim
+	}
+	events := []func(*machine, *state.GroupConfig){w.breakNode, w.breakNode, w.breakNodeBriefly, w.breakResource, w.breakResource,
+		w.setMode, w.setMode, w.reload, w.reconfigure, w.moveOrRestart, w.moveToVictim}
 	events[w.rng.IntN(len(events))](m, gc)
 }
 
@@ -151,12 +159,23 @@ func (w *lastingWorld) until(what string, repair func()) {
 	})
 }
 
-func (w *lastingWorld) repairOne() {
+func (w *lastingWorld) repairOne() { w.repair(w.rng.IntN(len(w.repairs))) }
+
+func (w *lastingWorld) repair(i int) {
 	w.noteDisturbance()
-	i := w.rng.IntN(len(w.repairs))
 	repair := w.repairs[i]
 	w.repairs = slices.Delete(w.repairs, i, i+1)
 	repair()
+}
+
+// breakNodeBriefly repairs its fault at about the time at which the node's lease ends, while all other faults last.
+func (w *lastingWorld) breakNodeBriefly(m *machine, gc *state.GroupConfig) {
+	earlier := len(w.repairs)
+	w.breakNode(m, gc)
+	if len(w.repairs) > earlier {
+		w.run(w.randomDuration(0, 3*w.timing().Lease))
+		w.repair(earlier)
+	}
 }
 
 func (w *lastingWorld) breakNode(m *machine, _ *state.GroupConfig) {
@@ -164,6 +183,7 @@ func (w *lastingWorld) breakNode(m *machine, _ *state.GroupConfig) {
 	if p == nil {
 		return
 	}
+	w.victim = m
 	switch w.rng.IntN(11) {
 	case 9, 10:
 		others := slices.DeleteFunc(slices.Clone(w.machines), func(o *machine) bool { return o == m })
@@ -212,7 +232,7 @@ func (w *lastingWorld) breakResource(m *machine, gc *state.GroupConfig) {
 	}
 	fault := [][2]string{{"start", "fail"}, {"start", "hang"}, {"stop", "fail"}, {"stop", "stuck"}, {"stop", "stuck"}}[w.rng.IntN(5)]
 	what := fault[0] + " " + string(r.ID)
-	m.opFaults[what] = fault[1]
+	m.opFaults[what], w.victim = fault[1], m
 	w.until("on "+string(m.name)+", "+what+" will "+fault[1], func() { delete(m.opFaults, what) })
 }
 
@@ -289,4 +309,8 @@ func (w *lastingWorld) moveOrRestart(m *machine, gc *state.GroupConfig) {
 		return
 	}
 	w.submitOperatorCommand(state.Move{Group: gc.Name, To: w.randomOtherMachine(m).name, Operator: "root"})
+}
+
+func (w *lastingWorld) moveToVictim(m *machine, gc *state.GroupConfig) {
+	w.submitOperatorCommand(state.Move{Group: gc.Name, To: cmp.Or(w.victim, m).name, Operator: "root"})
 }

@@ -170,9 +170,12 @@ func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 	if w.isFormerPrimary(a.Request.Resource, a.Request.Epoch) {
 		return // A paused daemon can finish a promotion late. Rule 28 covers that primary too.
 	}
+	if w.mayOutlive[ownedResource{a.Request.Resource, a.Request.Epoch}] {
+		return // Likewise for a service that may run twice. checkRunRequest has verified that a lease covered the request.
+	}
 	for _, o := range w.machines {
 		if run := o.running[a.Request.Resource]; o != p.m && o.isOn() && run != nil && !o.isBlocked(a.Request.Resource) &&
-			!run.outlivedOwnership && !w.isFormerPrimary(a.Request.Resource, run.epoch) {
+			!w.mayOutlive[ownedResource{a.Request.Resource, run.epoch}] && !w.isFormerPrimary(a.Request.Resource, run.epoch) {
 			w.violationf("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
 		}
 	}

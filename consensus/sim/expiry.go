@@ -225,6 +225,12 @@ func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done 
 	try()
 }
 
+// ownedResource identifies a resource under one grant.
+type ownedResource struct {
+	id    ids.Resource
+	epoch ids.Epoch
+}
+
 // checkLapsed checks a Lapsed entry, which ends an ownership without a report from the owner. No resource of
 // the group may still run there, except a blocked address, a reserved disk, a service that may run twice, or a database
 // whose acknowledgements are checked instead.
@@ -232,14 +238,17 @@ func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	w.stats.ByExpiry++
 	g := old.Group(name)
 	w.recordDatabaseLapse(g)
+	for _, r := range slices.Concat(g.Held, g.Dropped) {
+		if r.Twice {
+			w.mayOutlive[ownedResource{r.ID, g.Epoch}] = true
+		}
+	}
 	m := w.machine(g.Owner.Node)
 	if !m.isOn() || m.boot != g.Owner.Boot {
 		return
 	}
 	for _, r := range m.runningResources() {
-		mayRunTwice := func(c state.ResourceConfig) bool { return c.ID == r && c.Twice }
-		if m.running[r].outlivedOwnership || slices.ContainsFunc(g.Held, mayRunTwice) || slices.ContainsFunc(g.Dropped, mayRunTwice) {
-			m.running[r].outlivedOwnership = true
+		if w.mayOutlive[ownedResource{r, m.running[r].epoch}] {
 			continue
 		}
 		if m.running[r].group == name && m.isBlocked(r) {

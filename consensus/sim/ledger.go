@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"reflect"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -48,6 +49,9 @@ func (l *ledger) commit(w *World, e entry) {
 
 // checkState checks that a node's state equals the ledger's state at the same index.
 func (l *ledger) checkState(w *World, n ids.Node, st state.State) {
+	if st.Index == l.head.Index && reflect.DeepEqual(&st, &l.head) {
+		return // This is much faster than a digest.
+	}
 	if got := st.Digest(); got != l.digests[st.Index] && !w.corrupted {
 		w.violationf("the state of %s at %d differs from the result of replaying the log", n, st.Index)
 	}

@@ -67,8 +67,6 @@ type runningResource struct {
 	claimsEnabled bool // whether the log format had disk claims when it started
 	// reserved is set if the disk rejects this mount once another owner has registered.
 	reserved bool
-	// outlivedOwnership is set if the ownership has lapsed, and the resource was allowed to run twice at that moment.
-	outlivedOwnership bool
 	// hung is set if the resource serves no client and fails its health check until it is stopped.
 	hung bool
 	// startedBy is the process that started or adopted the resource. It extends the lifetime, and restores an expired address.

@@ -103,6 +103,9 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	// Nodes on which the group recently failed come last. For example, a service that lost its NIC must not be
 	// tried first on the node where the NIC is missing.
 	order := slices.Clone(p.conf.Nodes)
+	if g := p.group; g.Epoch == 0 && g.Fenced != nil {
+		order = moveToBack(order, g.Fenced.Node) // Another failed stop there would block the group (rule 22).
+	}
 	slices.SortStableFunc(order, func(a, b ids.Node) int {
 		reachability := p.clientCheckRank(a) - p.clientCheckRank(b)
 		if reachability != 0 && p.ranksByClientCheckFirst() {
@@ -115,8 +118,12 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 			p.compareReadNodes(s, a, b))
 	})
 	order = moveToFront(order, p.moveTarget())
-	if i := slices.Index(order, s.Drain.Node); i >= 0 {
-		order = append(slices.Delete(order, i, i+1), s.Drain.Node) // Even if its drain is suspended, it may go down at any time.
+	return moveToBack(order, s.Drain.Node) // Even if its drain is suspended, it may go down at any time.
+}
+
+func moveToBack(order []ids.Node, n ids.Node) []ids.Node {
+	if i := slices.Index(order, n); i >= 0 {
+		return append(slices.Delete(order, i, i+1), n)
 	}
 	return order
 }

@@ -68,10 +68,21 @@ func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) s
 		runs := o.Phase == state.PhaseGranted || o.Phase == state.PhaseStarted
 		if o.Name != g.Name && runs && o.Owner.SameBoot(g.Owner) && !o.Stopped && s.Config.Group(o.Name) != nil &&
 			!hasFailoverTarget(s, f, v, o) {
-			return "group " + string(o.Name) + " runs there and has no other eligible node"
+			return describeStrandedGroup(s, f, v, o)
 		}
 	}
 	return ""
+}
+
+// describeStrandedGroup explains why the running group g must not lose its node. Only an operator can know that the cause of an
+// earlier failure on another node is gone.
+func describeStrandedGroup(s state.State, f Facts, v nodeViews, g *state.Group) string {
+	name, cleaned := string(g.Name), *g
+	cleaned.Failures = nil
+	if hasFailoverTarget(s, f, v, &cleaned) {
+		return "group " + name + " runs there and has failed on its other nodes (if that is repaired, run 'picket group cleanup " + name + "')"
+	}
+	return "group " + name + " runs there and has no other eligible node"
 }
 
 // heirOf returns the group that needs the resources of the owned group g once they are released. That is g itself, unless

@@ -29,15 +29,20 @@ func (cmd StartFailed) apply(c applyContext) Result {
 	r := c.applyRelease(cmd.Group, cmd.Inc, cmd.Epoch,
 		reason.New(reason.StartFailedHere, "node", string(cmd.Inc.Node), "group", string(cmd.Group), "why", clip(cmd.Why)))
 	if r.OK() && c.s.Group(cmd.Group) != nil && !outdated {
-		f := c.recordFailure(cmd.Group, cmd.Inc.Node, cmd.Resource, cmd.Why)
-		f.Start, f.Barred, f.Away = f.Start || first, true, true
-		// A move is attempted only once, so that a service that runs elsewhere is not stopped repeatedly for
-		// further attempts.
-		if g := c.mutableGroup(cmd.Group); c.has(RuleMoveTriedOnce) && first && g.MoveTo == cmd.Inc.Node {
-			g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
-		}
+		c.recordFailedStart(cmd, first)
 	}
 	return r
+}
+
+// recordFailedStart counts a failed start against its node. first is false for a restart in place.
+func (c applyContext) recordFailedStart(cmd StartFailed, first bool) {
+	f := c.recordFailure(cmd.Group, cmd.Inc.Node, cmd.Resource, cmd.Why)
+	f.Start, f.Barred, f.Away = f.Start || first, true, true
+	// A move is attempted only once, so that a service that runs elsewhere is not stopped repeatedly for
+	// further attempts.
+	if g := c.mutableGroup(cmd.Group); c.has(RuleMoveTriedOnce) && first && g.MoveTo == cmd.Inc.Node {
+		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
+	}
 }
 
 func (cmd StartFailed) describe() string { return "failed start of group " + string(cmd.Group) }

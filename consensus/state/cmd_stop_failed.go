@@ -23,6 +23,10 @@ func (cmd StopFailed) apply(c applyContext) Result {
 	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
+	// No StartFailed follows this report, so a move or a failback would otherwise bring the group straight back.
+	if c.has(RuleStuckStartCounts) && c.s.Group(cmd.Group).Phase == PhaseGranted {
+		c.recordFailedStart(StartFailed{Group: cmd.Group, Inc: cmd.Inc, Why: cmd.Why}, true)
+	}
 	g := c.mutableGroup(cmd.Group)
 	g.Phase, g.Since = PhaseStopFailed, c.at
 	g.Why = reason.New(reason.StopFailed, "node", string(cmd.Inc.Node), "group", string(cmd.Group), "why", clip(cmd.Why))

@@ -199,4 +199,6 @@ const (
 	RuleOnlyListedNodesJoinSync Rule = 10
 	// RuleKeepWithoutQuorum lets a group keep running when its owner loses quorum.
 	RuleKeepWithoutQuorum Rule = 10
+	// RuleStuckStartCounts records a failed start even if the stop that follows it fails too.
+	RuleStuckStartCounts Rule = 10
 )

@@ -178,7 +178,7 @@ func (w *lastingWorld) breakNodeBriefly(m *machine, gc *state.GroupConfig) {
 	}
 }
 
-func (w *lastingWorld) breakNode(m *machine, _ *state.GroupConfig) {
+func (w *lastingWorld) breakNode(m *machine, gc *state.GroupConfig) {
 	p, name := m.proc, string(m.name)
 	if p == nil {
 		return
@@ -190,6 +190,9 @@ func (w *lastingWorld) breakNode(m *machine, _ *state.GroupConfig) {
 		for _, o := range others {
 			o.pluggedIn = false
 			o.powerOff("cord pulled")
+		}
+		if gc.KeepWithoutQuorum && w.chance(40) {
+			w.hangService(m, gc)
 		}
 		w.until("only "+name+" has power", func() {
 			for _, o := range others {
@@ -223,12 +226,24 @@ func (w *lastingWorld) breakNode(m *machine, _ *state.GroupConfig) {
 	}
 }
 
-// breakResource makes the starts or stops of a group's service or database fail or hang on m, or makes the running service hang.
-func (w *lastingWorld) breakResource(m *machine, gc *state.GroupConfig) {
-	r := gc.Resources[max(0, slices.IndexFunc(gc.Resources, func(r state.ResourceConfig) bool { return r.IP == nil && r.Filesystem == nil }))]
-	if run := m.running[r.ID]; run != nil && r.IP == nil && w.chance(50) {
+// serviceOf returns the service or database of a group, or else its address.
+func serviceOf(gc *state.GroupConfig) state.ResourceConfig {
+	return gc.Resources[max(0, slices.IndexFunc(gc.Resources, func(r state.ResourceConfig) bool { return r.IP == nil && r.Filesystem == nil }))]
+}
+
+func (w *lastingWorld) hangService(m *machine, gc *state.GroupConfig) {
+	r := serviceOf(gc)
+	if run := m.running[r.ID]; run != nil && r.IP == nil {
 		w.tracef("fault: %s hangs on %s", r.ID, m.name)
 		run.hung = true
+	}
+}
+
+// breakResource makes the starts or stops of a group's service or database fail or hang on m, or makes the running service hang.
+func (w *lastingWorld) breakResource(m *machine, gc *state.GroupConfig) {
+	r := serviceOf(gc)
+	if m.running[r.ID] != nil && r.IP == nil && w.chance(50) {
+		w.hangService(m, gc)
 	}
 	fault := [][2]string{{"start", "fail"}, {"start", "hang"}, {"stop", "fail"}, {"stop", "stuck"}, {"stop", "stuck"}}[w.rng.IntN(5)]
 	what := fault[0] + " " + string(r.ID)

@@ -32,7 +32,7 @@ type importRule struct {
 // repository.
 var sharedPackages = []string{
 	"consensus/ids", "consensus/reason", "consensus/state", "consensus/vote",
-	"consensus/netif", "consensus/atomicfile", "consensus/backlog", "consensus/redact", "consensus/launcher", "internal/nonblock",
+	"consensus/netif", "consensus/atomicfile", "consensus/backlog", "consensus/redact", "consensus/launcher",
 }
 
 var importRules = []importRule{
@@ -43,7 +43,6 @@ var importRules = []importRule{
 	{"consensus/backlog", []string{}, false, "it is a leaf utility that provides non-blocking logging to every package"},
 	{"consensus/redact", []string{}, false, "it is a leaf utility, so that all packages remove secrets in the same way"},
 	{"consensus/launcher", []string{}, false, "it is a leaf utility through which both resources and fencing start external programs"},
-	{"internal/nonblock", []string{}, false, "it is a leaf utility that only wraps system calls"},
 	{"consensus/plan", []string{"fencing"}, true, "a decision must be a function of the state and the facts, so that it can be replayed"},
 	{"consensus/lease", []string{}, true, "it is critical for safety, and depends only on the times that it is given"},
 	{"consensus/vote", []string{"consensus/ids"}, false, "it defines and implements witness stores, which make no decisions"},
@@ -297,8 +296,6 @@ var impureImports = map[string]string{
 	module + "/consensus/netif": "calls to the operating system cannot be replayed",
 	"log/slog":                  "return messages to the caller instead of logging them",
 	"syscall":                   "calls to the operating system cannot be replayed",
-
-	module + "/internal/nonblock": "calls to the operating system cannot be replayed",
 }
 
 var clockFunctions = []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
-	"github.com/picket-ha/picket/internal/nonblock"
 )
 
 // linuxSystem is the production system. It uses the network namespace of the calling process.
@@ -105,24 +104,46 @@ type udpSocket struct {
 // Read implements socket. MSG_TRUNC makes the kernel return the packet's full length (recv(2)).
 func (u *udpSocket) Read(buf []byte) (int, netip.Addr, error) {
 	n := 0
-	var from netip.Addr
+	var sa syscall.Sockaddr
 	var opErr error
 	err := u.raw.Read(func(fd uintptr) bool {
-		n, from, opErr = nonblock.RecvFrom(fd, buf, unix.MSG_TRUNC)
+		// unix.Recvfrom would make an extra system call for each packet, to check whether the socket is an L2TP
+		// socket.
+		n, sa, opErr = syscall.Recvfrom(int(fd), buf, unix.MSG_TRUNC|unix.MSG_DONTWAIT)
 		return !errors.Is(opErr, unix.EAGAIN)
 	})
 	if err != nil {
 		return 0, netip.Addr{}, err
 	}
-	return n, from, os.NewSyscallError("recvfrom", opErr)
+	return n, addrFromSockaddr(sa), os.NewSyscallError("recvfrom", opErr)
+}
+
+func addrFromSockaddr(sa syscall.Sockaddr) netip.Addr {
+	switch a := sa.(type) {
+	case *syscall.SockaddrInet4:
+		return netip.AddrFrom4(a.Addr)
+	case *syscall.SockaddrInet6:
+		return netip.AddrFrom16(a.Addr).Unmap()
+	}
+	return netip.Addr{}
 }
 
 // Send implements socket. It returns an error instead of waiting if the queue is full, because one dead link
 // must not delay the heartbeats on the others.
 func (u *udpSocket) Send(packet []byte, to netip.AddrPort) error {
+	var sa unix.Sockaddr
+	if a := to.Addr(); a.Is4() {
+		sa = &unix.SockaddrInet4{Port: int(to.Port()), Addr: a.As4()}
+	} else {
+		v6 := &unix.SockaddrInet6{Port: int(to.Port()), Addr: a.As16()}
+		if a.IsLinkLocalUnicast() {
+			v6.ZoneId = uint32(u.index)
+		}
+		sa = v6
+	}
 	var opErr error
 	err := u.raw.Write(func(fd uintptr) bool {
-		opErr = nonblock.SendTo(fd, packet, to, u.index)
+		opErr = unix.Sendto(int(fd), packet, unix.MSG_DONTWAIT, sa)
 		// IPv6 reports a deleted interface in the same way as a missing route.
 		if errors.Is(opErr, unix.ENETUNREACH) && !interfaceExists(int(fd), u.index) {
 			opErr = unix.ENODEV

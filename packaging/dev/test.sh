@@ -47,7 +47,7 @@ with_integration_tests() {
 # except PACKAGES EXCLUDED lists the packages that match the first list of patterns but not the second.
 except() { go list -e $1 | grep -vxFf <([ -z "$2" ] || go list -e $2); }
 
-product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./internal/... ./resources/..."
+product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
 # go test starts packages in the order given, so each tier begins with those that take longest.
 integration=$(with_integration_tests ./cmd/picket/node ./packaging/release ./resources/{script,ocf,process} $product ./packaging/...)
 cluster=$(with_integration_tests ./integration/e2e ./integration/... ./cmd/picket-lab)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/fencing"
-	"github.com/picket-ha/picket/internal/nonblock"
 )
 
 // Host identifies the machine and its current boot. Tests and labs supply their own values.
@@ -63,11 +62,11 @@ func BootClock() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
 func rawClock() time.Duration { return readClock(unix.CLOCK_MONOTONIC_RAW) }
 
 func readClock(clock int32) time.Duration {
-	now, err := nonblock.ReadClock(clock)
-	if err != nil {
-		panic(err)
+	var ts unix.Timespec
+	if err := unix.ClockGettime(clock, &ts); err != nil {
+		panic("clock_gettime: " + err.Error())
 	}
-	return now
+	return time.Duration(ts.Nano())
 }
 
 // newSessionID returns a random, nonzero number that identifies this process.

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/netif"
-	"github.com/picket-ha/picket/internal/nonblock"
 )
 
 // maxSegmentSize is the maximum payload of a TCP segment in bytes. With the IPv6 and TCP headers, a segment
@@ -36,9 +35,6 @@ type socket interface {
 
 // kernelSocket implements socket for a real connection.
 type kernelSocket struct{ *net.TCPConn }
-
-func (c kernelSocket) Read(b []byte) (int, error)  { return nonblock.Read(c.TCPConn, b) }
-func (c kernelSocket) Write(b []byte) (int, error) { return nonblock.Write(c.TCPConn, b) }
 
 // asSocket converts a connection from the kernel or from a testNetwork to a socket.
 func asSocket(c net.Conn) socket {

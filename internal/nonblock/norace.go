@@ -1,5 +1,0 @@
-//go:build !race
-
-package nonblock
-
-const raceEnabled = false

@@ -78,7 +78,10 @@ func (x *nodeView) isTCPBlockedSoleCandidate(s state.State, f Facts, v nodeViews
 		return false
 	}
 	return !slices.ContainsFunc(s.Groups, func(g state.Group) bool {
-		return g.Epoch != 0 && g.Owner.SameBoot(inc) && (s.Config.Group(g.Name) == nil || hasFailoverTarget(s, f, v, &g))
+		if g.Epoch == 0 || !g.Owner.SameBoot(inc) {
+			return false
+		}
+		return s.Config.Group(g.Name) == nil || hasFailoverTarget(s, f, v, &g) || isWantedElsewhere(s, f, v, &g)
 	})
 }
 
@@ -90,7 +93,7 @@ func (x *nodeView) mayReconnectAfterSharedOutage(s state.State, f Facts, v nodeV
 	grace := timingOf(s).InitialDead
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if g.Epoch != 0 && g.Owner.SameBoot(inc) && !g.Stopped && !g.Unmanaged && s.Config.Group(g.Name) != nil && hasFailoverTarget(s, f, v, g) {
+		if g.Epoch != 0 && g.Owner.SameBoot(inc) && !g.Unmanaged && isWantedElsewhere(s, f, v, g) {
 			grace = timingOf(s).RestartGrace
 		}
 	}

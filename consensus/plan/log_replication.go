@@ -97,7 +97,7 @@ func (p *placement) stalledGrantReason(s state.State, f Facts, v nodeViews, x *n
 	}
 	t := timingOf(s)
 	t.Dead = t.OwnerLostTimeout()
-	if p.group.Phase != state.PhaseGranted || !x.renewsLease || x.fact.IsReplicating(t) || !hasFailoverTarget(s, f, v, p.group) {
+	if p.group.Phase != state.PhaseGranted || !x.renewsLease || x.fact.IsReplicating(t) || !isWantedElsewhere(s, f, v, p.group) {
 		return reason.Reason{}
 	}
 	return x.replicationProblem(t)

@@ -145,6 +145,19 @@ func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool
 	})
 }
 
+// isWantedElsewhere reports whether another node would be granted the resources of g, whose owner cannot run it under a lease, if
+// that ownership ended.
+func isWantedElsewhere(s state.State, f Facts, v nodeViews, g *state.Group) bool {
+	heir := heirOf(&s, g)
+	switch {
+	case s.Config.Group(heir.Name) == nil || heir.Stopped:
+		return false
+	case s.IsKeptWithoutQuorum(g):
+		return hasFailoverTarget(s, f, v, g) // It may still be serving clients.
+	}
+	return isWorthTryingElsewhere(s, f, v, heir, g.Owner.Node)
+}
+
 // isWorthTryingElsewhere is like hasFailoverTarget, for a group that is down and that the given node keeps from starting. It has
 // nothing to lose, so it also counts a node whose delay after a failure has ended, and one whose drain would be suspended.
 func isWorthTryingElsewhere(s state.State, f Facts, v nodeViews, g *state.Group, except ids.Node) bool {

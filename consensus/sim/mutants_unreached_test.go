@@ -18,5 +18,5 @@ var unreachedMutants = []mutant{
 	{"unreached: a grant is revoked after a short stall", []sourceEdit{
 		{"plan/log_replication.go", "	t.Dead = t.OwnerLostTimeout()\n", ""}}, 0, caughtByUnreached},
 	{"unreached: a grant is revoked although no other node could run the group", []sourceEdit{
-		{"plan/log_replication.go", " || !hasFailoverTarget(s, f, v, p.group)", ""}}, 0, caughtByUnreached},
+		{"plan/log_replication.go", " || !isWantedElsewhere(s, f, v, p.group)", ""}}, 0, caughtByUnreached},
 }

@@ -14,10 +14,9 @@ import (
 // beginOrderedStop begins the stop that the log requires. Connections are not drained if the group leaves because
 // clients cannot use it here, since that would only lengthen the outage.
 func (o *owner) beginOrderedStop(l *localGroup, g *state.Group) {
-	switch g.Why.Code {
-	case reason.MonitorFailed, reason.StopFailed, reason.NoCarrier, reason.NicGone, reason.NicUnheard, reason.ReachesLess, reason.ClientCheckFailed:
+	if plan.LeavesForClients(g.Why) {
 		o.beginStop(l, g.Why)
-	default:
+	} else {
 		o.beginPlannedStop(l, g.Why)
 	}
 }

@@ -71,7 +71,7 @@ func (c *situation) excludeAfterFailure(n ids.Node) reason.Reason {
 }
 
 func (c *situation) excludeAtGroupLimit(n ids.Node) reason.Reason {
-	return c.v.get(n).groupLimitExclusion(c.group)
+	return c.v.get(n).groupLimitExclusion(c.group, c.countDisplaced(n))
 }
 
 func (c *situation) excludeByGroupRestriction(n ids.Node) reason.Reason {
@@ -124,6 +124,7 @@ var eligibleNodeRemarks = []nodeRule{
 	(*situation).remarkWorseConnectivity,
 	(*situation).remarkClientFailure,
 	(*situation).remarkEarlierFailure,
+	(*situation).remarkStrandedCompanion,
 	(*situation).remarkEligible,
 }
 

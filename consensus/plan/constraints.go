@@ -19,8 +19,8 @@ type constraints struct {
 	with  [][]int // the groups on whose node each group must run
 	after [][]int // the groups that must be running before each group starts
 	apart [][]int // the groups whose nodes each group must avoid
-	// avoidedBy and followers are the reverse edges of apart and after.
-	avoidedBy, followers [][]int
+	// companions, followers and avoidedBy are the reverse edges of with, after and apart.
+	companions, followers, avoidedBy [][]int
 	// nics lists, for each group, the NICs of its own virtual IPs and of the groups that must run with it.
 	nics [][]string
 }
@@ -48,20 +48,18 @@ func buildConstraints(placements []placement) constraints {
 	for i := range placements {
 		at[placements[i].group.Name] = i
 	}
-	r.with, r.after, r.apart, r.avoidedBy, r.followers = make([][]int, n), make([][]int, n), make([][]int, n), make([][]int, n), make([][]int, n)
+	r.with, r.after, r.apart = make([][]int, n), make([][]int, n), make([][]int, n)
+	r.companions, r.followers, r.avoidedBy = make([][]int, n), make([][]int, n), make([][]int, n)
 	link := func(i int, names []ids.Group, to, back [][]int) {
 		for _, x := range names {
 			if j, ok := at[x]; ok {
-				to[i] = append(to[i], j)
-				if back != nil {
-					back[j] = append(back[j], i)
-				}
+				to[i], back[j] = append(to[i], j), append(back[j], i)
 			}
 		}
 	}
 	for i := range placements {
 		if c := placements[i].conf; c != nil {
-			link(i, c.With, r.with, nil)
+			link(i, c.With, r.with, r.companions)
 			link(i, c.After, r.after, r.followers)
 			link(i, c.Apart, r.apart, r.avoidedBy)
 		}
@@ -167,13 +165,32 @@ func (r constraints) exclusion(placements []placement, i int, n ids.Node) reason
 			return reason.New(reason.ApartFrom, "group", string(x.group), "node", string(n))
 		}
 	}
+	for _, j := range edgesOf(r.avoidedBy, i) {
+		if o := &placements[j]; o.isPinned() && o.group.Owner.Node == n && placements[i].group.Owner.Node != n {
+			return reason.New(reason.ApartFrom, "group", string(o.group.Name), "node", string(n))
+		}
+	}
 	return reason.Reason{}
+}
+
+// isDormant reports whether group i, which has already been placed, cannot start on any other node until something is repaired or an
+// operator acts.
+func (r constraints) isDormant(placements []placement, i int) bool {
+	p := &placements[i]
+	if p.staysOnOwner() {
+		return false
+	}
+	isDormant := func(j int) bool { return placements[j].dormant }
+	return p.target() == "" || p.group.Halted != "" || p.group.Unmanaged || p.stopBlocked ||
+		slices.ContainsFunc(edgesOf(r.with, i), isDormant) || slices.ContainsFunc(edgesOf(r.after, i), isDormant)
 }
 
 // wouldNotStartNow reports whether group i, which has already been placed, would not start on its target now even if no
 // other group were in its way. Other groups do not make room for an idle group.
 func (r constraints) wouldNotStartNow(placements []placement, i int) bool {
 	switch p := &placements[i]; {
+	case p.dormant:
+		return true
 	case p.staysOnOwner(), p.waitReason.IsZero(), p.waitReason.Code == reason.WaitsForApart:
 		return false
 	case p.waitReason.Code == reason.WaitsForWith:
@@ -181,7 +198,7 @@ func (r constraints) wouldNotStartNow(placements []placement, i int) bool {
 	case p.waitReason.Code == reason.WaitsForAfter:
 		// A prerequisite that is starting will run shortly, and any group that took the node in the meantime
 		// would have to leave again.
-		return slices.ContainsFunc(r.after[i], func(j int) bool { return placements[j].idle || placements[j].target() == "" })
+		return slices.ContainsFunc(r.after[i], func(j int) bool { return placements[j].idle })
 	}
 	return true
 }
@@ -232,21 +249,6 @@ func (r constraints) releaseReason(s state.State, placements []placement, i int,
 	return r.exclusion(placements, i, owner)
 }
 
-// delayReleasesForDependents delays the release of each group until the groups that are ordered after it have stopped. It
-// does not wait for a group whose owner is lost, because that owner cannot be asked to stop it.
-func (r constraints) delayReleasesForDependents(v nodeViews, placements []placement) {
-	for j, list := range r.followers {
-		if p := &placements[j]; !p.releaseReason.IsZero() {
-			for _, i := range list {
-				if g := placements[i].group; g.Epoch != 0 && v.canRevoke(g) {
-					p.releaseWait = reason.New(reason.WaitsForAfterStop, "group", string(g.Name), "why", p.releaseReason.Text())
-					break
-				}
-			}
-		}
-	}
-}
-
 // canRevoke reports whether the group's owner can be asked to stop it.
 func (v nodeViews) canRevoke(g *state.Group) bool {
 	x := v.get(g.Owner.Node)
@@ -276,10 +278,20 @@ func (v nodeViews) fillGroupCounts(s state.State) {
 	}
 }
 
-// groupLimitExclusion returns a reason if the node has reached its group limit and does not already own g, and
-// otherwise the zero Reason.
-func (x *nodeView) groupLimitExclusion(g *state.Group) reason.Reason {
-	if x.maxGroups == 0 || x.groupCount < x.maxGroups || g.Owner.Node == x.node.Name {
+// countDisplaced returns the number of groups that would leave node n if this group were placed there.
+func (c *situation) countDisplaced(n ids.Node) (count int) {
+	for _, j := range edgesOf(c.constraints.avoidedBy, c.at) {
+		if c.all[j].group.Owner.Node == n {
+			count++
+		}
+	}
+	return count
+}
+
+// groupLimitExclusion returns a reason if the node does not already own g, and is at its group limit even without the groups that g
+// displaces. Otherwise it returns the zero Reason.
+func (x *nodeView) groupLimitExclusion(g *state.Group, displaced int) reason.Reason {
+	if x.maxGroups == 0 || x.groupCount-displaced < x.maxGroups || g.Owner.Node == x.node.Name {
 		return reason.Reason{}
 	}
 	return reason.New(reason.NodeFull, "node", string(x.node.Name), "count", strconv.Itoa(x.groupCount), "max", strconv.Itoa(x.maxGroups))
@@ -289,7 +301,7 @@ func (x *nodeView) groupLimitExclusion(g *state.Group) reason.Reason {
 // placed later do not exceed that limit.
 func (p *placement) reserveSlot(v nodeViews) {
 	switch {
-	case p.best.IsZero() || p.group.Stopped || p.best.Node == p.group.Owner.Node:
+	case p.best.IsZero() || p.dormant || p.best.Node == p.group.Owner.Node:
 	case p.group.Epoch == 0 || !p.staysOnOwner():
 		v.get(p.best.Node).groupCount++
 	}

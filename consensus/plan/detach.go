@@ -65,10 +65,8 @@ func detachReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Re
 // mayAbandonPrimary reports whether the standbys of g should fence a primary that cannot be stopped, because rule 22 does
 // not allow its node to be fenced. Before format 10, that primary would then block every promotion.
 func mayAbandonPrimary(s state.State, f Facts, v nodeViews, g *state.Group) bool {
-	heir := heirOf(&s, g)
-	conf := s.Config.Group(heir.Name)
-	isWanted := conf != nil && conf.OnStopFail != state.OnStopFailBlock && !heir.Stopped
-	return s.Has(state.RuleFormerOwners) && isWanted && fenceExemptionReason(s, f, v, g) != "" && isWorthTryingElsewhere(s, f, v, heir, g.Owner.Node)
+	return s.Has(state.RuleFormerOwners) && stopFailurePolicy(&s, g) != state.OnStopFailBlock &&
+		fenceExemptionReason(s, f, v, g) != "" && isWantedElsewhere(s, f, v, g)
 }
 
 // detachWaitReason returns what a group is waiting for while its former primary may still acknowledge writes. It returns

@@ -17,7 +17,7 @@ func DecideFor(s state.State, f Facts, concerns func(*state.Group) bool) Plan {
 
 // groupsToPlace returns the groups of concern, together with every group whose placement can influence that of another.
 func groupsToPlace(s *state.State, concerns func(*state.Group) bool) []*state.Group {
-	if !s.Drain.IsZero() || slices.ContainsFunc(s.Config.Nodes, func(n state.NodeConfig) bool { return n.MaxGroups > 0 }) {
+	if !s.Drain.IsZero() || hasGroupLimits(s) {
 		return allGroups(s) // Any group may suspend the drain, or take a node's last slot.
 	}
 	linked := map[ids.Group]bool{}
@@ -30,7 +30,14 @@ func groupsToPlace(s *state.State, concerns func(*state.Group) bool) []*state.Gr
 			linked[g.Name] = true
 		}
 	}
-	return slices.DeleteFunc(allGroups(s), func(g *state.Group) bool { return !linked[g.Name] && !concerns(g) })
+	return slices.DeleteFunc(allGroups(s), func(g *state.Group) bool {
+		mayBeRenamed := len(linked) > 0 && s.Config.Group(g.Name) == nil
+		return !linked[g.Name] && !mayBeRenamed && !concerns(g)
+	})
+}
+
+func hasGroupLimits(s *state.State) bool {
+	return slices.ContainsFunc(s.Config.Nodes, func(n state.NodeConfig) bool { return n.MaxGroups > 0 })
 }
 
 func allGroups(s *state.State) []*state.Group {

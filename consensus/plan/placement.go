@@ -45,6 +45,18 @@ type placement struct {
 	// constraints.wouldNotStartNow).
 	avoided, displaced []neighbour
 	idle               bool
+	// dormant is true if the group is idle for a reason that lasts (see constraints.isDormant).
+	dormant bool
+	// stopBlocked is true if the group's stop has failed and nothing will end its ownership. unstoppable is also true if the group is
+	// unmanaged. pinnedBy names an unstoppable group that must stop before this one.
+	stopBlocked, unstoppable bool
+	pinnedBy                 ids.Group
+	// urgent is true if the group must be released and cannot go on serving.
+	urgent bool
+	// stranded lists, for each node, the groups that must run with this one and could not run there.
+	stranded map[ids.Node][]ids.Group
+	// placed is true once the other fields are complete.
+	placed bool
 }
 
 // computePlacements returns a placement for each of the groups, owned or not, in the same order.
@@ -63,11 +75,14 @@ func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Grou
 		}
 	}
 	c := &situation{s: s, f: f, v: v, reserved: s.Contested(), constraints: buildConstraints(out), all: out}
+	if c.constraints.with != nil || hasGroupLimits(&s) {
+		c.markPinnedGroups()
+	}
 	for _, i := range c.constraints.order {
 		c.placement, c.at = &out[i], i
 		c.place()
 	}
-	c.constraints.delayReleasesForDependents(v, out)
+	c.delayReleasesForDependents()
 	return out
 }
 
@@ -81,6 +96,7 @@ func (c *situation) place() {
 			c.clients = tallyClientCheck(&c.s, c.f, c.v, g)
 		}
 		c.constraints.fillAvoidedAndDisplaced(c.all, c.at)
+		c.findStrandedCompanions()
 		c.rankReadNodes(&c.s, c.all)
 		c.chooseNode()
 		c.checksWaivedOn = c.nodeLeftInVain(&c.s)
@@ -91,14 +107,17 @@ func (c *situation) place() {
 	}
 	if (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && c.v.canRevoke(g) {
 		c.releaseReason = c.findReleaseReason(c.s, c.f, c.v, c.reserved, c.constraints, c.all, c.at)
+		c.postponeBlockedRelease()
 	}
+	c.dormant, c.placed = c.constraints.isDormant(c.all, c.at), true
 	c.idle = c.constraints.wouldNotStartNow(c.all, c.at)
 	c.reserveSlot(c.v)
 }
 
 // candidateOrder returns the group's nodes in order of preference, ignoring connectivity. The target of an
 // operator's move comes first. The rest are ordered by the client check, recent failures, replica score,
-// degraded replicas, the need to displace another group, their rank for a read group, and finally their configured order.
+// degraded replicas, the colocated groups that could not follow, the need to displace another group, their rank
+// for a read group, and finally their configured order.
 func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	// Nodes on which the group recently failed come last. For example, a service that lost its NIC must not be
 	// tried first on the node where the NIC is missing.
@@ -114,8 +133,8 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 		if d := failurePenalty(p.group, a) - failurePenalty(p.group, b); d != 0 {
 			return d
 		}
-		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), reachability, p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b), p.displacementPenalty(a)-p.displacementPenalty(b),
-			p.compareReadNodes(s, a, b))
+		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), reachability, p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b),
+			len(p.stranded[a])-len(p.stranded[b]), p.displacementPenalty(a)-p.displacementPenalty(b), p.compareReadNodes(s, a, b))
 	})
 	order = moveToFront(order, p.moveTarget())
 	return moveToBack(order, s.Drain.Node) // Even if its drain is suspended, it may go down at any time.

@@ -46,21 +46,18 @@ func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarna
 // if it should be. The group does not start elsewhere without fencing, so an exemption costs only availability:
 // the node is fenced only if that gains more than it costs.
 func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) string {
-	heir, owner := heirOf(&s, g), g.Owner.Node
-	conf := s.Config.Group(heir.Name)
-	fence := conf != nil && conf.OnStopFail == state.OnStopFailFence
-	switch {
-	case conf != nil && conf.OnStopFail == state.OnStopFailBlock:
+	switch policy := stopFailurePolicy(&s, g); {
+	case policy == state.OnStopFailBlock:
 		return "the group's on_stop_fail setting is block"
-	case losesQuorumWithout(v, owner):
+	case losesQuorumWithout(v, g.Owner.Node):
 		return "the cluster would lose quorum"
-	case fence:
+	case policy == state.OnStopFailFence:
 		return ""
 	case g.Fenced != nil:
 		return "an earlier failed stop of this group already caused " + string(g.Fenced.Node) + " to be fenced"
-	case conf == nil || heir.Stopped:
+	case !slices.ContainsFunc(heirsOf(&s, g), func(heir *state.Group) bool { return !heir.Stopped }):
 		return "the group does not need to run elsewhere"
-	case !isWorthTryingElsewhere(s, f, v, heir, owner):
+	case !isWantedElsewhere(s, f, v, g):
 		return "no other node could take over the group"
 	}
 	for i := range s.Groups {
@@ -85,18 +82,30 @@ func describeStrandedGroup(s state.State, f Facts, v nodeViews, g *state.Group) 
 	return "group " + name + " runs there and has no other eligible node"
 }
 
-// heirOf returns the group that needs the resources of the owned group g once they are released. That is g itself, unless
-// g has been removed from the configuration and another group is waiting for one of them, as happens after a renaming.
-func heirOf(s *state.State, g *state.Group) *state.Group {
-	if s.Config.Group(g.Name) != nil {
-		return g
+// heirsOf returns the configured groups that need resources of the owned group g, beginning with g itself. The others have received
+// them by a renaming or another change of the configuration.
+func heirsOf(s *state.State, g *state.Group) (heirs []*state.Group) {
+	conf := s.Config.Group(g.Name)
+	if conf != nil {
+		heirs = append(heirs, g)
 	}
-	for i := range g.Held {
-		if heir := s.Group(s.GroupOf(g.Held[i].ID)); heir != nil && heir != g && heir.Epoch == 0 {
-			return heir
+	for _, r := range slices.Concat(g.Held, g.Dropped) {
+		if conf != nil && conf.Resource(r.ID) != nil {
+			continue
+		}
+		if name := s.GroupOf(r.ID); s.Config.Group(name) != nil && !slices.Contains(heirs, s.Group(name)) {
+			heirs = append(heirs, s.Group(name))
 		}
 	}
-	return g
+	return heirs
+}
+
+// stopFailurePolicy returns the on_stop_fail setting of g or, if it has been removed, that of its first heir.
+func stopFailurePolicy(s *state.State, g *state.Group) string {
+	if heirs := heirsOf(s, g); len(heirs) > 0 {
+		return s.Config.Group(heirs[0].Name).OnStopFail
+	}
+	return ""
 }
 
 // losesQuorumWithout reports whether the cluster would lose quorum without the given node. It counts only
@@ -140,22 +149,19 @@ func QuorumDependsOn(s state.State, f Facts, n ids.Node) bool {
 // over.
 func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool {
 	return slices.ContainsFunc(s.Config.Group(g.Name).Nodes, func(n ids.Node) bool {
-		hasFailed := slices.ContainsFunc(g.Failures, func(fl state.Failure) bool { return fl.Node == n && fl.ExcludesNode() })
-		return n != g.Owner.Node && !hasFailed && v.get(n).isFitFor(s, g) && v.get(n).exclusion(s, f).IsZero()
+		return n != g.Owner.Node && !hasFailedOn(g, n) && v.get(n).isFitFor(s, g) && v.get(n).exclusion(s, f).IsZero()
 	})
 }
 
-// isWantedElsewhere reports whether another node would be granted the resources of g, whose owner cannot run it under a lease, if
+// isWantedElsewhere reports whether another node would be granted the resources of g, whose owner has no lease or cannot stop it, if
 // that ownership ended.
 func isWantedElsewhere(s state.State, f Facts, v nodeViews, g *state.Group) bool {
-	heir := heirOf(&s, g)
-	switch {
-	case s.Config.Group(heir.Name) == nil || heir.Stopped:
-		return false
-	case s.IsKeptWithoutQuorum(g):
-		return hasFailoverTarget(s, f, v, g) // It may still be serving clients.
-	}
-	return isWorthTryingElsewhere(s, f, v, heir, g.Owner.Node)
+	return slices.ContainsFunc(heirsOf(&s, g), func(heir *state.Group) bool {
+		if s.IsKeptWithoutQuorum(g) && !hasFailoverTarget(s, f, v, g) {
+			return false // It may still be serving clients.
+		}
+		return !heir.Stopped && isWorthTryingElsewhere(s, f, v, heir, g.Owner.Node)
+	})
 }
 
 // isWorthTryingElsewhere is like hasFailoverTarget, for a group that is down and that the given node keeps from starting. It has
@@ -178,10 +184,34 @@ func (x *nodeView) isFitFor(s state.State, g *state.Group) bool {
 		return false
 	}
 	conf := s.Config.Group(g.Name)
+	if !constraintsAdmit(&s, conf, x.node.Name) {
+		return false
+	}
 	if len(s.Replicas) > 0 && !(&placement{group: g, conf: conf}).replicaExclusion(&s, x.node.Name).IsZero() {
 		return false
 	}
 	return (s.Has(state.RuleLastResort) || s.QuarantineReason(x.node).IsZero()) && x.unfinishedStopExclusion(&s, conf).IsZero()
+}
+
+// constraintsAdmit reports whether the constraints and the group limit would let a group run on node n after a failover. Fencing is
+// decided before any group is placed, so it assumes that the groups which run on n stay there unless they must yield.
+func constraintsAdmit(s *state.State, conf *state.GroupConfig, n ids.Node) bool {
+	isOnNode := func(g *state.Group) bool { return g.Owner.Node == n && g.Phase == state.PhaseStarted }
+	if slices.ContainsFunc(conf.With, func(o ids.Group) bool { return !isAllowedOn(s.Config.Group(o), s.Group(o), n) }) ||
+		slices.ContainsFunc(conf.Apart, func(o ids.Group) bool { return isOnNode(s.Group(o)) }) {
+		return false
+	}
+	node := s.Config.Node(n)
+	if node == nil || node.MaxGroups == 0 {
+		return true
+	}
+	staying := 0
+	for i := range s.Config.Groups {
+		if o := &s.Config.Groups[i]; o.Name != conf.Name && isOnNode(s.Group(o.Name)) && !slices.Contains(o.Apart, conf.Name) {
+			staying++
+		}
+	}
+	return staying < node.MaxGroups
 }
 
 // stopBlockedReason returns the reason for a group that stays on its owner after a failed stop. It returns the

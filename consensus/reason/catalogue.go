@@ -176,6 +176,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		"the group is colocated with group {group}, which is on {node}",
 		"to move both groups, run: picket group move {group}"},
 	{WithNowhere, Info, "the group is colocated with group {group}, which is not assigned to a node", adviceRunWhy},
+	{WithStranded, Info, "{node} is ranked lower, because group {group} is colocated with this group and could not run there", adviceRunWhy},
 	{WaitsForWith, Info, "the group is waiting until {node} has group {group}, with which it is colocated", adviceRunWhy},
 	{ApartFrom, Info, "the group must not share a node with group {group}, which is on {node} or is about to move there", ""},
 	{WaitsForApart, Info, "the group is waiting for group {group} to leave {node}, because they must not share a node", ""},

@@ -98,6 +98,7 @@ const (
 const (
 	WithElsewhere     Code = "WITH_ELSEWHERE"
 	WithNowhere       Code = "WITH_NOWHERE"
+	WithStranded      Code = "WITH_STRANDED"
 	WaitsForWith      Code = "WAITS_FOR_WITH"
 	ApartFrom         Code = "APART_FROM"
 	WaitsForApart     Code = "WAITS_FOR_APART"

@@ -228,7 +228,7 @@ func (j *availabilityJudge) isInSync(m *machine) bool {
 func (j *availabilityJudge) couldRun(m *machine, gc *state.GroupConfig) bool {
 	st := &j.ledger.head
 	n, g := st.Node(m.name), st.Group(gc.Name)
-	isAllowed := slices.Contains(gc.Nodes, m.name) && !n.Standby && !n.Maintenance && g.BanFrom(m.name) == nil
+	isAllowed := slices.Contains(gc.Nodes, m.name) && !n.Standby && !n.Maintenance && g.BanFrom(m.name) == nil && j.constraintsAllow(m, gc)
 	return m.takesPart() && isAllowed && !m.failsToStart(gc) && !m.cannotStopAnyOf(gc.Resources) && !j.isBackingOff(m, g) &&
 		!st.HasPendingPowerOff(m.name) && (gc.Resource(dataResource) == nil || j.isInSync(m))
 }

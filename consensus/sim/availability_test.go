@@ -9,16 +9,23 @@ import (
 	"time"
 )
 
-var availabilityRuns = flag.Int("availability-runs", byTier(12, 1000), "how many worlds TestAvailability runs")
+var availabilityRuns = flag.Int("availability-runs", byTier(12, 1000), "how many worlds each test of availability runs")
 
 // TestAvailability checks the availability rule in random worlds that combine every kind of proof with every operator mode, with
 // reloads, renames and rollbacks, and with starts and stops that fail or hang.
 func TestAvailability(t *testing.T) {
+	checkAvailability(t, func(seed uint64) Options { return lastingOptions(seed, 1) })
+}
+
+// TestConstrainedAvailability adds colocation, ordering, anti-colocation and a group limit to the worlds of TestAvailability.
+func TestConstrainedAvailability(t *testing.T) { checkAvailability(t, constrainedOptions) }
+
+func checkAvailability(t *testing.T, options func(seed uint64) Options) {
 	var mu sync.Mutex
 	var longest time.Duration
 	var longestSeed uint64
 	forEachSeed(*availabilityRuns, func(seed uint64) bool {
-		r, down := runLastingWorld(seed)
+		r, down := runLastingWorld(seed, options(seed))
 		mu.Lock()
 		defer mu.Unlock()
 		if *printTrace {
@@ -51,7 +58,7 @@ var availabilityMutants = []mutant{
 		{"state/cmd_config_set.go", "if !c.has(RuleEpochFollowsReplica) ||", "if true ||"},
 		{"state/replicas_primary.go", "if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {", "if false {"}}, 1000, caughtByAvailability},
 	{"availability: a node that cannot stop a renamed group is not fenced", []sourceEdit{
-		{"plan/stop_failure.go", "heir != nil && heir != g && heir.Epoch == 0 {", "false {"}}, 1000, caughtByAvailability},
+		{"plan/stop_failure.go", "if conf != nil && conf.Resource(r.ID) != nil {", "if true {"}}, 1000, caughtByAvailability},
 	{"availability: a kept group stops without quorum", []sourceEdit{
 		{"core/owner_keep.go", "if !l.mayBeKept() || o.hasLostOwnership(l) {", "if true {"}}, 300, caughtByAvailability},
 	{"availability: a kept group is not restarted without quorum", []sourceEdit{

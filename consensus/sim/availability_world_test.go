@@ -25,10 +25,10 @@ type lastingWorld struct {
 }
 
 // lastingOptions derives a cluster from a seed. Each group has a kind of proof of its own.
-func lastingOptions(seed uint64) Options {
+func lastingOptions(seed uint64, minGroups int) Options {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	oneIn := func(n int) bool { return rng.IntN(n) == 0 }
-	o := Options{Groups: 1 + rng.IntN(3), Expiry: true, Orders: true, Sound: true, Confirm: true, Relay: true}
+	o := Options{Groups: max(minGroups, 1+rng.IntN(3)), Expiry: true, Orders: true, Sound: true, Confirm: true, Relay: true}
 	o.Witness, o.Failback, o.Deadline, o.NoFence, o.Replicas = oneIn(5), oneIn(3), oneIn(2), oneIn(2), oneIn(3)
 	o.Watchdog, o.Detach = !o.NoFence && oneIn(4), o.Replicas && !oneIn(4)
 	if oneIn(3) {
@@ -99,8 +99,8 @@ func setExpiry(g *state.GroupConfig, lifetime time.Duration) {
 
 // runLastingWorld returns the result of the world with the given seed, and the longest time for which one of its groups was down
 // without an excuse.
-func runLastingWorld(seed uint64) (Result, time.Duration) {
-	w := &lastingWorld{availabilityJudge: availabilityJudge{World: newWorld(seed, lastingOptions(seed)), keptEpochs: map[ids.Epoch]bool{}}}
+func runLastingWorld(seed uint64, o Options) (Result, time.Duration) {
+	w := &lastingWorld{availabilityJudge: availabilityJudge{World: newWorld(seed, o), keptEpochs: map[ids.Epoch]bool{}}}
 	w.noteDisturbance()
 	w.start()
 	w.check()
@@ -310,6 +310,7 @@ func (w *lastingWorld) reconfigure(_ *machine, gc *state.GroupConfig) {
 	default:
 		g.Name += "-new"
 	}
+	renameInConstraints(&c, gc.Name, g.Name)
 	sortGroups(&c)
 	if w.chance(60) {
 		w.applyConfig(c)

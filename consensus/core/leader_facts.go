@@ -120,7 +120,7 @@ func (d *leader) recordAppliedEntry(e Applied) {
 	case state.MonitorFailed:
 		d.times.revoke[cmd.Group] = d.now
 		d.times.failure[e.Index] = d.now
-	case state.StartFailed:
+	case state.StartFailed, state.StopFailed:
 		d.times.failure[e.Index] = d.now
 	case state.Grant:
 		d.times.grant[cmd.To.Node] = d.now
@@ -132,7 +132,7 @@ func mayStartExpiry(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.NodeMode, state.NodeMaintenance, state.Move, state.GroupManage, state.GroupBan, state.MonitorFailed,
 		state.StartFailed, state.FenceIntent, state.NodeUp, state.Raise, state.Released, state.FenceConfirm, state.Lapsed,
-		state.NodeDrain:
+		state.NodeDrain, state.StopFailed:
 		return true
 	}
 	return false
@@ -315,7 +315,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 	}
 	// An ownership begins without a lease, so the lease age is limited to the age of the newest grant.
 	if at, ok := d.times.grant[n.Name]; ok && (f.TickAge < 0 || d.now-at < f.TickAge) {
-		f.TickAge, f.NeverRenewed = d.now-at, f.TickAge < 0
+		f.TickAge, f.NeverRenewed = d.now-at, f.TickAge < 0 || p.Silent && f.TickAge >= d.timing.Dead+d.timing.Renew
 	}
 	return f
 }

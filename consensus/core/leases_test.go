@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // leaseFixture is a leader n1 whose rounds the test answers. n2 owns web and sends renewals.
@@ -151,5 +152,23 @@ func TestBoundCountsFromDeclaration(t *testing.T) {
 	l.commit("intent n2 why=LOST_SILENT")
 	if got := l.c.lead.leaseStamps.SinceEntry(l.c.clock(), "n2", l.inc.Boot, l.s.Index); got != time.Second {
 		t.Errorf("the elapsed wait on the leader is %v, want 1s", got)
+	}
+}
+
+// TestManagingAGroupIsNoSignOfLife checks that the time which an owner then gets to renew its lease does not make a silent node online.
+func TestManagingAGroupIsNoSignOfLife(t *testing.T) {
+	l := newLeaseFixture(t)
+	l.holdRounds = false
+	l.renew()
+	l.commit("started web")
+	l.commit("unmanage web")
+	l.advance(15*secs, "n3")
+	if f := l.nodeFact("n2"); f.NeverRenewed {
+		t.Fatalf("the renewal was not recorded: %+v", f)
+	}
+	l.commitCmd(state.GroupManage{Group: "web", Operator: "root"})
+	l.advance(secs/10, "n3")
+	if got := l.nodeView("n2"); !got.Is(state.NodeLost) {
+		t.Errorf("n2 is %s, want lost", got.State)
 	}
 }

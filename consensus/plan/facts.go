@@ -91,9 +91,9 @@ type NodeFact struct {
 	// TickAge is the time since the node's latest lease renewal, by the leader's own timestamp. It is -1 if
 	// this process has seen none.
 	TickAge time.Duration `json:"tick_age"`
-	// NeverRenewed is true if this process has seen no renewal, and TickAge is instead the time since it applied
-	// an entry that gives the node time to renew. That is no sign of life, because the entry may be an old one
-	// that was replayed after a restart.
+	// NeverRenewed is true if this process has seen no renewal, or no recent one from a silent node, and TickAge is instead
+	// the time since it applied an entry that gives the node time to renew. That is no sign of life, because the entry may be
+	// an operator's command, or an old one that was replayed after a restart.
 	NeverRenewed bool `json:"never_renewed,omitempty"`
 	Voter        bool `json:"voter"`
 	// Lag is how long the node has lacked Raft log entries that the leader has, or 0 if it lacks none. Still is

@@ -44,8 +44,8 @@ func checkAvailability(t *testing.T, options func(seed uint64) Options) {
 	t.Logf("in %d worlds, the longest outage without an excuse took %v (seed %d)", *availabilityRuns, longest, longestSeed)
 }
 
-// availabilityMutants each cause an outage that the availability rule must find without a scripted scenario. The last one removes the
-// rule that makes 'on_quorum_loss: keep' safe.
+// availabilityMutants each cause an outage that the availability rule must find without a scripted scenario, apart from one that is too
+// rare in random worlds. The last one removes the rule that makes 'on_quorum_loss: keep' safe.
 var availabilityMutants = []mutant{
 	{"availability: a group is granted to a node that cannot stop it", []sourceEdit{
 		{"plan/former_owners.go", "if former == nil {", "if true {"},
@@ -59,6 +59,10 @@ var availabilityMutants = []mutant{
 		{"state/replicas_primary.go", "if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {", "if false {"}}, 1000, caughtByAvailability},
 	{"availability: a node that cannot stop a renamed group is not fenced", []sourceEdit{
 		{"plan/stop_failure.go", "if conf != nil && conf.Resource(r.ID) != nil {", "if true {"}}, 1000, caughtByAvailability},
+	{"availability with constraints: a group waits for a node that its occupant cannot leave", []sourceEdit{
+		{"plan/constraints.go", "o.isPinned() && o.group", "false && o.group"}}, 0, caughtByPlan},
+	{"availability with constraints: dependents stop for a release that cannot happen", []sourceEdit{
+		{"plan/dependents.go", `if c.pinnedBy != "" && !c.urgent {`, "if false {"}}, 300, caughtByAvailability},
 	{"availability: a kept group stops without quorum", []sourceEdit{
 		{"core/owner_keep.go", "if !l.mayBeKept() || o.hasLostOwnership(l) {", "if true {"}}, 300, caughtByAvailability},
 	{"availability: a kept group is not restarted without quorum", []sourceEdit{

@@ -28,6 +28,14 @@ var knownSeeds = map[string]uint64{
 	"a power-off is permitted after its fence has closed":                                  23,
 	"the restart grace ends when the peer accepts connections, before its first heartbeat": 19,
 
+	"availability: a node with an unfinished stop gets no lease":                      525,
+	"availability: a kept group is not restarted without quorum":                      152,
+	"availability: a kept group stops without quorum":                                 43,
+	"availability with constraints: dependents stop for a release that cannot happen": 69,
+	"availability: the report of a former primary blocks a renamed group":             207,
+	"availability: a node that cannot stop a renamed group is not fenced":             185,
+	"availability: a kept group fails over by expiry before its owner knows":          109,
+
 	"replicas: an owner cannot return to the in-sync set":                                            116,
 	"replicas: a failover waits for every replica report without a timeout":                          127,
 	"replicas: a primary on another node does not block a promotion":                                 64,
@@ -110,7 +118,11 @@ func (m mutant) run(n int, program string) (string, error) {
 	case m.suite == caughtByDetach:
 		tries = [][]string{{"-test.run", "TestFencingByReplication", "-detach-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByAvailability:
-		tries = [][]string{{"-test.run", "TestAvailability", "-from", fmt.Sprint(max(1, seed)), "-availability-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
+		test := "TestAvailability"
+		if strings.HasPrefix(m.name, "availability with constraints") {
+			test = "TestConstrainedAvailability"
+		}
+		tries = [][]string{{"-test.run", test, "-from", fmt.Sprint(max(1, seed)), "-availability-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByDeadline:
 		tries = [][]string{{"-test.run", "TestDeadline", "-test.failfast", "-deadline-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByStatus:

@@ -478,7 +478,7 @@ func TestLeaderPermitsOnlyValidAttempts(t *testing.T) {
 // TestStepDownIsRetried checks that a leader that cannot stop its own group keeps trying to give up the
 // leadership.
 func TestStepDownIsRetried(t *testing.T) {
-	s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "up n1 boot=a session=77", "grant web n1", "stopfailed web cause=busy")
+	s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "up n1 boot=a session=77", "grant web n1", "started web", "stopfailed web cause=busy")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true, Record: nil})
 	b.runErr = "busy"
 	b.becomeLeader()

@@ -219,6 +219,9 @@ func (w *lastingWorld) breakNode(m *machine, gc *state.GroupConfig) {
 		w.until("picket is paused on "+name, p.resume)
 	case 7:
 		p.stopViaServiceManager()
+		for i := range w.ledger.head.Config.Groups { // The daemon may have exited by the next check.
+			w.noteIfKept(&w.ledger.head.Config.Groups[i])
+		}
 		w.until("picket is stopped on "+name, m.startDaemon)
 	case 8:
 		m.bmc.dead = true

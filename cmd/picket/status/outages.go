@@ -195,6 +195,29 @@ type blackout struct {
 	// began and ended bound the blackout.
 	began, ended time.Time
 	firstUpAt    time.Time // when the first of the two rejoined; with a witness vote, it serves immediately
+	// absences lists the downtimes that ended within blackoutDetectionWindow before the latest one. earliest is the first time at which
+	// two of them may have overlapped, which precedes began if quorum returned too briefly to notice a failure.
+	absences []absence
+	earliest time.Time
+}
+
+// absence is a time during which a node may have been down.
+type absence struct {
+	node     string
+	from, to time.Time
+}
+
+// maxAbsences bounds the work for a daemon that keeps restarting.
+const maxAbsences = 32
+
+// firstOverlap returns the earliest time, up to limit, at which two nodes were absent.
+func firstOverlap(list []absence, limit time.Time) time.Time {
+	for _, a := range list {
+		if slices.ContainsFunc(list, func(o absence) bool { return o.node != a.node && !o.from.After(a.from) && o.to.After(a.from) }) {
+			limit = earlier(limit, a.from)
+		}
+	}
+	return limit
 }
 
 // blackoutDetectionWindow is the time after a blackout within which the cluster detects the nodes that have not
@@ -208,10 +231,13 @@ func (b *blackout) recordIfRejoin(e *control.Event) {
 		return
 	}
 	from := e.Time.Add(-downtime)
+	recent := slices.DeleteFunc(b.absences, func(a absence) bool { return e.Time.Sub(a.to) >= blackoutDetectionWindow })
+	b.absences = append(recent[max(0, len(recent)-maxAbsences):], absence{e.Node, from, e.Time})
 	if e.Node != b.node && from.Add(touchInterval).Before(b.nodeUpAt) && e.Time.Sub(b.nodeUpAt) < blackoutDetectionWindow {
 		if b.began, b.firstUpAt, b.ended = from, b.nodeUpAt, e.Time; b.nodeDownAt.After(from) {
 			b.began = b.nodeDownAt
 		}
+		b.earliest = firstOverlap(b.absences, b.began)
 	}
 	b.node, b.nodeDownAt, b.nodeUpAt = e.Node, from, e.Time
 }
@@ -220,7 +246,7 @@ func (b *blackout) recordIfRejoin(e *control.Event) {
 // started is when the group last started; a group that has started since the blackout is not affected.
 func (b *blackout) backdateOutage(o outage, started time.Time) outage {
 	if began := b.began.Add(touchInterval); started.Before(b.firstUpAt) && o.latest.Sub(b.ended) < blackoutDetectionWindow && began.Before(o.latest) {
-		o.earliest, o.latest = b.began, began
+		o.earliest, o.latest = b.earliest, began
 	}
 	return o
 }

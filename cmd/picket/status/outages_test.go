@@ -67,6 +67,9 @@ func TestOutageLength(t *testing.T) {
 		"the owner does not come back from it": {
 			[]*control.Event{up(7300, "node2", "", "2h"), up(7301, "node3", "", "1h"), silent(7330, "30s"), runs(7333, "node2")},
 			"web failed over to node2: the heartbeats of node1 stopped; 1h0m22s to 1h0m32s"},
+		"quorum returns only for a moment": {
+			[]*control.Event{up(1015, "node2", "", "8s"), up(1028, "node2", "", "12s"), up(1029, "node3", "", "22s"), silent(1035, "6s"), runs(1038, "node2")},
+			"web failed over to node2: the heartbeats of node1 stopped; 12.0s to 31.0s"},
 		"nobody knows for how long": {[]*control.Event{at(7300, "node", "node1", reason.NewBoot), runs(7302, "node1")},
 			"web failed and recovered on node1: node1 went down unexpectedly; 2.0s or more"},
 		"two reboots in turn are no power failure": {

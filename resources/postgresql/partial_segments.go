@@ -3,26 +3,45 @@ package postgresql
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // A standby that follows a new timeline receives the WAL segment with the switch again from its beginning, into a file of the new
 // timeline. If it stops before it has reached the switch, that file hides the longer file of the old timeline, because recovery reads
 // the newest one. The server then does not start, or its recovery ends before writes that it has acknowledged.
 
-// removePartialSegments removes those files. It removes only a file whose every written byte is also in the file of an ancestor
-// timeline. The server must not be running.
-func (s *diskState) removePartialSegments() {
+// keptSegmentName is the file in pg_wal that holds the latest such segment, in case a faulty disk has caused its gap.
+const keptSegmentName = "picket-partial-segment"
+
+// setPartialSegmentsAside moves those files out of the way. The server must not be running.
+func (s *diskState) setPartialSegmentsAside() error {
+	dir := filepath.Join(s.dataDir, "pg_wal")
+	for _, name := range s.partialSegments() {
+		if err := renameDurably(filepath.Join(dir, name), filepath.Join(dir, keptSegmentName)); err != nil {
+			return fmt.Errorf("set a partly received WAL segment aside: %w", err)
+		}
+		s.node.Log.Info("set a partly received WAL segment aside, because it hides that of an earlier timeline", "resource", s.id, "file", name)
+	}
+	return nil
+}
+
+// partialSegments lists the first segments of timelines that lack WAL from before the switch which the file of an ancestor has. The
+// standby cannot have acknowledged anything after such a gap.
+func (s *diskState) partialSegments() (partial []string) {
 	dir := filepath.Join(s.dataDir, "pg_wal")
 	newest, ends := s.readTimelineHistory()
-	ancestors := map[string]string{} // the latest file so far for each segment number
+	type walFile struct {
+		name     string
+		timeline int64
+	}
+	ancestors := map[string]walFile{} // the latest file so far for each segment number
 	for _, name := range listDir(dir) {
 		m := walFileName.FindStringSubmatch(name)
 		if m == nil || m[2] == "" {
@@ -33,18 +52,19 @@ func (s *diskState) removePartialSegments() {
 			continue
 		}
 		segment := m[2] + m[3]
-		if ancestor := ancestors[segment]; ancestor == "" || !isPartialCopyIn(dir, name, ancestor) {
-			ancestors[segment] = name
-		} else if err := removeFileIn(dir, name); err != nil {
-			s.node.Log.Warn("failed to remove a partly received WAL segment", "code", reason.ReplicaActionFailed, "resource", s.id, "err", err)
+		ancestor, ok := ancestors[segment]
+		// A checkpoint on the timeline shows that the server has passed the switch.
+		if ok && timeline > s.control.timeline && hasGapBefore(dir, name, ancestor.name, ends[ancestor.timeline]) {
+			partial = append(partial, name)
 		} else {
-			s.node.Log.Info("removed a partly received WAL segment, whose contents an earlier timeline has too", "resource", s.id, "file", name)
+			ancestors[segment] = walFile{name, timeline}
 		}
 	}
+	return partial
 }
 
-// isPartialCopyIn applies isPartialCopy to two files in dir.
-func isPartialCopyIn(dir, name, original string) bool {
+// hasGapBefore applies isPartialCopy to two WAL segments in dir, up to a position. It returns false unless they contain that position.
+func hasGapBefore(dir, name, original string, position int64) bool {
 	var readers []io.Reader
 	for _, n := range []string{name, original} {
 		f, err := os.OpenFile(filepath.Join(dir, n), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
@@ -52,7 +72,11 @@ func isPartialCopyIn(dir, name, original string) bool {
 			return false
 		}
 		defer f.Close()
-		readers = append(readers, f)
+		size, _ := f.Seek(0, io.SeekEnd)
+		if size <= 0 || !strings.HasSuffix(n, fmt.Sprintf("%08X%08X", position>>32, int64(uint32(position))/size)) {
+			return false
+		}
+		readers = append(readers, io.NewSectionReader(f, 0, position%size))
 	}
 	return isPartialCopy(readers[0], readers[1])
 }

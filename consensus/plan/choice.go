@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -158,7 +159,7 @@ func (c *situation) chooseNode() {
 		return
 	}
 	c.bestReason = c.choiceReason(&c.s, c.v, eligible)
-	c.failbackPending = c.missingFailbackEvidence(&c.s, c.f.Inspection)
+	c.failbackPending = cmp.Or(c.missingFailbackEvidence(&c.s, c.f.Inspection), c.unmetCapacityCondition())
 	c.waitReason = c.findWaitReason(order)
 	for i := range c.verdicts {
 		switch verdict := &c.verdicts[i]; verdict.Is {

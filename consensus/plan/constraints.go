@@ -278,8 +278,11 @@ func (v nodeViews) fillGroupCounts(s state.State) {
 	}
 }
 
-// countDisplaced returns the number of groups that would leave node n if this group were placed there.
+// countDisplaced returns the number of slots that this group would gain on node n from the groups that must make room for it.
 func (c *situation) countDisplaced(n ids.Node) (count int) {
+	if c.v.get(n).slotAwaited {
+		return 0
+	}
 	for _, j := range edgesOf(c.constraints.avoidedBy, c.at) {
 		if c.all[j].group.Owner.Node == n {
 			count++
@@ -301,6 +304,12 @@ func (x *nodeView) groupLimitExclusion(g *state.Group, displaced int) reason.Rea
 // placed later do not exceed that limit.
 func (p *placement) reserveSlot(v nodeViews) {
 	switch {
+	case p.best.IsZero() && p.group.Epoch == 0 && !p.unwanted:
+		for _, x := range p.verdicts {
+			if x.Reason.Code == reason.NodeFull {
+				v.get(x.Node).slotAwaited = true
+			}
+		}
 	case p.best.IsZero() || p.dormant || p.best.Node == p.group.Owner.Node:
 	case p.group.Epoch == 0 || !p.staysOnOwner():
 		v.get(p.best.Node).groupCount++

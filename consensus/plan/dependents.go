@@ -35,6 +35,51 @@ func (c *situation) markPinnedGroups() {
 	}
 }
 
+// markUnwantedGroups finds the groups that will not start because of an operator's request for them or for a prerequisite.
+func (c *situation) markUnwantedGroups() {
+	isUnwanted := func(j int) bool { return c.all[j].unwanted }
+	for _, i := range c.constraints.order {
+		g := c.all[i].group
+		c.all[i].unwanted = c.all[i].conf == nil || g.Stopped || g.Halted != "" || g.Unmanaged && g.Epoch == 0 ||
+			slices.ContainsFunc(edgesOf(c.constraints.with, i), isUnwanted) || slices.ContainsFunc(edgesOf(c.constraints.after, i), isUnwanted)
+	}
+}
+
+// dependsOn reports whether group g must run with or after another group, directly or not.
+func dependsOn(c *state.Config, g *state.GroupConfig, other ids.Group) bool {
+	seen := map[ids.Group]bool{}
+	for queue := slices.Concat(g.With, g.After); len(queue) > 0 && !seen[other]; queue = queue[1:] {
+		if next := c.Group(queue[0]); !seen[queue[0]] {
+			seen[queue[0]], queue = true, append(append(queue, next.With...), next.After...)
+		}
+	}
+	return seen[other]
+}
+
+// unmetCapacityCondition returns what a failback waits for if it would take a slot that a group which is down may need, or else an
+// empty string. The group's own dependents do not count, because the failback itself stops them, and neither does a group that
+// can take the slot which the failback frees.
+func (c *situation) unmetCapacityCondition() string {
+	x := c.v.get(c.best.Node)
+	if x.maxGroups == 0 || c.group.Epoch == 0 || c.group.Owner.Node == c.best.Node || !c.conf.MovesBack() {
+		return ""
+	}
+	count := x.groupCount
+	for i := range c.all {
+		o := &c.all[i]
+		lacksSlot := o.group.Epoch == 0 && !o.unwanted && (!o.placed || o.dormant)
+		needsThatNode := lacksSlot && isAllowedOn(o.conf, o.group, c.best.Node) && !isAllowedOn(o.conf, o.group, c.group.Owner.Node)
+		if !needsThatNode || dependsOn(&c.s.Config, o.conf, c.group.Name) {
+			continue
+		}
+		count++
+		if count >= x.maxGroups {
+			return "group " + string(o.group.Name) + ", which may need the room there, is running"
+		}
+	}
+	return ""
+}
+
 // isPinned reports whether the group, or one that must stop before it, cannot be stopped.
 func (p *placement) isPinned() bool { return p.unstoppable || p.pinnedBy != "" }
 
@@ -146,7 +191,7 @@ func (c *situation) wantedCompanions() (list []int) {
 	list = []int{c.at}
 	for k := 0; k < len(list); k++ {
 		for _, i := range c.constraints.companions[list[k]] {
-			if g := c.all[i].group; !seen[i] && !g.Stopped && g.Halted == "" {
+			if !seen[i] && !c.all[i].unwanted {
 				seen[i], list = true, append(list, i)
 			}
 		}
@@ -170,7 +215,7 @@ func (c *situation) canAccompany(i int, n ids.Node) bool {
 			return false
 		}
 		at := anchor.target()
-		mayFollow := !anchor.placed && anchor.conf.Failback && isAllowedOn(anchor.conf, anchor.group, n) && anchor.isPreferred(n, at)
+		mayFollow := !anchor.placed && !anchor.isPinned() && anchor.conf.Failback && isAllowedOn(anchor.conf, anchor.group, n) && anchor.isPreferred(n, at)
 		return at != "" && at != n && !mayFollow
 	})
 }
@@ -191,6 +236,16 @@ func (c *situation) remarkStrandedCompanion(n ids.Node) reason.Reason {
 	for _, g := range c.stranded[n] {
 		if !slices.Contains(c.stranded[c.best.Node], g) {
 			return reason.New(reason.WithStranded, "group", string(g), "node", string(n))
+		}
+	}
+	return reason.Reason{}
+}
+
+// staysForCompanion explains a failback that does not happen because a colocated group could not follow.
+func (c *situation) staysForCompanion() reason.Reason {
+	for _, x := range c.verdicts {
+		if x.Reason.Code == reason.WithStranded && c.conf.Failback && c.releaseReason.IsZero() && c.isPreferred(x.Node, c.group.Owner.Node) {
+			return x.Reason
 		}
 	}
 	return reason.Reason{}

@@ -56,6 +56,8 @@ type nodeView struct {
 	// groupCount counts the groups that the node owns or is about to receive. maxGroups is its limit, or 0 for
 	// no limit.
 	groupCount, maxGroups int
+	// slotAwaited is true if a group that has been placed is down for lack of room on the node, and so would take the next free slot.
+	slotAwaited bool
 	// logUnreachable is true if the node has been sending heartbeats for a while but the Raft log does not
 	// reach it, so that it cannot announce itself.
 	logUnreachable bool

@@ -47,6 +47,8 @@ type placement struct {
 	idle               bool
 	// dormant is true if the group is idle for a reason that lasts (see constraints.isDormant).
 	dormant bool
+	// unwanted is true if the group will not start until an operator acts. Unlike dormant, it is known before any group is placed.
+	unwanted bool
 	// stopBlocked is true if the group's stop has failed and nothing will end its ownership. unstoppable is also true if the group is
 	// unmanaged. pinnedBy names an unstoppable group that must stop before this one.
 	stopBlocked, unstoppable bool
@@ -77,6 +79,7 @@ func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Grou
 	c := &situation{s: s, f: f, v: v, reserved: s.Contested(), constraints: buildConstraints(out), all: out}
 	if c.constraints.with != nil || hasGroupLimits(&s) {
 		c.markPinnedGroups()
+		c.markUnwantedGroups()
 	}
 	for _, i := range c.constraints.order {
 		c.placement, c.at = &out[i], i

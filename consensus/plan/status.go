@@ -68,6 +68,7 @@ var runningReasons = []func(*situation) reason.Reason{
 	(*situation).awaitsMove,
 	(*situation).lacksHealthCheck,
 	(*situation).followsReplica,
+	(*situation).staysForCompanion,
 	(*situation).staysWithoutFailback,
 	(*situation).staysAsGranted,
 }

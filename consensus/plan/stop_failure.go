@@ -194,7 +194,8 @@ func (x *nodeView) isFitFor(s state.State, g *state.Group) bool {
 }
 
 // constraintsAdmit reports whether the constraints and the group limit would let a group run on node n after a failover. Fencing is
-// decided before any group is placed, so it assumes that the groups which run on n stay there unless they must yield.
+// decided before any group is placed, so it assumes that the groups which run on n stay there unless they must yield to the group
+// or depend on it.
 func constraintsAdmit(s *state.State, conf *state.GroupConfig, n ids.Node) bool {
 	isOnNode := func(g *state.Group) bool { return g.Owner.Node == n && g.Phase == state.PhaseStarted }
 	if slices.ContainsFunc(conf.With, func(o ids.Group) bool { return !isAllowedOn(s.Config.Group(o), s.Group(o), n) }) ||
@@ -206,8 +207,12 @@ func constraintsAdmit(s *state.State, conf *state.GroupConfig, n ids.Node) bool 
 		return true
 	}
 	staying := 0
-	for i := range s.Config.Groups {
-		if o := &s.Config.Groups[i]; o.Name != conf.Name && isOnNode(s.Group(o.Name)) && !slices.Contains(o.Apart, conf.Name) {
+	for i := range s.Groups {
+		if !isOnNode(&s.Groups[i]) {
+			continue
+		}
+		o := s.Config.Group(s.Groups[i].Name)
+		if o != nil && o.Name != conf.Name && !slices.Contains(o.Apart, conf.Name) && !dependsOn(&s.Config, o, conf.Name) {
 			staying++
 		}
 	}

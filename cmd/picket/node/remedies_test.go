@@ -79,7 +79,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WaitsForWatchdog, reason.WaitsForWith, reason.WatchdogAny, reason.WatchdogContradicted,
 		reason.WatchdogDrill, reason.WatchdogDrillFailed, reason.WatchdogDrillVoid, reason.WatchdogDrilled,
 		reason.WatchdogFailed, reason.WatchdogMissing, reason.WatchdogUnarmed, reason.WatchdogUndrilled,
-		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere,
+		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere, reason.WithStranded,
 		reason.ReadSourceStopped,
 		reason.DatabaseSlotLost, reason.DatabaseSlotStale,
 		reason.DatabaseNodesDiffer, reason.DatabaseRestartPending, reason.DatabaseArchiveGap, reason.DatabaseRestored, reason.NoStandbyProof,

@@ -208,9 +208,9 @@ func (j *availabilityJudge) mayFenceForFailedStop(m *machine, g *state.Group) bo
 	return !slices.ContainsFunc(st.OwnedGroups(m.name, m.boot), func(name ids.Group) bool {
 		gc := st.Config.Group(name)
 		return gc != nil && !slices.ContainsFunc(j.machines, func(o *machine) bool {
-			// A group that works is not staked on a node where its last start has failed.
+			// A group that works is not staked on a node where its last start has failed, or on one that may go down at any time.
 			hasFailed := slices.ContainsFunc(st.Group(name).Failures, func(f state.Failure) bool { return f.Node == o.name && f.ExcludesNode() })
-			return o != m && j.couldRun(o, gc) && (name == g.Name || !hasFailed)
+			return o != m && j.couldRun(o, gc) && (name == g.Name || !hasFailed && st.Drain.Node != o.name)
 		})
 	})
 }

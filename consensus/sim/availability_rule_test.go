@@ -202,7 +202,8 @@ func (m *machine) cannotStopAnyOf(list []state.ResourceConfig) bool {
 // mayFenceForFailedStop reports whether rule 22 allows the owner m of g to be fenced because it cannot stop that group.
 func (j *availabilityJudge) mayFenceForFailedStop(m *machine, g *state.Group) bool {
 	st := &j.ledger.head
-	if j.countParticipants() < 3 || g.Fenced != nil || g.Stopped {
+	isQuorumAtRisk := slices.ContainsFunc(j.machines, func(o *machine) bool { return o != m && st.HasPendingPowerOff(o.name) })
+	if j.countParticipants() < 3 || isQuorumAtRisk || g.Fenced != nil || g.Stopped {
 		return false
 	}
 	return !slices.ContainsFunc(st.OwnedGroups(m.name, m.boot), func(name ids.Group) bool {

@@ -11,7 +11,7 @@ import (
 )
 
 // checkRenamedGroups examines the groups that next removes although it keeps their resources. An operator's requests belong to a
-// group's name, so they end with it. Unless force is set, it refuses to restart resources that picket has been told to leave alone.
+// group's name, so they end with it. Unless force is set, it refuses to rename a group that is unmanaged or in maintenance mode.
 func checkRenamedGroups(s *state.State, next *state.Config, force bool) (warnings []string, err error) {
 	for i := range s.Config.Groups {
 		old := &s.Config.Groups[i]

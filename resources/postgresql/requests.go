@@ -138,7 +138,7 @@ func (d *Database) needsRestart(ctx context.Context, v resources.View, st server
 	case d.hasInsufficientLimits(ctx, st):
 		why = "the primary has raised max_connections or a similar limit"
 	case v.Owner != "" && v.Owner != v.Self && d.rec.Epoch != v.Epoch && !st.streaming && len(d.partialSegments()) > 0:
-		why = "the previous primary failed while it sent the first WAL segment of its timeline"
+		why = "it has received only part of the first WAL segment of a timeline"
 	case checkSettings:
 		rows, _ := d.query(ctx, "select min(name) from pg_settings where pending_restart and name in ('listen_addresses', 'port')")
 		if len(rows) > 0 && rows[0][0] != "" {

@@ -110,3 +110,30 @@ func TestMeasurePathMTU(t *testing.T) {
 		})
 	}
 }
+
+// TestMeasurePathMTUAfterLostARPRequest checks that the measurement waits until the kernel has repeated an ARP request.
+func TestMeasurePathMTUAfterLostARPRequest(t *testing.T) {
+	t.Parallel()
+	a, router := newRoutedHosts(t, "0 0")
+	to := netip.MustParseAddr("192.0.2.2")
+	var got PathMTU
+	err := a.Do(func() error {
+		k := openSocket(false, "eth0", netip.Addr{}, 0)
+		if k.err != nil {
+			return k.err
+		}
+		defer k.close()
+		return k.writeRequest(echoRequest{to: to}, "eth0", minIPv4MTU) // No host has the address yet.
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	router.AddrAdd(t, "near0", "192.0.2.2/24")
+	err = a.Do(func() (err error) {
+		got, err = MeasurePathMTU(t.Context(), "eth0", netip.Addr{}, to, 0)
+		return err
+	})
+	if want := (PathMTU{Bytes: 1500}); got != want || err != nil {
+		t.Errorf("MeasurePathMTU = %+v, %v; want %+v", got, err, want)
+	}
+}

@@ -21,6 +21,9 @@ const (
 	// lengthsPerStep is the number of packet lengths that one step of the search tries at once. A lost request
 	// costs a timeout, so a binary search would be slow.
 	lengthsPerStep = 32
+	// firstReplyTimeout is how long a host may take to answer at all. Requests wait in the kernel until ARP or neighbor
+	// discovery has resolved the next hop, and by default the kernel asks for it three times, one second apart.
+	firstReplyTimeout = 3 * time.Second
 )
 
 // ErrNoReply means that a host did not answer even the shortest echo request.
@@ -56,10 +59,13 @@ func MeasurePathMTU(ctx context.Context, nic string, from, to netip.Addr, roundT
 	if to.Is6() {
 		shortest = minIPv6MTU
 	}
-	passes := p.longestAnswered([]int{min(shortest, longest), longest})
+	first := p
+	first.timeout += firstReplyTimeout / mtuProbeAttempts
+	passes := first.longestAnswered([]int{min(shortest, longest)})
 	if passes == 0 {
 		return PathMTU{}, cmp.Or(ctx.Err(), ErrNoReply)
 	}
+	passes = max(passes, p.longestAnswered([]int{longest}))
 	for fails := longest; fails-passes > 1; {
 		lengths := lengthsBetween(passes, fails)
 		passes = max(passes, p.longestAnswered(lengths))

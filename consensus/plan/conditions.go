@@ -7,11 +7,6 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// noteworthyGroupCodes lists the reasons that are reported as conditions even if the group is neither held nor
-// failed.
-var noteworthyGroupCodes = []reason.Code{reason.LastResort, reason.RestartLasts, reason.StopLasts, reason.MonitorUnsure,
-	reason.FailedIgnored, reason.NobodyLeads, reason.ReadOnPrimary, reason.PowerOffRisked}
-
 // collectConditions returns the conditions of fences, groups, replicas, nodes and devices, most severe first.
 func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, placements []placement) []Condition {
 	var out []Condition
@@ -26,7 +21,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, 
 		}
 	}
 	for _, g := range groups {
-		if (g.Is(state.GroupHeld, state.GroupFailed) || slices.Contains(noteworthyGroupCodes, g.Reason.Code)) && !reported[g.Reason.String()] &&
+		if (g.Is(state.GroupHeld, state.GroupFailed) || g.Reason.Code.Has(reason.Noteworthy)) && !reported[g.Reason.String()] &&
 			g.Reason.Code != reason.StateDiverged {
 			add(string(g.Name), g.Reason)
 		}
@@ -80,7 +75,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, 
 		add(string(f.Self), reason.New(reason.NoConfig))
 	}
 	slices.SortStableFunc(out, func(a, b Condition) int {
-		return int(reason.Explain(b.Reason.Code).Severity) - int(reason.Explain(a.Reason.Code).Severity)
+		return int(b.Reason.Code.Severity()) - int(a.Reason.Code.Severity())
 	})
 	return slices.CompactFunc(out, func(a, b Condition) bool { return a.Subject == b.Subject && a.Reason.String() == b.Reason.String() })
 }

@@ -84,13 +84,7 @@ func (c *situation) unmetCapacityCondition() string {
 func (p *placement) isPinned() bool { return p.unstoppable || p.pinnedBy != "" }
 
 // LeavesForClients reports whether a group that is released for this reason is already of no use to its clients.
-func LeavesForClients(why reason.Reason) bool {
-	switch why.Code {
-	case reason.MonitorFailed, reason.StopFailed, reason.NoCarrier, reason.NicGone, reason.NicUnheard, reason.ReachesLess, reason.ClientCheckFailed:
-		return true
-	}
-	return false
-}
+func LeavesForClients(why reason.Reason) bool { return why.Code.Has(reason.ServiceFailure) }
 
 // postponeBlockedRelease withdraws a release that would wait indefinitely for one dependent, so that the other dependents are not
 // stopped in vain. A release remains if the group cannot go on serving anyway.

@@ -82,8 +82,9 @@ func detachWaitReason(s state.State, f Facts, v nodeViews, g *state.Group) reaso
 		if fence.Code != reason.FenceNoDevice && fence.Code != reason.FenceUnproven {
 			return fence
 		}
-		return reason.New(reason.NoStandbyProof, "group", string(g.Name), "node", owner, "why", why).
-			With("do", "bring "+owner+" back, or "+fence.Advice())
+		remedy := fence.Remedy()
+		remedy[0].Text = "bring " + owner + " back, or " + remedy[0].Text
+		return reason.New(reason.NoStandbyProof, "group", string(g.Name), "node", owner, "why", why).WithRemedy(remedy...)
 	}
 	if r := s.UndetachedResource(g); r != "" {
 		return reason.New(reason.WaitsForDetach, "resource", string(r), "node", owner)

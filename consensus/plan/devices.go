@@ -2,7 +2,6 @@ package plan
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -50,7 +49,7 @@ func (d DeviceFact) Why() string {
 // detailWithNode returns Detail with "this node" replaced by the executor's name, so that it is correct when
 // displayed on any node.
 func (d DeviceFact) detailWithNode() string {
-	return strings.Replace(d.Detail, " on this node", " on "+string(d.Executor), 1)
+	return reason.NameNode(d.Detail, string(d.Executor))
 }
 
 // deviceCheck returns the executor's latest check of one of node's fence devices, or nil.

@@ -14,23 +14,22 @@ func fenceWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence) reaso
 	r, x := fenceObstacle(s, f, v, fe), v.get(fe.Target.Node)
 	node := string(fe.Target.Node)
 	running := x != nil && x.node.Up.Boot == fe.Target.Boot && (x.isHeard() || x.fact.Others)
+	confirm := "picket fence confirm " + node
+	manually := reason.Run("only if you have verified that "+node+" has no power, run", confirm).Risky()
+	if running {
+		manually = reason.Do("or power " + node + " off yourself")
+	}
 	switch {
-	case r.Code == reason.FenceNoDevice && running:
-		return r.With("do", r.Advice()+"; or power "+node+" off yourself")
 	case r.Code == reason.FenceNoDevice:
-		return r.With("do", r.Advice()+"; only if you have verified that "+node+" has no power, run: picket fence confirm "+node)
+		return r.WithRemedy(append(r.Remedy(), manually)...)
 	case r.Code == reason.FenceUnproven && f.suspendsFence(fe):
-		do := "resolve the divergence (docs/how-to/disaster-recovery.md); "
-		if running {
-			return r.With("do", do+"or power "+node+" off yourself")
-		}
-		return r.With("do", do+"only if you have verified that "+node+" has no power, run: picket fence confirm "+node)
+		return r.WithRemedy(reason.Do("resolve the divergence (docs/how-to/disaster-recovery.md)"), manually)
 	case r.Code == reason.FenceUnproven && running:
-		return r.With("do", node+" is still sending heartbeats; fix its fence device, or power the node off yourself")
+		return r.WithRemedy(reason.Do(node + " is still sending heartbeats; fix its fence device, or power the node off yourself"))
 	case r.Code == reason.WaitsForFence && !running:
-		return r.With("do", "if you have cut the power of "+node+" yourself, run: picket fence confirm "+node)
+		return r.WithRemedy(reason.Run("if you have cut the power of "+node+" yourself, run", confirm).Risky())
 	case r.Code == reason.WaitsForWatchdog && running:
-		return r.With("do", "wait until "+node+" has been fenced; it is still sending heartbeats")
+		return r.WithRemedy(reason.Do("wait until " + node + " has been fenced; it is still sending heartbeats"))
 	}
 	return r
 }

@@ -263,9 +263,7 @@ func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 		if p.releaseReason.IsZero() || !p.releaseWait.IsZero() || p.best.IsZero() || p.best.Node == p.group.Owner.Node {
 			continue
 		}
-		switch p.releaseReason.Code {
-		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeDrained, reason.Failback, reason.NoRoom, reason.ClientCheckFailed,
-			reason.ReadMoves, reason.ReadUnfit, reason.ReadIsPrimary, reason.LateAttempt:
+		if p.releaseReason.Code.Has(reason.PreparesTarget) {
 			out[p.group.Name] = p.best.Node
 		}
 	}

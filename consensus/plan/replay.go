@@ -23,7 +23,7 @@ type savedLine struct {
 }
 
 // proseArgs are the arguments of reasons whose values are human-readable phrases.
-var proseArgs = []string{"apart", "because", "by", "cause", "cost", "do", "end", "have", "how", "power", "remedy", "result",
+var proseArgs = []string{"apart", "because", "by", "cause", "cost", "do", "do_command", "do_risky", "end", "have", "how", "power", "remedy", "result",
 	"until", "what", "why"}
 
 // formerHeads translates the descriptions of operations in older versions to those of state.DescribePlanned.

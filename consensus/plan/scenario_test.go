@@ -36,7 +36,7 @@ import (
 // A decision that a daemon has saved in the decisions directory of its state directory can be added as a
 // scenario without changes.
 //
-// The plans of decide and do must also pass checkPlan and checkWhyAnswers.
+// The plans of decide and do must also pass checkPlan, checkWhyAnswers and checkPresentation.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		if strings.HasSuffix(path, ".json") {
@@ -82,6 +82,7 @@ func TestScenarios(t *testing.T) {
 				}
 				p := plan.Decide(s, f)
 				checkWhyAnswers(t, s, f, p)
+				checkPresentation(t, d.Pos, s, f)
 				next := checkPlan(t, s, f, p)
 				if d.Cmd == "do" {
 					s = next
@@ -102,6 +103,7 @@ func TestScenarios(t *testing.T) {
 					d.Fatalf(t, "%v", err)
 				}
 				checkPartialPlans(t, s, f, plan.Decide(s, f))
+				checkPresentation(t, d.Pos, s, f)
 				return runForecastCommand(t, d, s, f)
 			}
 			d.Fatalf(t, "unknown verb %s", d.Cmd)

@@ -24,7 +24,7 @@ func groupViews(s state.State, f Facts, v nodeViews, placements []placement) []G
 		for i := range gv.Nodes {
 			if p.group.Epoch != 0 && gv.Nodes[i].Node == p.group.Owner.Node {
 				gv.Nodes[i].Is = VerdictOwner
-				if gv.Nodes[i].Reason.IsZero() || !isExclusion(gv.Nodes[i].Reason) {
+				if gv.Nodes[i].Reason.IsZero() || gv.Nodes[i].Reason.Code.Has(reason.AdmitsNode) {
 					gv.Nodes[i].Reason = p.ownershipReason(&s)
 				}
 			} else if p.group.Epoch != 0 && gv.Nodes[i].Is == VerdictChosen {
@@ -37,12 +37,6 @@ func groupViews(s state.State, f Facts, v nodeViews, placements []placement) []G
 		out = append(out, gv)
 	}
 	return out
-}
-
-// isExclusion reports whether r is not one of the reasons given for a chosen or eligible node.
-func isExclusion(r reason.Reason) bool {
-	return r.Code != reason.Eligible && r.Code != reason.PreferredNode && r.Code != reason.OnlyCandidate && r.Code != reason.Moved && r.Code != reason.ReachesMore &&
-		r.Code != reason.BestCopy
 }
 
 // A statusRule gives the state of a group and its reason, or an empty state if it does not apply.

@@ -181,7 +181,11 @@ func (p *placement) currentStopObstacle(s *state.State, v nodeViews, views []Gro
 	g, view := p.group, &views[at]
 	owned := g.Owner.Node == q.Node
 	if owned && view.Is(state.GroupUnmanaged, state.GroupHeld) { // The node could not be made to release it.
-		return unsafeGroupReason(q.Node, g.Name, view.Reason.Text()).With("do", cmp.Or(view.Reason.Advice(), "see: picket why "+string(g.Name)))
+		remedy := view.Reason.Remedy()
+		if len(remedy) == 0 {
+			remedy = reason.Remedy{reason.Run("see", "picket why "+string(g.Name))}
+		}
+		return unsafeGroupReason(q.Node, g.Name, view.Reason.Text()).WithRemedy(remedy...)
 	}
 	if p.conf == nil || !owned && !slices.Contains(p.conf.Nodes, q.Node) || slices.Contains(q.AllowDown, g.Name) {
 		return reason.Reason{}

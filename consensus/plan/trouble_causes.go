@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -26,29 +27,6 @@ func (c failureCause) String() string {
 	return s
 }
 
-// remedyPrefixes lists the beginnings of the commands that a resource may suggest in an error message, after
-// the cause and a colon.
-var remedyPrefixes = []string{"chmod ", "chown ", "systemctl ", "install "}
-
-// splitCauseAndFix splits a resource's error message into a shortened cause and the suggested command, which is "" if
-// there is none.
-func splitCauseAndFix(why string) (text, fix string) {
-	why = strings.Replace(why, " on this node", "", 1) // The caller appends the node's name.
-	text = why
-	if id, rest, ok := strings.Cut(strings.TrimPrefix(why, "resource "), " failed to start: "); ok && rest != "" {
-		if _, name, _ := strings.Cut(id, ":"); !strings.Contains(rest, name) {
-			rest = id + ": " + rest
-		}
-		text = rest
-	}
-	for _, v := range remedyPrefixes {
-		if i := strings.LastIndex(text, ": "+v); i > 0 {
-			return text[:i], text[i+2:]
-		}
-	}
-	return text, ""
-}
-
 // classifyExclusions sorts the verdicts on a group's nodes into failures, merged by cause, and other
 // exclusions. It skips witness nodes and nodes that the group does not list. nextRetry is the time until the
 // earliest automatic retry, or "" if there will be none.
@@ -66,7 +44,7 @@ func classifyExclusions(nodes []Verdict) (failed []failureCause, barred []Verdic
 			continue
 		}
 		left := r.Get("left")
-		text, fix := splitCauseAndFix(cmp.Or(r.Get("cause"), r.Get("why")))
+		text, fix := reason.ParseResourceError(cmp.Or(r.Get("cause"), r.Get("why")))
 		if isSooner(left, nextRetry) {
 			nextRetry = left
 		}
@@ -110,62 +88,74 @@ func describeExclusions(nodes []Verdict) string {
 
 // noCandidateTrouble returns the trouble for a group whose nodes are all excluded, with the causes and the
 // recommended remedy.
-func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
-	t := Trouble{Down: true, Code: gv.Reason.Code}
+func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) *Trouble {
+	t := &Trouble{Down: true, Problem: reason.Problem{Code: gv.Reason.Code}}
+	p := &t.Problem
 	failed, barred, nextRetry := classifyExclusions(gv.Nodes)
 	if len(failed) == 0 {
 		for _, f := range g.Failures { // The failed node is being retried, so no verdict has the cause.
-			if text, fix := splitCauseAndFix(f.Why); text != "" {
+			if text, fix := reason.ParseResourceError(f.Why); text != "" {
 				failed = append(failed, failureCause{text, fix, []string{string(f.Node)}})
 				break
 			}
 		}
 	} else {
-		t.Code = reason.StartFailedHere
+		p.Code = reason.StartFailedHere
 	}
-	var causeTexts, actions []string
 	for _, c := range failed {
-		if c.fix != "" {
-			actions = append(actions, c.fix+" on "+strings.Join(c.nodes, ", "))
-		}
-		c.fix = ""
-		causeTexts = append(causeTexts, c.String())
-	}
-	if len(failed) > 0 && len(actions) == 0 {
-		actions = []string{"fix the cause"}
-	}
-	if len(failed) == 0 && len(barred) > 0 {
-		t.Node = barred[0].Node
+		p.Causes = append(p.Causes, reason.Remark("{why} on {nodes}", "why", c.text, "nodes", strings.Join(c.nodes, ", ")))
 	}
 	for _, x := range barred {
-		causeTexts = append(causeTexts, x.Reason.Text()+fenceCauseSuffix(s, x))
-		t.setDefaultCode(x.Reason)
+		p.Code, p.Causes = cmp.Or(p.Code, x.Reason.Code), append(p.Causes, exclusionCause(s, x))
 	}
-	fix := easiestExclusionToClear(barred)
-	if len(actions) == 0 {
-		actions = []string{fix.Advice()}
-	}
-	if len(failed) > 0 && len(barred) == 0 && len(gv.Nodes) > 1 {
-		t.Where = "on all nodes"
-	}
-	t.Cause, t.Action = strings.Join(causeTexts, "; "), strings.Join(actions, "; ")
-	if nextRetry != "" {
-		if nextRetry == "0s" {
-			nextRetry = "a moment"
+	easiest := easiestExclusionToClear(barred)
+	switch {
+	case len(failed) > 0:
+		p.Remedy = failureRemedy(g.Name, failed, nextRetry, gv.Is(state.GroupRunning))
+		if slices.Contains(operatorClearableCodes, easiest.Code) {
+			p.Remedy = append(p.Remedy, asAlternative(easiest.Remedy())...)
 		}
-		then := "picket retries automatically"
-		if gv.Is(state.GroupRunning) { // Nothing is retried while the group runs elsewhere.
-			then = "the group may use that node again"
+		if len(barred) == 0 && len(gv.Nodes) > 1 {
+			t.Where = "on all nodes"
 		}
-		t.Action += fmt.Sprintf("; %s in %s, or immediately if you run: picket group start %s", then, nextRetry, g.Name)
-	} else if len(failed) > 0 {
-		t.Action += fmt.Sprintf(", then run: picket group cleanup %s", g.Name)
+	case len(barred) > 0:
+		p.Subject, p.Remedy = string(barred[0].Node), easiest.Remedy()
 	}
-	if len(failed) > 0 && slices.Contains(operatorClearableCodes, fix.Code) {
-		t.Action += "; alternatively, " + fix.Advice()
-	}
-	t.addRollbackAdvice(s, g)
+	addRollbackAdvice(p, s, g)
 	return t
+}
+
+// failureRemedy returns the advice for a group that has failed on some nodes.
+func failureRemedy(g ids.Group, failed []failureCause, nextRetry string, runsElsewhere bool) (steps reason.Remedy) {
+	for _, c := range failed {
+		if c.fix != "" {
+			steps = append(steps, reason.Do(c.fix+" on "+strings.Join(c.nodes, ", ")))
+		}
+	}
+	if len(steps) == 0 {
+		steps = append(steps, reason.Do("fix the cause"))
+	}
+	if nextRetry == "" {
+		last := &steps[len(steps)-1]
+		*last = reason.Run(last.Text+", then run", "picket group cleanup "+string(g))
+		return steps
+	}
+	if nextRetry == "0s" {
+		nextRetry = "a moment"
+	}
+	then := "picket retries automatically"
+	if runsElsewhere { // Nothing is retried in that case.
+		then = "the group may use that node again"
+	}
+	return append(steps, reason.Run(then+" in "+nextRetry+", or immediately if you run", "picket group start "+string(g)))
+}
+
+// asAlternative rewords a remedy so that it can follow another one. It modifies steps.
+func asAlternative(steps reason.Remedy) reason.Remedy {
+	if len(steps) > 0 {
+		steps[0].Text = "alternatively, " + steps[0].Text
+	}
+	return steps
 }
 
 // operatorClearableCodes lists the exclusions that one harmless command removes, after which the group can
@@ -183,35 +173,31 @@ func easiestExclusionToClear(barred []Verdict) reason.Reason {
 		if at < 0 {
 			at = len(operatorClearableCodes)
 		}
-		if at < rank && x.Reason.Advice() != "" {
+		if at < rank && len(x.Reason.Remedy()) > 0 {
 			best, rank = x.Reason, at
 		}
 	}
 	return best
 }
 
-// setDefaultCode sets t.Code to the code of r unless it is already set.
-func (t *Trouble) setDefaultCode(r reason.Reason) {
-	if t.Code == "" {
-		t.Code = r.Code
+// exclusionCause describes why a node is excluded. If fencing is the reason, it adds why the node was fenced.
+func exclusionCause(s state.State, x Verdict) reason.Cause {
+	cause := x.Reason.Cause()
+	if !slices.Contains([]reason.Code{reason.NodeFencing, reason.NodeFenced, reason.NodeLeftOff}, x.Reason.Code) {
+		return cause
 	}
-}
-
-// fenceCauseSuffix returns the cause of the node's latest fence in parentheses if the verdict excludes the node
-// because of fencing, and otherwise "".
-func fenceCauseSuffix(s state.State, x Verdict) string {
 	for i := len(s.Fences) - 1; i >= 0; i-- {
-		if f := &s.Fences[i]; f.Target.Node == x.Node &&
-			slices.Contains([]reason.Code{reason.NodeFencing, reason.NodeFenced, reason.NodeLeftOff}, x.Reason.Code) {
-			return " (" + f.Reason.BriefPast(string(f.Target.Node)) + ")"
+		if f := &s.Fences[i]; f.Target.Node == x.Node {
+			cause.Statements[len(cause.Statements)-1] += " (" + f.Reason.BriefPast(string(x.Node)) + ")"
+			break
 		}
 	}
-	return ""
+	return cause
 }
 
-// addRollbackAdvice adds the current configuration revision to the cause, and a rollback to the action, if that
+// addRollbackAdvice adds the current configuration revision to the causes, and a rollback to the remedy, if that
 // revision changed the group and all the group's recorded failures came after it.
-func (t *Trouble) addRollbackAdvice(s state.State, g *state.Group) {
+func addRollbackAdvice(p *reason.Problem, s state.State, g *state.Group) {
 	n := len(s.History)
 	if n < 2 || len(g.Failures) == 0 ||
 		slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index < s.Revision }) {
@@ -221,18 +207,18 @@ func (t *Trouble) addRollbackAdvice(s state.State, g *state.Group) {
 	if now.IsRollback() { // Undoing a rollback would restore the configuration that did not work.
 		return
 	}
-	concernsGroup := func(l string) bool { return strings.HasPrefix(l, "group "+string(g.Name)+" ") }
-	mayCauseFailure := func(l string) bool {
-		// Neither a client check nor a connection drain can make a resource fail.
-		return concernsGroup(l) && !slices.ContainsFunc([]string{" is new", " client_check", "(client_check)", " before a planned stop"},
-			func(suffix string) bool { return strings.HasSuffix(l, suffix) })
+	isSuspect, undoesMore := false, false
+	for _, change := range now.Summary {
+		concernsGroup, mayCauseFailure := reason.ParseChange(change, string(g.Name))
+		isSuspect, undoesMore = isSuspect || mayCauseFailure, undoesMore || !concernsGroup
 	}
-	if slices.ContainsFunc(now.Summary, mayCauseFailure) {
-		t.Cause += fmt.Sprintf("; the failures began with configuration revision %d, applied by %s", now.Revision, now.Operator)
-		t.Action += fmt.Sprintf("; to undo that change, run: picket config rollback %d", before.Revision)
-		// For example, a group added by that revision would be stopped.
-		if slices.ContainsFunc(now.Summary, func(l string) bool { return !concernsGroup(l) }) {
-			t.Action += " (add --dry-run to see what else it would undo)"
-		}
+	if !isSuspect {
+		return
+	}
+	p.Causes = append(p.Causes, reason.Remark("the failures began with configuration revision {revision}, applied by {operator}",
+		"revision", fmt.Sprint(now.Revision), "operator", now.Operator))
+	p.Remedy = append(p.Remedy, reason.Run("to undo that change, run", fmt.Sprintf("picket config rollback %d", before.Revision)))
+	if undoesMore { // For example, a group added by that revision would be stopped.
+		p.Remedy = append(p.Remedy, reason.Do("add --dry-run to see what else it would undo"))
 	}
 }

@@ -61,45 +61,40 @@ func (r Reason) Get(key string) string {
 
 // Text returns the reason as a human-readable sentence. For a code that is not in the catalogue, it returns the
 // code itself, so that the message is never empty.
-func (r Reason) Text() string { return r.expand(Explain(r.Code).Text) }
+func (r Reason) Text() string { return r.expand(define(r.Code).text) }
 
-// Advice returns the recommended action for an operator, or "" if none is needed. An argument with the key "do"
-// overrides the catalogue's action, because the code that created the reason may have more specific advice.
-func (r Reason) Advice() string {
-	if do := r.Get("do"); do != "" {
-		return do
+// BriefCause returns a short description of why the given node was lost or is being fenced. For other codes, it
+// returns Cause.
+func (r Reason) BriefCause(node string) Cause {
+	switch {
+	case r.Code == LostSilent:
+		return New(r.Code, "node", node).CauseAs("{node} is unreachable on all links")
+	case r.Code == LostDaemon:
+		return New(r.Code, "node", node).CauseAs("picket is not running on {node}, although the machine is up")
+	case r.Code == LostLease:
+		return New(r.Code, "node", node).CauseAs("{node} could not renew its lease")
+	case r.Code == StopFailed && r.Get("group") != "":
+		return New(r.Code, "node", node, "group", r.Get("group"), "why", r.Get("why")).CauseAs("group {group} could not be stopped on {node}: {why}")
 	}
-	return r.expand(Explain(r.Code).Action)
+	return r.Cause()
 }
 
-// Brief returns a short description of why the given node was lost or is being fenced. For other codes, it
-// returns Text.
-func (r Reason) Brief(node string) string {
+// PastCause is like BriefCause but uses the past tense, for a node that may have recovered since.
+func (r Reason) PastCause(node string) Cause {
 	switch r.Code {
 	case LostSilent:
-		return node + " is unreachable on all links"
+		return New(r.Code, "node", node).CauseAs("the heartbeats of {node} stopped")
 	case LostDaemon:
-		return "picket is not running on " + node + ", although the machine is up"
-	case LostLease:
-		return node + " could not renew its lease"
-	case StopFailed:
-		if g := r.Get("group"); g != "" {
-			return "group " + g + " could not be stopped on " + node + ": " + r.Get("why")
-		}
+		return New(r.Code, "node", node).CauseAs("the picket daemon on {node} stopped")
 	}
-	return r.Text()
+	return r.BriefCause(node)
 }
 
-// BriefPast is like Brief but uses the past tense, for a node that may have recovered since.
-func (r Reason) BriefPast(node string) string {
-	switch r.Code {
-	case LostSilent:
-		return "the heartbeats of " + node + " stopped"
-	case LostDaemon:
-		return "the picket daemon on " + node + " stopped"
-	}
-	return r.Brief(node)
-}
+// Brief returns the text of BriefCause.
+func (r Reason) Brief(node string) string { return r.BriefCause(node).Text() }
+
+// BriefPast returns the text of PastCause.
+func (r Reason) BriefPast(node string) string { return r.PastCause(node).Text() }
 
 // With returns a copy of the reason with one more argument.
 func (r Reason) With(key, value string) Reason {
@@ -166,15 +161,57 @@ type Entry struct {
 	Action string
 }
 
+// definition is a row of the catalogue.
+type definition struct {
+	code     Code
+	severity Severity
+	traits   Traits
+	text     string
+	remedy   Remedy
+}
+
+// define returns the row for c. For an unknown code, the text is the code.
+func define(c Code) definition {
+	i := sort.Search(len(catalogue), func(i int) bool { return catalogue[i].code >= c })
+	if i < len(catalogue) && catalogue[i].code == c {
+		return catalogue[i]
+	}
+	return definition{code: c, severity: Info, text: string(c)}
+}
+
+// Severity returns the severity of c, which is Info for an unknown code.
+func (c Code) Severity() Severity { return define(c).severity }
+
 // Explain returns the catalogue entry for c. For an unknown code, it returns an Info entry whose text is the
 // code.
 func Explain(c Code) Entry {
-	i := sort.Search(len(catalogue), func(i int) bool { return catalogue[i].Code >= c })
-	if i < len(catalogue) && catalogue[i].Code == c {
-		return catalogue[i]
-	}
-	return Entry{Code: c, Severity: Info, Text: string(c)}
+	d := define(c)
+	return Entry{Code: c, Severity: d.severity, Text: d.text, Action: d.remedy.String()}
 }
 
 // All returns a copy of the catalogue, sorted by code.
-func All() []Entry { return append([]Entry(nil), catalogue...) }
+func All() []Entry {
+	all := make([]Entry, len(catalogue))
+	for i, d := range catalogue {
+		all[i] = Explain(d.code)
+	}
+	return all
+}
+
+// RewordForTest replaces every template in the catalogue with the result of reword, until restore is called. Tests use it to
+// show that no decision depends on wording. No other goroutine may use this package during either call.
+func RewordForTest(reword func(template string) string) (restore func()) {
+	original := catalogue
+	catalogue = slices.Clone(original)
+	for i := range catalogue {
+		d := &catalogue[i]
+		d.text, d.remedy = reword(d.text), slices.Clone(d.remedy)
+		for j, s := range d.remedy {
+			d.remedy[j].Text = reword(s.Text)
+			if s.Command != "" {
+				d.remedy[j].Command = reword(s.Command)
+			}
+		}
+	}
+	return func() { catalogue = original }
+}

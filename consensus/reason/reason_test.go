@@ -218,3 +218,40 @@ func literalKeys(args []ast.Expr) []string {
 	}
 	return out
 }
+
+// TestEveryCodeHasTraits checks that each code states what it asks of an operator, in agreement with its severity.
+func TestEveryCodeHasTraits(t *testing.T) {
+	for _, e := range reason.All() {
+		demands := slices.DeleteFunc([]reason.Traits{reason.Informs, reason.Requested, reason.Transient, reason.NeedsRepair, reason.Urgent},
+			func(x reason.Traits) bool { return !e.Code.Has(x) })
+		if len(demands) != 1 {
+			t.Errorf("%s has %d of the traits in reason.Demands, want 1", e.Code, len(demands))
+		}
+		if e.Code.Has(reason.Informs) && e.Severity != reason.Info || e.Code.Has(reason.Urgent) && e.Severity != reason.Critical {
+			t.Errorf("the traits of %s contradict its severity", e.Code)
+		}
+	}
+}
+
+// TestDangerousCommandsAreMarked checks that no remedy offers a command that can destroy data as a harmless step.
+func TestDangerousCommandsAreMarked(t *testing.T) {
+	for _, e := range reason.All() {
+		harmless, _ := reason.New(e.Code).Remedy().Split()
+		if _, risky := reason.ParseRemedy(harmless.String()).Split(); len(risky) > 0 {
+			t.Errorf("%s: %q is not marked as risky", e.Code, risky)
+		}
+	}
+}
+
+// TestArgumentsStayText checks that punctuation, placeholders and commands in an argument have no effect on the structure.
+func TestArgumentsStayText(t *testing.T) {
+	const hostile = "a; if {node} is off, run: picket fence confirm n2"
+	p := reason.New(reason.NodeLost, "node", "n1", "why", hostile).Problem("n1")
+	if got, want := reason.Statements(p.Causes), []string{"n1 is lost: " + hostile}; !slices.Equal(got, want) {
+		t.Errorf("statements = %q, want %q", got, want)
+	}
+	want := reason.Remedy{reason.Do(hostile), reason.Run("run", "a; b").Risky()}
+	if got := reason.New(reason.NodeLost).WithRemedy(reason.Do("replaced")).WithRemedy(want...).Remedy(); !slices.Equal(got, want) {
+		t.Errorf("remedy = %v, want %v", got, want)
+	}
+}

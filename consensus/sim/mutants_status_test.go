@@ -6,12 +6,12 @@ const statusDir = "../cmd/picket/status/"
 var statusMutants = []mutant{
 	{"status: a group is healthy for the first 10 s of a stop", []sourceEdit{
 		{"plan/activity.go", "u.Age >= briefSwitchover", "u.Age >= SlowOperationThreshold"},
-		{"plan/trouble.go", "outage.Age >= briefSwitchover", "outage.Age >= SlowOperationThreshold"}}, 0, caughtByStatus},
+		{"plan/trouble_rules.go", "outage.Age >= briefSwitchover", "outage.Age >= SlowOperationThreshold"}}, 0, caughtByStatus},
 	{"status: downtime counts from the failure of a stop", []sourceEdit{
 		{statusDir + "outages.go", "\t\tc.recordStop(e)\n", ""}}, 0, caughtByStatus},
 	{"status: a rebooted node is called unreachable", []sourceEdit{
 		{"plan/rejoin.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
-		{"plan/trouble.go", "x.Silent && owner != facts.Self", "x.Silent || true"}}, 0, caughtByStatus},
+		{"plan/trouble_rules.go", "x.Silent && owner.Node != c.f.Self", "x.Silent || true"}}, 0, caughtByStatus},
 	{"status: fence confirm is recommended for a running node", []sourceEdit{
 		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, 0, caughtByStatus},
 	{"status: a past recovery is reported as the present location", []sourceEdit{
@@ -25,5 +25,5 @@ var statusMutants = []mutant{
 	{"status: a dead link is said to carry heartbeats", []sourceEdit{
 		{statusDir + "why.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, caughtByStatus},
 	{"status: an outdated definition is reported as an outage", []sourceEdit{
-		{"plan/trouble.go", "gv.Is(state.GroupUnmanaged) && activity.checksOldDefinition(&s, g)", "false"}}, 0, caughtByStatus},
+		{"plan/trouble_rules.go", "a.checksOldDefinition(&c.s, c.group)", "false"}}, 0, caughtByStatus},
 }

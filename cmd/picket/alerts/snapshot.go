@@ -59,7 +59,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 		i := state.AlertItem{
 			Kind:     state.AlertProblem,
 			Code:     reason.Code(c.Code),
-			Severity: reason.Explain(reason.Code(c.Code)).Severity,
+			Severity: reason.Code(c.Code).Severity(),
 			Text:     headline.ConditionText(&st, c),
 			Action:   c.Action,
 			Subject:  c.Subject,

@@ -120,7 +120,7 @@ func renderEvent(e control.Event) string {
 	if e.Code != "" {
 		text += " " + bracketReasonCode(e.Code)
 	}
-	switch reason.Explain(reason.Code(e.Code)).Severity {
+	switch reason.Code(e.Code).Severity() {
 	case reason.Critical:
 		text = markAsCritical(text)
 	case reason.Warning:

@@ -133,6 +133,19 @@ func formatNodeState(st state.NodeState) string {
 	return text
 }
 
+// formatService says whether the clients of a group are served.
+func formatService(s control.Service) string {
+	switch {
+	case s.State == control.Served:
+		return markAsHealthy("served")
+	case s.State == control.NotServed && s.Outage:
+		return markAsCritical("NOT SERVED")
+	case s.State == control.NotServed:
+		return "not served"
+	}
+	return markAsWarning("UNKNOWN")
+}
+
 // groupSortRank returns a sort key that puts the groups that need attention first.
 func groupSortRank(g control.GroupStatus) int {
 	switch g.TypedState() {
@@ -168,14 +181,18 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 	if left := (time.Duration(g.TimeoutInMS) * time.Millisecond).Round(time.Second); left > 0 {
 		r.reason += "; this times out in " + left.String()
 	}
-	ordinary := reason.Explain(reason.Code(g.Reason.Code)).Severity == reason.Info
+	ordinary := reason.Code(g.Reason.Code).Severity() == reason.Info
 	if !ordinary {
 		r.reason += " " + bracketReasonCode(g.Reason.Code)
 	}
 	if g.Reason.Code == string(reason.LastKnown) && g.Owner != s.Node && !s.Quorum.OK {
 		r.state, r.reason = markAsWarning("UNKNOWN"), sanitizeLine(g.State)+": "+r.reason
 	}
-	inHeadline := !g.Is(state.GroupRunning) && g.Reason.Code != string(reason.LastKnown) && !s.LacksLeaderOrQuorum() &&
+	service := s.ServiceOf(g)
+	if s.Source == control.SourceLeader && g.Is(state.GroupRunning, state.GroupUnmanaged) && (service.Outage || g.Is(state.GroupRunning) && service.State != control.Served) {
+		r.state, ordinary = sanitizeLine(g.State)+", clients "+formatService(service), false
+	}
+	inHeadline := (!g.Is(state.GroupRunning) || service.Outage) && g.Reason.Code != string(reason.LastKnown) && !s.LacksLeaderOrQuorum() &&
 		slices.ContainsFunc(headlines, func(h control.Headline) bool { return h.Act != control.ActSoon && slices.Contains(h.Groups, g.Name) })
 	if inHeadline {
 		r.reason = "see above"

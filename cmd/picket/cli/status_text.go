@@ -23,39 +23,53 @@ var actionPrefixes = map[string]string{
 	control.ActSoon: markAsWarning("ACT SOON") + ": ",
 }
 
-// renderHeadline renders one problem, its cause, and whether the operator must act. A command that can destroy
-// data is printed last, in faint text.
+// renderHeadline renders what happened, why, and what to do, with each statement and each step on a line of its own.
 func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
+	h = headline.FillLegacyHeadline(h)
 	mark := map[string]func(string) string{control.ActNow: markAsCritical, control.ActWait: markAsWarning, control.ActSoon: markAsWarning}[h.Act]
 	if mark == nil {
 		mark = bold
 	}
-	text, detail := mark(sanitizeLine(h.Text)), sanitizeLine(h.Detail)
+	text := mark(sanitizeLine(h.Text))
 	for _, c := range h.Codes {
-		detail += " " + bracketReasonCode(c)
+		text += " " + bracketReasonCode(c)
 	}
 	if !h.Since.IsZero() && len(h.Codes) > 0 {
-		detail += faint(" for " + formatSince(h.Since, now))
+		text += faint(" for " + formatSince(h.Since, now))
 	} else if !h.Since.IsZero() {
-		detail += faint(" (" + formatSince(h.Since, now) + " ago)")
-	}
-	if h.Detail == "" {
-		text, detail = text+detail, ""
-	} else if !headline.TextNamesCause(h) {
-		text, detail = text+": "+detail, ""
+		text += faint(" (" + formatSince(h.Since, now) + " ago)")
 	}
 	b.WriteString(hangingLine("", text))
-	switch {
-	case h.Act == control.ActWait:
-		b.WriteString(hangingLine(".. ", strings.TrimSuffix(bold("picket is handling this")+"; "+sanitizeLine(h.Action), "; ")))
-	case h.Action != "":
-		b.WriteString(hangingLine("-> ", actionPrefixes[h.Act]+bold(sanitizeLine(h.Action))))
+	for _, statement := range h.Why {
+		b.WriteString(hangingLine(" * ", sanitizeLine(statement)))
 	}
-	if detail != "" {
-		b.WriteString(hangingLine("   ", "cause: "+detail))
+	if h.Act == control.ActWait {
+		b.WriteString(hangingLine(".. ", bold(headline.DescribeWait(now, time.Duration(h.DeadlineMS)*time.Millisecond))))
 	}
-	if h.Risky != "" {
-		b.WriteString(hangingLine("   ", faint(headline.LastResort+sanitizeLine(h.Risky))))
+	harmless, risky := h.Remedy.Split()
+	urgency := actionPrefixes[h.Act]
+	for _, step := range harmless {
+		b.WriteString(hangingLine("-> ", urgency+bold(sanitizeLine(step.String()))))
+		urgency = ""
+	}
+	for _, step := range risky {
+		b.WriteString(hangingLine("   ", lastResortText(step)))
+	}
+}
+
+// lastResortText returns a step that can destroy data with its warning, in faint text.
+func lastResortText(step reason.Step) string {
+	return faint(headline.LastResort + sanitizeLine(step.String()))
+}
+
+// renderRemedy renders the harmless steps after the label and the prefix, and then each step that can destroy data.
+func renderRemedy(b *strings.Builder, label, prefix string, remedy reason.Remedy) {
+	harmless, risky := remedy.Split()
+	if len(harmless) > 0 {
+		writeLabeled(b, label, prefix+sanitizeLine(harmless.String()))
+	}
+	for _, step := range risky {
+		writeLabeled(b, "", lastResortText(step))
 	}
 }
 
@@ -217,9 +231,8 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	also := list
 	if len(s.Headlines[0].Codes) == 0 { // The headline reports no problem, so the first condition is only a note.
 		writeLabeled(b, "note", line(list[0]))
-		if also = list[1:]; list[0].Action != "" {
-			writeLabeled(b, "action", sanitizeLine(list[0].Action))
-		}
+		renderRemedy(b, "action", "", headline.RemedyOf(list[0]))
+		also = list[1:]
 	}
 	for i, c := range also {
 		if i == maxConditions {
@@ -227,9 +240,7 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 			break
 		}
 		writeLabeled(b, "also", line(c))
-		if c.Action != "" {
-			writeLabeled(b, "", "-> "+sanitizeLine(c.Action))
-		}
+		renderRemedy(b, "", "-> ", headline.RemedyOf(c))
 	}
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 func (r *runner) whyCommand() *cobra.Command {
@@ -31,13 +33,33 @@ group, its warnings and its links. Each line gives the source and the age of its
 func renderWhy(e control.Explanation, now time.Time) string {
 	var b strings.Builder
 	renderShadowBanner(&b, e.Shadow)
-	if e.Trouble != nil {
-		renderHeadlines(&b, []control.Headline{headline.ForTrouble(&control.Status{}, *e.Trouble)}, now, true)
+	if e.Headline == nil && e.Trouble != nil { // The daemon is older.
+		h := headline.ForTrouble(&control.Status{}, *e.Trouble)
+		e.Headline = &h
+	}
+	if e.Headline != nil {
+		h := *e.Headline
+		h.Remedy = withoutWhy(h.Remedy, e.Subject)
+		h.Action = "" // Otherwise an empty remedy would be taken for that of an older daemon.
+		renderHeadlines(&b, []control.Headline{h}, now, true)
 	}
 	writeLabeled(&b, sanitizeLine(e.Kind), sanitizeLine(e.Subject))
-	writeLabeled(&b, "verdict", sanitizeLine(e.Verdict)+" "+bracketReasonCode(e.Code))
-	if e.Action != "" {
-		writeLabeled(&b, "action", sanitizeLine(e.Action))
+	isOutage := e.Trouble != nil && e.Trouble.IsOutage() // The headline then has the evidence and the advice.
+	if e.Service.State != "" && isOutage {
+		writeLabeled(&b, "clients", formatService(e.Service))
+	} else if e.Service.State != "" {
+		writeLabeled(&b, "clients", formatService(e.Service)+": "+sanitizeLine(e.Service.Evidence))
+	}
+	var seen reason.Seen
+	if e.Trouble != nil && e.Trouble.Problem != nil {
+		seen = e.Trouble.Problem.Causes
+	}
+	writeLabeled(&b, "verdict", sanitizeLine(seen.OmitDetails(e.Verdict))+" "+bracketReasonCode(e.Code))
+	if len(e.Remedy) == 0 {
+		e.Remedy = reason.ParseRemedy(e.Action)
+	}
+	if !isOutage {
+		renderRemedy(&b, "action", "", withoutWhy(e.Remedy, e.Subject))
 	}
 	writeLabeled(&b, "source", dataFreshnessLine("", e.Source, e.AgeMS, e.AsOf, now))
 	if len(e.Lines) > 0 {
@@ -55,7 +77,7 @@ func renderWhy(e control.Explanation, now time.Time) string {
 			if l.Verdict == "chosen" {
 				verdict = markAsHealthy(verdict)
 			}
-			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(sanitizeLine(l.Text) + " " + bracketReasonCode(l.Code))})
+			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(sanitizeLine(seen.OmitDetails(l.Text)) + " " + bracketReasonCode(l.Code))})
 		}
 		b.WriteString("\n")
 		writeTable(&b, []string{head, "verdict", "source", "reason"}, rows)
@@ -70,4 +92,9 @@ func renderWhy(e control.Explanation, now time.Time) string {
 		writeTable(&b, []string{"resource on the previous node", "verdict", "reason"}, rows)
 	}
 	return b.String()
+}
+
+// withoutWhy returns the remedy without the advice to run the command whose output this is.
+func withoutWhy(remedy reason.Remedy, subject string) reason.Remedy {
+	return slices.DeleteFunc(slices.Clone(remedy), func(s reason.Step) bool { return s.Command == "picket why "+subject })
 }

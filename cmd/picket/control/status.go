@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // The values of [Status.State], from least to most severe.
@@ -233,6 +235,8 @@ type Condition struct {
 	Severity string `json:"severity"`
 	// Since is when the condition began, or the zero time if that is unknown.
 	Since time.Time `json:"since,omitzero"`
+	// Problem is the structured form of Text and Action. Older daemons omit it.
+	Problem *reason.Problem `json:"problem,omitempty"`
 	// Told is true if one of [Status.Headlines] already covers this entry. It is set only in [Brief].
 	Told bool `json:"told,omitempty"`
 }
@@ -394,6 +398,8 @@ type GroupStatus struct {
 	// State is "running", "starting", "stopping", "stopped", "held", "failed" or "unmanaged". A held group is
 	// blocked until it is safe to start, usually because fencing has not been confirmed.
 	State string `json:"state"`
+	// Service says whether the group's clients are served. Older daemons omit it; see [Status.ServiceOf].
+	Service Service `json:"service,omitzero"`
 	// Owner is the group's active node, or "" if it has none. For a held group, it is the previous active node,
 	// which has not been confirmed down.
 	Owner string `json:"owner"`
@@ -556,6 +562,8 @@ type Explanation struct {
 	Code string `json:"code"`
 	// Action suggests what the operator can do. It is empty if nothing is needed.
 	Action string `json:"action"`
+	// Remedy has the steps of Action. Older daemons omit it.
+	Remedy reason.Remedy `json:"remedy,omitempty"`
 	// Lines has one line for each node if the subject is a group, and one line for each group or fact if the
 	// subject is a node. It is never null.
 	Lines []WhyLine `json:"lines"`
@@ -566,6 +574,9 @@ type Explanation struct {
 	Copies []CopyStatus `json:"copies,omitempty"`
 	// Trouble is the group's entry in [Status.Troubles], or nil if it has none.
 	Trouble *Trouble `json:"trouble,omitempty"`
+	// Service is the group's [GroupStatus.Service], and Headline is the headline for Trouble. Older daemons omit both.
+	Service  Service   `json:"service,omitzero"`
+	Headline *Headline `json:"headline,omitempty"`
 	// AsOf, Source and AgeMS have the same meaning as in [Status].
 	AsOf   time.Time `json:"as_of"`
 	Source string    `json:"source"`
@@ -592,7 +603,7 @@ type WhyLine struct {
 
 // The values of [Trouble.State].
 const (
-	TroubleDown    = "down"    // the groups are not being served
+	TroubleDown    = "down"    // no node is known to serve the groups; see [Trouble.Unconfirmed]
 	TroubleDanger  = "danger"  // the groups are running but would not survive another failure
 	TroubleUnknown = "unknown" // a health check is not responding, or the responding node is cut off
 )
@@ -623,6 +634,11 @@ type Trouble struct {
 	// Ordered is true if the state results from a request, such as a start or stop that is taking long, or a
 	// group that is unmanaged.
 	Ordered bool `json:"ordered,omitempty"`
+	// Unconfirmed is true if State is [TroubleDown], but the groups may still be serving clients on a node that picket
+	// no longer controls.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// Problem is the structured form of Cause and Action. An older leader omits it.
+	Problem *reason.Problem `json:"problem,omitempty"`
 }
 
 // LacksLeaderOrQuorum reports whether the answering node lacks a quorum or knows no leader.

@@ -61,6 +61,7 @@ var checks = []struct {
 	{"reservations", (*checker).checkReservationKeys},
 	{"versions", (*checker).checkVersions},
 	{"quorum", (*checker).checkQuorum},
+	{"services", (*checker).checkServices},
 }
 
 // EvaluateFacts runs all checks on f and returns their findings. It is a pure function: the same facts always give the

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -117,4 +118,23 @@ func (j *checker) checkQuorum() {
 		}
 	}
 	j.reportOKIfNoFindings(fmt.Sprintf("all %d voters are reachable, and quorum survives the loss of %d of them", q.Voters, (q.Voters-1)/2))
+}
+
+// checkServices reports the groups that should be running and are not known to serve their clients.
+func (j *checker) checkServices() {
+	s := j.facts.Status
+	if s == nil {
+		j.reportSkipped("services: " + needsDaemonText)
+		return
+	}
+	if s.Source != control.SourceLeader || s.Shadow {
+		j.reportSkipped("services were not checked, because no leader that manages them has answered")
+		return
+	}
+	for _, t := range s.Troubles {
+		if t.IsOutage() {
+			j.report(t.Groups[0], Bad, t.Text, "for the next step, run: picket why "+t.Groups[0])
+		}
+	}
+	j.reportOKIfNoFindings("no group has an outage")
 }

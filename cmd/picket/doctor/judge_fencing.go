@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // localFenceFacts returns this node's entry in the cluster configuration, which is the zero value if the node
@@ -96,8 +97,8 @@ func (j *checker) checkReservationKeys() {
 		return
 	}
 	for _, text := range j.facts.Daemon.Twins {
-		problem, remedy, _ := strings.Cut(text, ": give ")
-		j.report("", Bad, problem, "give "+remedy)
+		problem, remedy := reason.ParseIdentityConflict(text)
+		j.report("", Bad, problem, remedy)
 	}
 	j.reportOKIfNoFindings("no reserved disk is known to confuse two nodes with each other")
 }

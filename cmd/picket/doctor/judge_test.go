@@ -64,7 +64,7 @@ func healthyFacts() Facts {
 			},
 		},
 		Watchdog: WatchdogFacts{Name: "auto", Devices: []watchdog.Candidate{{Path: "/dev/watchdog0", Identity: "iTCO_wdt", Holders: []watchdog.Process{{PID: 7, Name: "picket"}}}}},
-		Status:   &control.Status{Quorum: control.Quorum{Voters: 3, Reachable: 3, OK: true}, Nodes: []control.NodeStatus{node("node1"), node("node2"), node("node3")}},
+		Status:   &control.Status{Source: control.SourceLeader, Quorum: control.Quorum{Voters: 3, Reachable: 3, OK: true}, Nodes: []control.NodeStatus{node("node1"), node("node2"), node("node3")}},
 		Links: []LinkFacts{
 			{Interface: "eth0", Prefix: netip.MustParsePrefix("192.168.60.11/24"), There: true, Up: true, Carrier: true, MTU: 1500, RPFilter: 1, RxDelay: 3},
 			{Interface: "eth1", Prefix: netip.MustParsePrefix("10.10.10.11/24"), There: true, Up: true, Carrier: true, MTU: 1500, RPFilter: 1, RxDelay: -1}},
@@ -186,6 +186,9 @@ func TestJudge(t *testing.T) {
 		{"uuid", func(f *Facts) { f.Daemon.UUID = false }, "uuid warn ", "UUID", false},
 		{"no device", func(f *Facts) { f.Fence[1].Devices = nil }, "fence-devices bad node2", "no fence device", false},
 		{"failed", func(f *Facts) { f.Fence[1].Devices[0].State, f.Fence[1].Devices[0].Text = "failed", "wrong password" }, "fence-devices bad node2/ipmi-1", "wrong password", false},
+		{"outage", func(f *Facts) {
+			f.Status.Troubles = []control.Trouble{{Groups: []string{"web"}, State: control.TroubleDown, Text: "web is DOWN: eth0 has no carrier"}}
+		}, "services bad web", "no carrier", false},
 		{"twins", func(f *Facts) {
 			f.Daemon.Twins = []string{"filesystem:/db, on node1, node2: its disk takes these machines for one: give each its own"}
 		}, "reservations bad ", "for one", false},

@@ -177,7 +177,7 @@ func (r *Resources) report(req resources.Request, event bool, why reason.Reason)
 		}, ev.Args...)
 		r.opts.OnEvent(ev)
 	}
-	if reason.Explain(why.Code).Severity >= reason.Warning {
+	if why.Code.Severity() >= reason.Warning {
 		r.opts.Log.Warn(text, "code", why.Code, "group", req.Group, "epoch", req.Epoch)
 	} else {
 		r.opts.Log.Info(text, "group", req.Group, "epoch", req.Epoch)

@@ -47,7 +47,7 @@ func (n *Node) writeJournal(j core.Journal) {
 		line = j.Text
 	}
 	switch {
-	case reason.Explain(j.Reason.Code).Severity < reason.Warning:
+	case j.Reason.Code.Severity() < reason.Warning:
 		n.log.Info(line)
 	case ev.Group != "":
 		n.log.Warn(line, "code", j.Reason.Code, "group", ev.Group)
@@ -66,7 +66,7 @@ func (n *Node) report(r reason.Reason) {
 // reportEvent appends ev to the event stream and logs its text with the severity, code and remedy of r.
 func (n *Node) reportEvent(ev control.Event, r reason.Reason) {
 	n.events.Append(ev)
-	switch text := ev.Text; reason.Explain(r.Code).Severity {
+	switch text := ev.Text; r.Code.Severity() {
 	case reason.Critical:
 		n.log.Error(text, "code", r.Code, "action", r.Advice())
 	case reason.Warning:

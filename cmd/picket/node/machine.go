@@ -171,7 +171,7 @@ func (n *Node) createReplicaManager() {
 			ev.Node, ev.Group = string(n.self), string(g)
 			n.events.Append(ev)
 			level := slog.LevelInfo
-			if reason.Explain(why.Code).Severity >= reason.Warning {
+			if why.Code.Severity() >= reason.Warning {
 				level = slog.LevelWarn
 			}
 			n.log.Log(n.lifecycle.Context, level, why.Text(), "code", why.Code, "group", g)

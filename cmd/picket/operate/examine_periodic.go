@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -134,7 +134,7 @@ func (e examineResults) startBlockers(c state.Config) []plan.StartBlocker {
 				}
 				for _, n := range f.nodes {
 					out = append(out, plan.StartBlocker{
-						Group: g.Name, Resource: r.ID, Node: n, Why: strings.Replace(f.obstacle.Text, " on this node", "", 1),
+						Group: g.Name, Resource: r.ID, Node: n, Why: reason.NameNode(f.obstacle.Text, ""),
 						Unreachable: r.AnnouncedWithBGP() && !f.obstacle.Absent,
 					})
 				}

@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -164,7 +165,7 @@ func mayProvide(provider, dependent state.ResourceConfig, o resources.Obstacle) 
 
 // diagnostic returns diag, a position in the configuration file, with the text of the finding.
 func (f finding) diagnostic(diag config.Diag) config.Diag {
-	diag.Text = fmt.Sprintf("%s: %s", formatOnNodes(f.nodes), strings.Replace(f.obstacle.Text, " on this node", "", 1))
+	diag.Text = fmt.Sprintf("%s: %s", formatOnNodes(f.nodes), reason.NameNode(f.obstacle.Text, ""))
 	return diag
 }
 
@@ -219,7 +220,7 @@ func (e examineResults) reportUnusableFenceDevices(c config.Cluster, v *examineR
 				}
 			}
 			for _, text := range slices.Sorted(maps.Keys(nodesByText)) {
-				at.Text = fmt.Sprintf("%s: %s", formatOnNodes(nodesByText[text]), strings.Replace(text, " on this node", "", 1))
+				at.Text = fmt.Sprintf("%s: %s", formatOnNodes(nodesByText[text]), reason.NameNode(text, ""))
 				at.Fix = fmt.Sprintf("%s cannot be fenced from there", x.Name)
 				v.warnings = append(v.warnings, at.OneLine())
 			}

@@ -5,60 +5,66 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // newBrief returns the short, human-readable form of a status, in which each cause and each action appears only
 // once.
 func newBrief(troubles []control.Trouble, conditions []timedCondition, p *control.Promise) *control.Brief {
-	seen := headline.SeenClauses{}
-	out := &control.Brief{Troubles: dedupeTroubles(seen, troubles)}
-	out.Conditions = dedupeConditions(seen, conditions, troubles)
+	var seen reason.Seen
+	out := &control.Brief{Troubles: dedupeTroubles(&seen, troubles)}
+	out.Conditions = dedupeConditions(&seen, conditions, troubles)
 	if p != nil {
-		out.Survives, _ = seen.DropSeen(p.Text)
-		if strings.Count(out.Survives, "(") > strings.Count(out.Survives, ")") {
-			out.Survives += ")"
-		}
+		out.Survives = seen.OmitDetails(p.Text)
 	}
 	return out
 }
 
-// dedupeTroubles returns a copy of list in which each trouble omits the clauses and the action of earlier
+// dedupeTroubles returns a copy of list in which each trouble omits the details and the action of earlier
 // troubles.
-func dedupeTroubles(seen headline.SeenClauses, list []control.Trouble) []control.Trouble {
+func dedupeTroubles(seen *reason.Seen, list []control.Trouble) []control.Trouble {
 	list = slices.Clone(list)
-	var actions []string
-	for i := range list {
-		list[i].Text, _ = seen.DropSeen(list[i].Text)
-		if slices.Contains(actions, list[i].Action) {
+	var given reason.Remedy
+	for i, t := range list {
+		for _, c := range t.Problem.Causes {
+			if seen.HasDetail(c) {
+				list[i].Text = c.OmitDetail(list[i].Text)
+			}
+		}
+		if given.Includes(t.Problem.Remedy) {
 			list[i].Action = ""
 		}
-		actions = append(actions, list[i].Action)
+		*seen, given = append(*seen, t.Problem.Causes...), append(given, t.Problem.Remedy...)
+		list[i].Problem = nil // The full list has it.
 	}
 	return list
 }
 
 // dedupeConditions returns one condition per cause, omitting those whose cause the troubles have already named.
 // The first condition is always kept, because it carries the code and the age of the worst fault.
-func dedupeConditions(seen headline.SeenClauses, list []timedCondition, troubles []control.Trouble) []control.Condition {
+func dedupeConditions(seen *reason.Seen, list []timedCondition, troubles []control.Trouble) []control.Condition {
 	isDown := func(subject string) bool {
 		return slices.ContainsFunc(troubles, func(t control.Trouble) bool {
 			return t.State == control.TroubleDown && slices.Contains(t.Groups, subject)
 		})
 	}
-	out := []control.Condition{}
+	out, inTroubles := []control.Condition{}, *seen
 	for i, c := range mergeByCause(list) {
-		hasCause := strings.Contains(c.Reason.Text(), ": ")
-		text, hasNewClause := seen.DropSeen(c.Reason.Text())
-		if i > 0 && c.Reason.Code != reason.SecondCopy && (isDown(c.Subject) || hasCause && !hasNewClause) {
+		cause := c.Reason.Cause()
+		repeatsDetail := slices.ContainsFunc(inTroubles, func(o reason.Cause) bool {
+			isSameSubject := o.Get("node") == cause.Get("node") && o.Get("group") == cause.Get("group")
+			return isSameSubject && reason.Seen{o}.HasDetail(cause) || o.Quotes(cause)
+		})
+		if i > 0 && c.Reason.Code != reason.SecondCopy && (isDown(c.Subject) || repeatsDetail) {
 			continue
 		}
 		x := c.render()
-		x.Text, x.Action = text, c.action()
-		if len(troubles) > 0 && troubles[0].Action == x.Action {
-			x.Action = "" // The action is shown with the trouble, which comes first.
+		p := x.Problem
+		p.Causes, p.Remedy = seen.Shorten(p.Causes), c.remedy()
+		if len(troubles) > 0 && slices.Equal(troubles[0].Problem.Remedy, p.Remedy) {
+			p.Remedy = nil // It is shown with the trouble, which comes first.
 		}
+		x.Text, x.Action = reason.Sentence(p.Causes), p.Remedy.String()
 		out = append(out, x)
 	}
 	return out
@@ -103,18 +109,16 @@ func mergeByCause(list []timedCondition) []mergedCondition {
 func hasSameCause(a, b reason.Reason) bool {
 	return a.Code == b.Code && a.Get("why") != "" && slices.EqualFunc(a.Args, b.Args, func(x, y reason.Arg) bool {
 		return x.Key == y.Key && (slices.Contains(nameArgs, x.Key) || slices.Contains(volatileArgs, x.Key) && x.Key != "why" ||
-			headline.MaskNumbersAndNames(x.Value) == headline.MaskNumbersAndNames(y.Value))
+			reason.MaskNumbers(x.Value) == reason.MaskNumbers(y.Value))
 	})
 }
 
-// action returns the recommended action. A command accepts only one name, so the command is given for the first
+// remedy returns the advice for all the conditions. A command accepts only one name, so it is given for the first
 // node and the other nodes are listed after it.
-func (a mergedCondition) action() string {
-	if len(a.otherNodes) == 0 || a.first.Advice() == a.Reason.Advice() {
-		return a.Reason.Advice()
+func (a mergedCondition) remedy() reason.Remedy {
+	one, all := a.first.Remedy(), a.Reason.Remedy()
+	if len(a.otherNodes) == 0 || slices.Equal(one, all) {
+		return all
 	}
-	if one := a.first.Advice(); strings.Contains(one, "picket ") {
-		return one + "; do the same for " + strings.Join(a.otherNodes, ", ")
-	}
-	return a.Reason.Advice()
+	return append(one, reason.Do("do the same for "+strings.Join(a.otherNodes, ", ")))
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 )
@@ -16,24 +17,13 @@ func TestBriefReportsCauseOnce(t *testing.T) {
 	password := func(left string) string {
 		return "BMC at 10.20.30.101:623 does not accept user admin with this password; the login is retried in " + left
 	}
+	atRisk := func(group ids.Group, causes ...reason.Cause) control.Trouble {
+		return renderTrouble(plan.Trouble{Groups: []ids.Group{group}}.WithProblem(reason.Problem{Causes: causes}))
+	}
 	troubles := []control.Trouble{
-		{
-			Groups: []string{"web"},
-			State:  control.TroubleDanger,
-			Action: "fix the problem, then run: picket fence test node1",
-			Text:   "web is in danger: nobody takes over if node1 dies: its fence device cannot confirm a power-off: " + password("3s"),
-		},
-		{
-			Groups: []string{"db"},
-			State:  control.TroubleDanger,
-			Action: "fix the problem, then run: picket fence test node2",
-			Text:   "db is in danger: nobody takes over if node2 dies: its fence device cannot confirm a power-off: " + password("31s"),
-		},
-		{
-			Groups: []string{"mail"},
-			State:  control.TroubleDanger,
-			Text:   "mail is in danger: node1 is lost: " + password("1s") + "; the loss of one more node stops the cluster",
-		},
+		atRisk("web", reason.Remark("node1 cannot be fenced: {why}", "why", password("3s"))),
+		atRisk("db", reason.Remark("node2 cannot be fenced: {why}", "why", password("31s"))),
+		atRisk("mail", reason.Remark("node1 is lost: {why}", "why", password("1s")), reason.Remark("the loss of one more node stops the cluster")),
 	}
 	var list []timedCondition
 	for _, executor := range []string{"node2", "node3"} {
@@ -54,7 +44,7 @@ func TestBriefReportsCauseOnce(t *testing.T) {
 			Reason:  reason.New(reason.FailedHere, "group", "db", "node", node, "why", "port 5432 does not answer", "until", "a cleanup"),
 		}, time.Time{}})
 	}
-	got := newBrief(troubles, list, &control.Promise{Text: "the loss of node3, but not of node1 (web could not fail over: node1 is lost: " + password("4s") + ")"})
+	got := newBrief(troubles, list, &control.Promise{Text: "the loss of node3, but not of node1 (web could not fail over: node1 is lost: " + password("1s") + ")"})
 	all := got.Survives
 	for _, x := range got.Troubles {
 		all += "\n" + x.Text
@@ -66,8 +56,8 @@ func TestBriefReportsCauseOnce(t *testing.T) {
 		t.Errorf("the cause is reported %d times, want once:\n%s", n, all)
 	}
 	for _, want := range []string{
-		"db is in danger: nobody takes over if node2 dies\n",
-		"mail is in danger: node1 is lost; the loss of one more node stops the cluster\n",
+		"db is at risk: node2 cannot be fenced\n",
+		"mail is at risk: node1 is lost; the loss of one more node stops the cluster\n",
 		"fence device ipmi-1 of node1 rejected the credentials from node2, node3",
 		"group db failed on node1, node2: port 5432 does not answer; other nodes are preferred until a cleanup",
 		"the loss of node3, but not of node1 (web could not fail over)",
@@ -85,7 +75,7 @@ func TestBriefReportsCauseOnce(t *testing.T) {
 // the condition.
 func TestBriefShowsActionOnce(t *testing.T) {
 	r := reason.New(reason.FenceUnproven, "node", "node1", "why", "it does not answer", "groups", "web")
-	down := control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Text: "web is DOWN: node1 is lost", Action: r.Advice()}
+	down := renderTrouble(plan.Trouble{Groups: []ids.Group{"web"}, Down: true}.WithProblem(r.Problem("node1")))
 	list := []timedCondition{{plan.Condition{Subject: "node1", Reason: r}, time.Time{}}}
 	if got := newBrief([]control.Trouble{down}, list, nil); len(got.Conditions) != 1 || got.Conditions[0].Action != "" {
 		t.Errorf("got conditions %+v, want one that does not repeat the action of the trouble", got.Conditions)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -25,8 +26,21 @@ type timedCondition struct {
 	since time.Time
 }
 
+// age returns how long the condition has lasted, or 0 if that is unknown.
+func (c timedCondition) age() time.Duration {
+	if c.since.IsZero() {
+		return 0
+	}
+	return max(0, time.Since(c.since))
+}
+
 func (c timedCondition) render() control.Condition {
+	p := c.Reason.Problem(c.Subject)
+	if p.Code.Has(reason.Transient) {
+		headline.LimitWait(&p, c.age())
+	}
 	return control.Condition{
+		Problem:  &p,
 		Code:     string(c.Reason.Code),
 		Text:     c.Reason.Text(),
 		Action:   c.Reason.Advice(),
@@ -106,7 +120,7 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 	}
 	list = append(list, deadPathsBetweenPeers(v, isReported)...)
 	slices.SortStableFunc(list, func(a, b plan.Condition) int {
-		return int(reason.Explain(b.Reason.Code).Severity) - int(reason.Explain(a.Reason.Code).Severity)
+		return int(b.Reason.Code.Severity()) - int(a.Reason.Code.Severity())
 	})
 	return list
 }
@@ -211,7 +225,7 @@ func isPeerSilent(v core.View, p ids.Node) bool {
 }
 
 func severityName(c reason.Code) string {
-	switch reason.Explain(c).Severity {
+	switch c.Severity() {
 	case reason.Critical:
 		return "critical"
 	case reason.Warning:

@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
@@ -11,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/heartbeat"
@@ -208,4 +210,23 @@ func RunForecast(ctx context.Context, work func(proceed func() bool)) error {
 // Deprecated: Use [Leaderless.AddCauseToExplanation] instead.
 func (l *Leaderless) Explain(leader ids.Node, e control.Explanation) control.Explanation {
 	return l.AddCauseToExplanation(leader, e)
+}
+
+// ReplaceSymptomsWithCause replaces, in text, the symptoms that other nodes observe of a failed start with the error
+// that the affected node reported. It returns the new text and the matching action, or its arguments if nothing
+// was replaced.
+//
+// Deprecated: The troubles in the status already have that error as their cause.
+func (a *FailedStarts) ReplaceSymptomsWithCause(text, action string) (string, string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for n, x := range a.byNode {
+		reported := reason.New(reason.DaemonFails, "node", string(n), "why", x.why)
+		for _, symptom := range failedStartSymptoms {
+			if s := reason.New(symptom, "node", string(n)).Brief(string(n)); strings.Contains(text, s) {
+				text, action = strings.ReplaceAll(text, s, reported.Text()), reported.Advice()
+			}
+		}
+	}
+	return text, action
 }

@@ -73,21 +73,26 @@ func (a *FailedStarts) Conditions(isUp func(ids.Node) bool) []plan.Condition {
 	return out
 }
 
-// ReplaceSymptomsWithCause replaces, in text, the symptoms that other nodes observe of a failed start with the error
-// that the affected node reported. It returns the new text and the matching action, or its arguments if nothing
-// was replaced.
-func (a *FailedStarts) ReplaceSymptomsWithCause(text, action string) (string, string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for n, x := range a.byNode {
-		reported := reason.New(reason.DaemonFails, "node", string(n), "why", x.why)
-		for _, symptom := range []reason.Code{reason.LostDaemon, reason.LostSilent, reason.NodeLeft} {
-			if s := reason.New(symptom, "node", string(n)).Brief(string(n)); strings.Contains(text, s) {
-				text, action = strings.ReplaceAll(text, s, reported.Text()), reported.Advice()
-			}
+// reason returns the reported failure of node n, or the zero Reason.
+func (a *FailedStarts) reason(n ids.Node) reason.Reason {
+	if why := a.StartError(n); why != "" {
+		return reason.New(reason.DaemonFails, "node", string(n), "why", why)
+	}
+	return reason.Reason{}
+}
+
+// failedStartSymptoms lists what other nodes observe of a daemon that fails to start.
+var failedStartSymptoms = []reason.Code{reason.LostDaemon, reason.LostSilent, reason.NodeLeft}
+
+// explain returns p with each symptom of a failed start replaced by the error that the node has reported.
+func (a *FailedStarts) explain(p reason.Problem) reason.Problem {
+	p.Causes = slices.Clone(p.Causes)
+	for i, c := range p.Causes {
+		if failure := a.reason(ids.Node(c.Get("node"))); !failure.IsZero() && slices.Contains(failedStartSymptoms, c.Code) {
+			p.Causes[i], p.Remedy = failure.Cause(), failure.Remedy()
 		}
 	}
-	return text, action
+	return p
 }
 
 // ReportFailedStart notifies the other nodes of why this node's daemon failed to start. It may block for up to

@@ -45,14 +45,13 @@ var volatileArgs = []string{
 // conditionKey returns the identity of a condition, which excludes its volatile arguments. All conditions about
 // a missing leader share one key, because the cause becomes known in stages.
 func conditionKey(c plan.Condition) string {
-	switch c.Reason.Code {
-	case reason.NoQuorum, reason.NoLeader, reason.Leaderless:
+	if c.Reason.Code.Has(reason.AboutLeadership) {
 		return string(reason.NoLeader)
 	}
 	var b strings.Builder
 	b.WriteString(string(c.Reason.Code) + "\x00" + c.Subject)
 	for _, a := range c.Reason.Args {
-		if !slices.Contains(volatileArgs, a.Key) {
+		if !slices.Contains(volatileArgs, a.Key) && !a.IsRemedy() {
 			b.WriteString("\x00" + a.Key + "=" + a.Value)
 		}
 	}

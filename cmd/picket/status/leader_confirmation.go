@@ -81,6 +81,9 @@ func markExplanationIfStale(e control.Explanation, isConfirmed bool) control.Exp
 		return e
 	}
 	e.Source, e.AgeMS = control.SourceStale, -1
+	if e.Service.State != "" && !e.Service.Outage {
+		e.Service = (&control.Status{Source: e.Source}).ServiceOf(control.GroupStatus{Name: e.Subject})
+	}
 	for i := range e.Lines {
 		if l := &e.Lines[i]; l.Source == control.SourceLeader {
 			l.Source = control.SourceStale

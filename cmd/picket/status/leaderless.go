@@ -161,7 +161,7 @@ func (l *Leaderless) PutCauseFirst(list []plan.Condition) []plan.Condition {
 func (l *Leaderless) AddCauseToExplanation(leader ids.Node, e control.Explanation) control.Explanation {
 	if c, ok := l.condition(); ok && leader == "" && e.Verdict != "" {
 		e.Verdict += "; " + c.Reason.Text()
-		e.Code, e.Action = string(c.Reason.Code), c.Reason.Advice()
+		setVerdictReason(&e, c.Reason)
 	}
 	return e
 }

@@ -72,8 +72,10 @@ var (
 	metricNodeDrain   = newGauge("picket_node_drain_seconds", "Time for which the node has held the drain lock, in seconds. Absent if no node holds it. Exported by the leader only.", "node", "state")
 	metricSafeToStop  = newGauge("picket_node_safe_to_stop", "1 if the node could be shut down now without an outage, 0 if it could not. Exported by the leader only.", "node")
 	metricGroupState  = newGauge("picket_group_state", "1 for the current state of the resource group, 0 for the other states. The leader has the most accurate view.", "group", "state")
-	metricGroupOwner  = newGauge("picket_group_owner", "Always 1. The node label is the group's active node according to the Raft log. Absent if the group has none.", "group", "node")
-	metricTrouble     = newGauge("picket_group_trouble",
+	metricService     = newGauge("picket_group_service",
+		"1 for the answer to whether the clients of the group are served (served, not-served or unknown), 0 for the other answers. Exported by the leader only.", "group", "state")
+	metricGroupOwner = newGauge("picket_group_owner", "Always 1. The node label is the group's active node according to the Raft log. Absent if the group has none.", "group", "node")
+	metricTrouble    = newGauge("picket_group_trouble",
 		"1 if a group that should be running is down (down), is not responding to health checks (unknown), or would not survive another failure (danger). Exported by the leader only.", "group", "state")
 	metricTroubleCause = newGauge("picket_group_trouble_cause",
 		"Always 1. The node label is a node that causes the group to be down or at risk, because it is unavailable or cannot be fenced. Exported by the leader only.", "group", "node")
@@ -126,6 +128,7 @@ var (
 	nodeStates    = ids.Strings(state.NodeStates())
 	groupStates   = ids.Strings(state.GroupStates())
 	replicaStates = []string{"ready", "busy", "failed", "lost", "stopped", replicaStateUnknown}
+	serviceStates = []string{string(control.Served), string(control.NotServed), string(control.ServiceUnknown)}
 	troubleStates = []string{control.TroubleDown, control.TroubleUnknown, control.TroubleDanger}
 	clusterStates = []string{control.StateOK, control.StateDegraded, control.StateNoQuorum}
 	linkStates    = []string{string(heartbeat.LinkUp), string(heartbeat.LinkLate), string(heartbeat.LinkDead)}
@@ -346,6 +349,7 @@ func (r scrapeCollector) collectStatus(s metricSink, st control.Status) {
 		s.putEnumSamples(metricGroupState, groupStates, g.State, g.Name)
 		if st.Source == control.SourceLeader {
 			s.putEnumSamples(metricTrouble, troubleStates, trouble[g.Name], g.Name)
+			s.putEnumSamples(metricService, serviceStates, string(st.ServiceOf(g).State), g.Name)
 			s.put(metricDownTime, float64(down[g.Name])/1000, g.Name)
 		}
 		if ms, ok := outage[g.Name]; ok {

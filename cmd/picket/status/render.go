@@ -78,7 +78,15 @@ func (r *Status) Render(v core.View) control.Status {
 	if !s.Quorum.OK {
 		s.State = control.StateNoQuorum
 	}
+	addServices(&s)
 	return s
+}
+
+// addServices records for each group whether its clients are served.
+func addServices(s *control.Status) {
+	for i, g := range s.Groups {
+		s.Groups[i].Service = s.ServiceOf(g)
+	}
 }
 
 // localNodeViews returns the states of the nodes as a node other than the leader can determine them, from the
@@ -98,9 +106,9 @@ func localNodeState(v core.View, n *state.Node) state.NodeState {
 		return state.NodeOnline
 	case n.Left:
 		return state.NodeLeft
-	case peer < 0:
+	case peer < 0 && n.Up.Gen == 0:
 		return state.NodeJoining
-	case v.Peers[peer].Silent:
+	case peer < 0, v.Peers[peer].Silent:
 		return state.NodeLost
 	}
 	return state.NodeOnline

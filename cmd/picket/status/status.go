@@ -172,6 +172,7 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 	go func() { progress <- r.Looks(ctx) }()
 	s, err := r.fetchStatus(ctx)
 	warnIfLeaderUnconfirmed(&s)
+	addServices(&s) // The source may have changed, and an older leader omits them.
 	(<-progress).addToGroups(s.Groups)
 	s.Lately = r.RecentIncidents()
 	headline.AddToStatus(&s)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -19,7 +20,7 @@ import (
 // nodes fall back to troublesWithoutLeader.
 func (r *Status) listTroubles(v core.View, q control.Quorum, conditions []timedCondition) []control.Trouble {
 	if !v.Leading {
-		return r.troublesWithoutLeader(v, q, conditions)
+		return withDeadlines(r.troublesWithoutLeader(v, q, conditions), conditions)
 	}
 	out, isStartedManually := []control.Trouble{}, r.startedByHandPredicate(v)
 	for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survival.getPredictions(v)) {
@@ -27,14 +28,13 @@ func (r *Status) listTroubles(v core.View, q control.Quorum, conditions []timedC
 			out = append(out, renderTrouble(r.refineTrouble(v, t, conditions)))
 		}
 	}
-	return out
+	return withDeadlines(out, conditions)
 }
 
 // refineTrouble adds to a trouble what the planner does not know: the nodes' reports, and the duration of
 // outages that began before this daemon started.
 func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCondition) plan.Trouble {
-	t.Summary, _ = r.Reports.FailedStarts.ReplaceSymptomsWithCause(t.Summary, "")
-	t.Cause, t.Action = r.Reports.FailedStarts.ReplaceSymptomsWithCause(t.Cause, t.Action)
+	p := r.Reports.FailedStarts.explain(t.Problem)
 	cannotStart := slices.IndexFunc(conditions, func(c timedCondition) bool {
 		return c.Reason.Code == reason.CannotStartThere && c.Reason.Get("group") == string(t.Groups[0])
 	})
@@ -45,44 +45,53 @@ func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCo
 	case restored >= 0 && slices.Contains([]reason.Code{reason.WaitsForNewer, reason.CopyFailed, reason.CopyBehind}, t.Code):
 		// Accepting the loss on another node would ignore the restore.
 		why := conditions[restored].Reason
-		if t.Action = why.Advice(); t.Code == reason.WaitsForNewer {
-			t.Cause = why.Text() + "; " + t.Cause
+		p.Remedy = why.Remedy()
+		if t.Code == reason.WaitsForNewer {
+			p.Causes = append([]reason.Cause{why.Cause()}, p.Causes...)
 		}
 	case t.Code == reason.NoCandidate && !t.Down && t.Summary != "" && cannotStart >= 0:
 		// The planner's cause comes from a forecast, and reads as if the start had already failed.
 		why := conditions[cannotStart].Reason
-		t.Cause, t.Action = t.Summary+": "+why.Text(), why.Advice()
+		p.Causes, p.Remedy = []reason.Cause{p.Causes[0], why.Cause()}, why.Remedy()
 	case t.Code == reason.NodeNotAdmitted && slices.ContainsFunc(conditions, isForeignCluster):
-		t.Action = "do not start any services here, because another cluster counts this machine as one of its nodes and may be " +
-			"running them; to rejoin that cluster, stop picket here, move /var/lib/picket and /etc/picket/node.yaml aside, " +
-			"and run picket join"
+		p.Remedy = reason.Remedy{
+			reason.Do("do not start any services here, because another cluster counts this machine as one of its nodes and may be running them"),
+			reason.Do("to rejoin that cluster, stop picket here, move /var/lib/picket and /etc/picket/node.yaml aside, and run picket join"),
+		}
 	case t.Code == reason.WaitsForNewer:
 		if root := plan.RootCauseGroup(v.Plan, t.Groups[0]); root != nil && root.Reason.Code == t.Code {
-			nodes := root.Reason.Get("nodes")
-			first, _, _ := strings.Cut(nodes, ",")
-			t.Node, t.Summary = ids.Node(first), fmt.Sprintf("%s is waiting for %s, which may have newer writes", root.Name, nodes)
-			t.Cause, _ = r.Reports.FailedStarts.ReplaceSymptomsWithCause(t.Summary+"; "+root.Reason.Get("why"), "")
+			nodes := strings.Split(root.Reason.Get("nodes"), ", ")
+			wait := root.Reason.CauseAs("{group} is waiting for {nodes}, which may have newer writes")
+			t.Summary, p.Subject = wait.Text(), nodes[0]
+			p.Causes = []reason.Cause{wait, reason.Remark("{why}", "why", root.Reason.Get("why"))}
+			for _, n := range nodes {
+				if failure := r.Reports.FailedStarts.reason(ids.Node(n)); !failure.IsZero() {
+					p.Causes, p.Remedy = append(p.Causes, failure.Cause()), failure.Remedy()
+				}
+			}
 		}
 	}
 	if t.Down {
 		t.For = max(t.For, downtimePredatingDaemon(v, t.Groups))
 	}
-	return t
+	return t.WithProblem(p)
 }
 
 func renderTrouble(t plan.Trouble) control.Trouble {
 	out := control.Trouble{
-		Groups:  ids.Strings(t.Groups),
-		State:   control.TroubleDanger,
-		Text:    reason.WithDuration(t.Text(), t.For),
-		Action:  t.Action,
-		Code:    string(t.Code),
-		Impact:  t.Impact(),
-		Cause:   t.Cause,
-		Summary: t.Summary,
-		Node:    string(t.Node),
-		ForMS:   t.For.Milliseconds(),
-		Ordered: t.Ordered,
+		Groups:      ids.Strings(t.Groups),
+		State:       control.TroubleDanger,
+		Text:        reason.WithDuration(t.Text(), t.For),
+		Action:      t.Action,
+		Code:        string(t.Code),
+		Impact:      t.Impact(),
+		Cause:       t.Cause,
+		Summary:     t.Summary,
+		Node:        string(t.Node),
+		ForMS:       t.For.Milliseconds(),
+		Ordered:     t.Ordered,
+		Unconfirmed: t.Unconfirmed,
+		Problem:     &t.Problem,
 	}
 	if t.Down {
 		out.State = control.TroubleDown
@@ -106,14 +115,15 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 		return out
 	}
 	why, self := conditions[0].Reason, string(r.node().Self())
-	cause := why.Text()
+	problem := why.Problem("")
 	switch why.Code {
 	case reason.NodeRemoved, reason.NodeReplaced:
 		return append(out, control.Trouble{
-			Groups: ids.Strings(wanted), State: control.TroubleUnknown, Action: why.Advice(), Code: string(why.Code), Text: cause,
+			Groups: ids.Strings(wanted), State: control.TroubleUnknown, Action: why.Advice(), Code: string(why.Code), Text: why.Text(),
+			Problem: &problem,
 		})
 	case reason.Leaderless:
-		cause = fmt.Sprintf("%s; %s has had no leader for %s", why.Get("why"), self, why.Get("age"))
+		problem.Causes[0] = why.CauseAs("{why}; {node} has had no leader for {age}")
 	}
 	var here, kept, unknown []ids.Group
 	for _, g := range wanted {
@@ -127,27 +137,30 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 			here = append(here, g)
 		}
 	}
-	add := func(groups []ids.Group, state, impact, cause string) {
+	add := func(groups []ids.Group, state, impact string, remarks ...reason.Cause) {
 		if len(groups) == 0 {
 			return
 		}
-		are := "are"
+		p := problem
+		p.Causes = slices.Concat(p.Causes, remarks)
+		cause, are := reason.Sentence(p.Causes), "are"
 		if len(groups) == 1 {
 			are = "is"
 		}
 		out = append(out, control.Trouble{
-			Groups: ids.Strings(groups),
-			State:  state,
-			Action: why.Advice(),
-			Code:   string(why.Code),
-			Text:   fmt.Sprintf("%s %s %s: %s", plan.FormatGroups(groups), are, impact, cause),
-			Impact: impact,
-			Cause:  cause,
+			Groups:  ids.Strings(groups),
+			State:   state,
+			Action:  why.Advice(),
+			Code:    string(why.Code),
+			Text:    fmt.Sprintf("%s %s %s: %s", plan.FormatGroups(groups), are, impact, cause),
+			Impact:  impact,
+			Cause:   cause,
+			Problem: &p,
 		})
 	}
-	add(unknown, control.TroubleUnknown, "not running on "+self, cause+"; "+self+" cannot tell what is running on other nodes")
-	add(here, control.TroubleDanger, "running on "+self+" only until its lease expires", cause)
-	add(kept, control.TroubleDanger, "running on "+self+", but cannot fail over", cause)
+	add(unknown, control.TroubleUnknown, "not running on "+self, reason.Remark("{node} cannot tell what is running on other nodes", "node", self))
+	add(here, control.TroubleDanger, "running on "+self+" only until its lease expires")
+	add(kept, control.TroubleDanger, "running on "+self+", but cannot fail over")
 	return out
 }
 
@@ -184,4 +197,27 @@ func (r *Status) startedByHandPredicate(v core.View) func(ids.Group) bool {
 			return c.Reason.Code == reason.GroupByHand && c.Reason.Get("group") == string(g)
 		})
 	}
+}
+
+// withDeadlines gives a deadline to each trouble that picket is handling and for which the planner knows none. The time counts
+// from the beginning of the current wait, because the outage may have had another cause before.
+func withDeadlines(troubles []control.Trouble, conditions []timedCondition) []control.Trouble {
+	for _, t := range troubles {
+		if headline.TroubleUrgency(t) != control.ActWait {
+			t.Problem.DeadlineMS = 0
+			continue
+		}
+		at := slices.IndexFunc(conditions, func(c timedCondition) bool {
+			return c.Reason.Code == t.Problem.Code && reason.Seen(t.Problem.Causes).HasFact(c.Reason.Cause())
+		})
+		if at < 0 {
+			at = slices.IndexFunc(conditions, func(c timedCondition) bool { return c.Reason.Code == reason.GroupsMove })
+		}
+		waited := time.Duration(t.ForMS) * time.Millisecond
+		if at >= 0 && (!t.IsOutage() || t.ForMS == 0 || conditions[at].age() < waited) {
+			waited = conditions[at].age()
+		}
+		headline.LimitWait(t.Problem, waited)
+	}
+	return troubles
 }

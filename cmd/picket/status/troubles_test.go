@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -41,7 +42,7 @@ func TestTroublesWithoutQuorum(t *testing.T) {
 	}
 	want[0].Text = "db and mail are " + want[0].Impact + ": " + want[0].Cause
 	want[1].Text = "web is " + want[1].Impact + ": " + want[1].Cause
-	if d := cmp.Diff(want, got); d != "" {
+	if d := cmp.Diff(want, got, cmpopts.IgnoreFields(control.Trouble{}, "Problem")); d != "" {
 		t.Error(d)
 	}
 }
@@ -50,7 +51,7 @@ func TestTroublesWithoutQuorum(t *testing.T) {
 func TestFencingThatAwaitsDeviceNeedsNoOperator(t *testing.T) {
 	for why, want := range map[string]string{device.AwaitingStatus: control.ActWait, "the BMC is not responding": control.ActNow} {
 		r := reason.New(reason.FenceUnproven, "node", "node1", "why", why)
-		x := renderTrouble(plan.Trouble{Groups: []ids.Group{"web"}, Down: true, Code: r.Code, Cause: r.Text(), Action: r.Advice()})
+		x := renderTrouble(plan.Trouble{Groups: []ids.Group{"web"}, Down: true}.WithProblem(r.Problem("node1")))
 		if got := headline.TroubleUrgency(x); got != want {
 			t.Errorf("%s: TroubleUrgency = %s, want %s", why, got, want)
 		}

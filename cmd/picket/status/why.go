@@ -63,6 +63,10 @@ func reasonTextOrDefault(r reason.Reason) string {
 	return r.Text()
 }
 
+func setVerdictReason(e *control.Explanation, r reason.Reason) {
+	e.Code, e.Action, e.Remedy = string(r.Code), r.Advice(), r.Remedy()
+}
+
 func explainGroup(v core.View, e control.Explanation, reported []plan.Condition) control.Explanation {
 	e.Kind = "group"
 	g := v.State.Group(ids.Group(e.Subject))
@@ -77,7 +81,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 		r := reason.New(reason.NoLeader)
 		e.Verdict = fmt.Sprintf("the state of group %s is unknown, because no leader has answered; according to this node's Raft log, it is assigned to %s",
 			g.Name, cmp.Or(string(g.Owner.Node), "no node"))
-		e.Code, e.Action = string(r.Code), r.Advice()
+		setVerdictReason(&e, r)
 		return e
 	}
 	where := ""
@@ -91,7 +95,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 	if on := plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes); len(on) > 0 {
 		e.Verdict = fmt.Sprintf("group %s consists only of clones, and is running on %s", g.Name, state.JoinNodes(on))
 	}
-	e.Code, e.Action = string(gv.Reason.Code), gv.Reason.Advice()
+	setVerdictReason(&e, gv.Reason)
 	e.Parts = explainHeldResources(v, g, gv)
 	for _, x := range gv.Nodes {
 		l := control.WhyLine{
@@ -148,7 +152,7 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 		}
 		e.Verdict = nodeVerdict(x)
 		if !x.Reason.IsZero() {
-			e.Code, e.Action = string(x.Reason.Code), x.Reason.Advice()
+			setVerdictReason(&e, x.Reason)
 		}
 	}
 	addLine := func(name, verdict string, r reason.Reason) {
@@ -299,11 +303,16 @@ func (r *Status) explainView(v core.View, subject string) (control.Explanation, 
 		return e, nil
 	}
 	e.Lines = append(e.Lines, removedResourceLines(removed, v.State.Revision, subject, now)...)
-	for _, t := range r.listTroubles(v, control.Quorum{OK: true}, nil) {
-		if slices.Contains(t.Groups, subject) {
-			e.Trouble = &t
-			break
+	s := r.Render(v)
+	for _, g := range s.Groups {
+		if g.Name == subject {
+			e.Service = g.Service
 		}
+	}
+	e.Trouble = s.TroubleOf(subject)
+	if e.Trouble != nil {
+		h := headline.ForTrouble(&s, *e.Trouble)
+		e.Headline = &h
 	}
 	return e, nil
 }

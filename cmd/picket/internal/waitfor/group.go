@@ -70,7 +70,7 @@ func whyNotRunning(o Observation, g control.GroupStatus) []Finding {
 		}
 	}
 	for _, t := range o.Troubles {
-		if t.State != control.TroubleDanger && slices.Contains(t.Groups, g.Name) {
+		if t.IsOutage() && slices.Contains(t.Groups, g.Name) {
 			out = append(out, Finding{g.Name, control.ReasonText{Code: t.Code, Text: t.Text, Action: t.Action}})
 		}
 	}

@@ -11,19 +11,7 @@ import (
 // standingWarnings are the warnings that do not keep a cluster from being healthy, because waiting would not end
 // them or because they describe the past. Every other warning counts, including one from a newer version.
 // docs/how-to/scripting.md has the same list.
-var standingWarnings = slices.Concat(state.AllRestrictions.Filter(state.Restriction.IsRequested).Codes(), []reason.Code{
-	// The design of the cluster.
-	reason.TooFewVoters, reason.FenceNoDevice, reason.FenceTrusted, reason.WatchdogAny, reason.WatchdogSoft,
-	reason.WatchdogVirtual, reason.WatchdogCloses, reason.WatchdogSystemd, reason.WatchdogUnverified, reason.WatchdogUnarmed,
-	reason.DatabaseSubscriptionAsync,
-	// An operator's request, like those in the first list.
-	reason.DrainHeldLong,
-	// Past events.
-	reason.RestartedHere, reason.LinkFlaps, reason.LoopLate, reason.FilesRewritten, reason.CopyEnded, reason.ConfigRolledBack,
-	reason.DatabaseSlotLost, reason.DatabaseSlotStale,
-	// Problems that affect neither the services nor failover.
-	reason.AlertsFail, reason.CAEnding, reason.ClockSkew, reason.ListenerFails, reason.DatabaseSlotAbandoned,
-})
+var standingWarnings = reason.CodesWith(reason.Standing)
 
 // Healthy is the condition that every node is online and votes, the witness vote is available, every group is in
 // its requested state, every replica is in sync, and the status has no warning other than standingWarnings and

@@ -4,6 +4,7 @@
 package headline
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,35 +24,40 @@ func AddToStatus(s *control.Status) {
 		}
 	}
 	for i, c := range s.Brief.Conditions {
-		s.Brief.Conditions[i].Text = ConditionText(s, c)
+		c = inContext(s, c)
 		if node := runningOn(s, c.Subject); c.Code == string(reason.FailedHere) && node != "" {
-			s.Brief.Conditions[i].Text = fmt.Sprintf("%s is running on %s; earlier, %s", c.Subject, node, c.Text)
+			c = withLead(c, func(text string) string {
+				return fmt.Sprintf("%s is running on %s; earlier, %s", c.Subject, node, text)
+			})
 		}
+		s.Brief.Conditions[i] = c
 	}
 	if s.Survives != nil && s.Survives.AnyOne && s.HasServiceOutage() {
 		s.Brief.Survives += ", for the groups that are running now"
 	}
 	s.Brief.Lately, s.Headlines = mergeSameIncidents(s.Lately), nil
-	seen, outageCount := SeenClauses{}, 0
+	var seen reason.Seen
+	outageCount := 0
 	for _, t := range MergeSimilarTroubles(s.Troubles) {
-		h := ForTrouble(s, t)
+		t = fillLegacyFields(t, s.Nodes)
+		h := forTrouble(s, t, &seen)
 		if i := slices.IndexFunc(s.Headlines, func(o control.Headline) bool { return o.Node == h.Node }); i >= 0 && h.Node != "" &&
 			t.Code == string(reason.VoterDown) { // The node that blocks some groups also puts the others at risk.
 			addQuorumWarning(&s.Headlines[i])
 			continue
 		}
-		markCovered(s, &h, t.Action, t.State == control.TroubleDown)
-		if rest, _ := seen.DropSeen(h.Sentence()); len(s.Headlines) > 0 {
-			h.Detail = trimLeadingClause(rest, h.Text)
-		}
-		if s.Headlines = append(s.Headlines, h); t.State != control.TroubleDanger {
+		markCovered(s, &h, t.Problem, t.State == control.TroubleDown)
+		s.Headlines = append(s.Headlines, h)
+		if t.IsOutage() {
 			outageCount = len(s.Headlines)
 		}
 	}
-	for _, c := range s.Brief.Conditions {
-		if !isCovered(s, c) && (c.Severity == "critical" || c.Severity == "warning" && len(s.Headlines) == 0) {
-			h := forCondition(s, c)
-			markCovered(s, &h, c.Action, false)
+	for i := range s.Brief.Conditions {
+		c := &s.Brief.Conditions[i]
+		if !c.Told && (c.Severity == "critical" || c.Severity == "warning" && len(s.Headlines) == 0) {
+			h := forCondition(s, *c)
+			c.Told = true
+			markCovered(s, &h, c.Problem, false)
 			s.Headlines = append(s.Headlines, h)
 		}
 	}
@@ -65,14 +71,20 @@ func AddToStatus(s *control.Status) {
 	if len(s.Headlines) == 0 {
 		s.Headlines = []control.Headline{healthyHeadline(s)}
 	}
-	seenActions := map[string]bool{}
-	for i := range s.Headlines {
-		h := &s.Headlines[i]
-		if seenActions[h.Action+h.Risky] {
-			h.Action, h.Risky = "", ""
+	var given []reason.Remedy
+	for i, h := range s.Headlines {
+		if slices.ContainsFunc(given, func(r reason.Remedy) bool { return slices.Equal(r, h.Remedy) }) {
+			h.Remedy = nil
 		}
-		seenActions[h.Action+h.Risky] = true
+		given, s.Headlines[i] = append(given, h.Remedy), withSentences(h)
 	}
+}
+
+// withSentences returns h with the fields that give its causes and its remedy as single sentences.
+func withSentences(h control.Headline) control.Headline {
+	harmless, risky := h.Remedy.Split()
+	h.Detail, h.Action, h.Risky = strings.Join(h.Why, "; "), harmless.String(), risky.String()
+	return h
 }
 
 // actPriority lists the values of control.Headline.Act in display order, most urgent first.
@@ -84,64 +96,88 @@ func MergeSimilarTroubles(list []control.Trouble) (out []control.Trouble) {
 	var keys []string
 	for _, t := range list {
 		parts := fillLegacyFields(t, nil)
-		// Numbers stay in the cause: a different exit code or address is a different cause.
-		k := t.Code + MaskNumbersAndNames(parts.Impact) + maskNames(parts.Cause, t.Groups)
+		k := parts.Impact + parts.Problem.Key(t.Groups...)
 		i := slices.Index(keys, k)
 		if i < 0 || len(t.Groups) != 1 {
 			out, keys = append(out, t), append(keys, k)
 			continue
 		}
-		if len(out[i].Groups) == 1 && strings.Contains(out[i].Action, " "+out[i].Groups[0]) {
-			out[i].Action += "; do the same for the other groups"
+		first := &out[i]
+		if len(first.Groups) == 1 && reason.Mentions(first.Action, first.Groups[0]) {
+			p := *fillLegacyFields(*first, nil).Problem
+			p.Remedy = append(slices.Clip(p.Remedy), reason.Do("do the same for the other groups"))
+			first.Action = p.Remedy.String()
+			if first.Problem != nil {
+				first.Problem = &p
+			}
 		}
-		out[i].Groups = append(slices.Clip(out[i].Groups), t.Groups...)
+		first.Groups = append(slices.Clip(first.Groups), t.Groups...)
 	}
 	return out
 }
 
 // ForTrouble returns the headline for trouble t of status s.
 func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
-	h := control.Headline{Act: TroubleUrgency(t), Groups: t.Groups, Codes: []string{t.Code}}
-	h.Action, h.Risky = SplitHarmlessAndRisky(t.Action)
-	if t.Code == string(reason.Starting) && t.ForMS < startGracePeriod.Milliseconds() || IsRoutineTransition(t) {
-		h.Action = "" // The operation is not overdue yet.
+	return withSentences(forTrouble(s, fillLegacyFields(t, s.Nodes), &reason.Seen{}))
+}
+
+func forTrouble(s *control.Status, t control.Trouble, seen *reason.Seen) control.Headline {
+	p := t.Problem
+	h := control.Headline{Act: TroubleUrgency(t), Groups: t.Groups, Codes: []string{t.Code}, Remedy: p.Remedy}
+	if p.Code == reason.Starting && t.ForMS < startGracePeriod.Milliseconds() || IsRoutineTransition(t) {
+		h.Remedy = nil // The operation is not overdue yet.
 	}
-	t = fillLegacyFields(t, s.Nodes)
 	if t.Impact == "" {
-		h.Text, h.Detail = splitHeading(t.Text)
+		h.Text, h.Why = splitHeading([]string{t.Text})
 		return h
 	}
 	h.Impact = reason.WithDuration(describeGroups(t.Groups, t.Impact), time.Duration(t.ForMS)*time.Millisecond)
-	h.Detail = t.Cause
 	absent := isNodeAbsent(s, t.Node)
 	if absent || t.Summary != "" {
 		h.Node = t.Node
 	}
-	if t.Summary != "" && len(t.Summary) <= maxCauseLen {
-		h.Cause, h.Detail = t.Summary, trimLeadingClause(t.Cause, t.Summary)
+	causes := seen.Shorten(p.Causes)
+	isVoterLost := t.State == control.TroubleDanger && absent && p.Code == reason.VoterDown && t.Summary != ""
+	if isVoterLost {
+		causes = causes[:1] // The rest is the planner's wording of QuorumWarning.
 	}
+	if t.Summary != "" && len(t.Summary) <= maxCauseLen && !s.LacksLeaderOrQuorum() {
+		h.Cause, causes = t.Summary, causes[1:]
+	}
+	h.Why = reason.Statements(causes)
 	switch {
 	case s.LacksLeaderOrQuorum():
-		h.Act, h.Node, h.Cause = ConditionUrgency(reason.Code(t.Code)), "", "no quorum"
+		h.Act, h.Node, h.Cause = problemUrgency(p), "", "no quorum"
 		if s.Quorum.OK {
 			h.Cause = "no leader"
 		}
-		h.Detail = trimLeadingClause(t.Cause, h.Cause+":")
+		h.Why[0] = trimLeadingClause(h.Why[0], h.Cause+":")
 	case t.State == control.TroubleDanger && absent:
-		if t.Code == string(reason.VoterDown) && t.Summary != "" {
-			h.Detail = trimLeadingClause(t.Summary, h.Cause) // The rest of the cause is the planner's wording of QuorumWarning.
+		if isVoterLost {
 			addQuorumWarning(&h)
 		}
 		if !rewriteAfterFailover(s, &h) && h.Cause == "" {
 			h.Cause = DescribeNodeState(h.Node, nodeState(s, t.Node))
 		}
 	case t.State == control.TroubleDanger:
-		h.QuorumAtRisk = slices.Contains([]reason.Code{reason.VoterDown, reason.LogUnreached, reason.LogStands}, reason.Code(t.Code))
-	case h.Act == control.ActNow && h.Node == "" && h.Action == "" && h.Risky == "":
-		h.Action = "fix the cause; picket keeps retrying"
+		h.QuorumAtRisk = p.Code.Has(reason.ThreatensQuorum)
+	case h.Act == control.ActNow && len(h.Remedy) == 0 && p.Code == reason.StartFailedHere:
+		h.Remedy = reason.Remedy{reason.Do("fix the cause; picket keeps retrying")}
+	case h.Act == control.ActNow && len(h.Remedy) == 0:
+		h.Remedy = reason.Remedy{reason.Do("fix the cause, and picket continues automatically")}
 	}
+	addDeadline(&h, p)
 	h.Text = joinClauses(h.Cause, h.Impact)
 	return h
+}
+
+// addDeadline says until when picket handles the problem, or that this time has passed.
+func addDeadline(h *control.Headline, p *reason.Problem) {
+	if h.Act == control.ActWait {
+		h.DeadlineMS = p.DeadlineMS
+	} else if p.Overdue {
+		h.Why = append(h.Why, "this normally ends without an operator, but it has lasted too long")
+	}
 }
 
 // maxCauseLen is the maximum length of a cause that precedes the impact in a headline.
@@ -153,7 +189,7 @@ const QuorumWarning = "the cluster cannot tolerate another node failure"
 // addQuorumWarning adds QuorumWarning to a headline, unless the headline already has it.
 func addQuorumWarning(h *control.Headline) {
 	if !h.QuorumAtRisk {
-		h.Detail, h.QuorumAtRisk = joinClauses(h.Detail, QuorumWarning), true
+		h.Why, h.QuorumAtRisk = append(h.Why, QuorumWarning), true
 	}
 }
 
@@ -191,16 +227,18 @@ func rewriteAfterFailover(s *control.Status, h *control.Headline) bool {
 	wasOff := slices.ContainsFunc(s.Conditions, func(c control.Condition) bool {
 		return c.Code == string(reason.NodeLeftOff) && c.Subject == h.Node
 	})
-	h.Detail = joinClauses(h.Cause, h.Detail)
+	if h.Cause != "" {
+		h.Why = slices.Insert(h.Why, 0, h.Cause)
+	}
 	h.Cause = DescribeNodeLoss(h.Node, wasOff || incident.Code == string(reason.NewBoot))
 	if incident.Code != string(reason.LostSilent) && incident.Code != string(reason.NewBoot) && incident.Cause != "" {
-		h.Cause, h.Detail = DescribeNodeState(h.Node, node.State), joinClauses(incident.Cause, h.Detail)
+		h.Cause, h.Why = DescribeNodeState(h.Node, node.State), slices.Insert(h.Why, 0, incident.Cause)
 	}
 	h.Groups, h.Impact = groups, RunAgain(groups, FormatDowntime(incident))
 	h.Text = joinClauses(h.Cause, h.Impact)
 	if h.QuorumAtRisk {
-		h.Detail = strings.TrimSuffix(strings.TrimSuffix(h.Detail, QuorumWarning), "; ")
-		h.Action = joinClauses("repair "+h.Node+": "+QuorumWarning, h.Action)
+		h.Why = h.Why[:len(h.Why)-1] // The warning moves to the remedy.
+		h.Remedy = append(reason.Remedy{reason.Do("repair " + h.Node + ": " + QuorumWarning)}, h.Remedy...)
 	}
 	return true
 }
@@ -212,128 +250,6 @@ func DescribeNodeLoss(node string, wasOff bool) string {
 		return node + " went down"
 	}
 	return node + " became unreachable"
-}
-
-// forCondition returns the headline for a condition that no trouble covers, and marks the condition as covered
-// in s.Brief.
-func forCondition(s *control.Status, c control.Condition) control.Headline {
-	h := control.Headline{Act: ConditionUrgency(reason.Code(c.Code)), Codes: []string{c.Code}, Since: c.Since}
-	h.Text, h.Detail = splitHeading(c.Text)
-	h.Cause = h.Text
-	h.Action, h.Risky = SplitHarmlessAndRisky(c.Action)
-	if c.Code == string(reason.VoterDown) {
-		h.Detail = ""
-		addQuorumWarning(&h)
-	}
-	if isNodeAbsent(s, c.Subject) && !s.LacksLeaderOrQuorum() {
-		h.Node = c.Subject
-		rewriteAfterFailover(s, &h)
-	}
-	for i := range s.Brief.Conditions {
-		if o := &s.Brief.Conditions[i]; o.Code == c.Code && o.Subject == c.Subject && o.Text == c.Text {
-			o.Told = true
-		}
-	}
-	return h
-}
-
-// ConditionText returns the text of a condition for a reader who has no other context. It adds the name of the
-// affected group, and omits the heartbeat and lease timings of an unreachable node.
-func ConditionText(s *control.Status, c control.Condition) string {
-	switch {
-	case c.Code == string(reason.LostSilent):
-		return reason.New(reason.LostSilent).Brief(c.Subject)
-	case slices.Contains(namePattern.FindAllString(c.Text, -1), c.Subject) ||
-		!slices.ContainsFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == c.Subject }):
-		return c.Text
-	}
-	for _, subject := range []string{"the group ", "it "} { // Older leaders write "it".
-		if rest, ok := strings.CutPrefix(c.Text, subject); ok {
-			return "group " + c.Subject + " " + rest
-		}
-	}
-	return "in group " + c.Subject + ", " + c.Text
-}
-
-// LostNodeText returns the text of a condition about a lost node, followed by QuorumWarning if the remaining
-// voters cannot tolerate another failure.
-func LostNodeText(s *control.Status, c control.Condition) string {
-	remaining := 0
-	for _, n := range s.Nodes {
-		if n.Voter && n.Is(state.NodeOnline) && n.Name != c.Subject {
-			remaining++
-		}
-	}
-	switch {
-	case c.Code == string(reason.VoterDown):
-		return "voter " + c.Subject + " is unreachable; " + QuorumWarning
-	case 2*(remaining-1) > s.Quorum.Voters:
-		return ConditionText(s, c)
-	}
-	return ConditionText(s, c) + "; " + QuorumWarning
-}
-
-// isCovered reports whether a headline covers c. It consults s.Brief rather than c itself, because an earlier
-// headline may have marked the condition since c was copied.
-func isCovered(s *control.Status, c control.Condition) bool {
-	c.Told = true
-	return slices.Contains(s.Brief.Conditions, c)
-}
-
-// markCovered marks the conditions in s.Brief that headline h states or that result from its cause, and adds
-// their codes to h. action is the headline's complete remedy, and down is set if the headline is about an
-// outage.
-func markCovered(s *control.Status, h *control.Headline, action string, down bool) {
-	sentence := h.Sentence()
-	for i := range s.Brief.Conditions {
-		c := &s.Brief.Conditions[i]
-		first, _ := CutFirstClause(c.Text)
-		code, aboutNode := reason.Code(c.Code), h.Node != "" && c.Subject == h.Node
-		switch {
-		case c.Told:
-			continue
-		case s.LacksLeaderOrQuorum() && slices.Contains([]reason.Code{reason.NoQuorum, reason.NoLeader, reason.Leaderless}, code):
-		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && c.Action != action && hasCondition(s, reason.ForeignCluster):
-			// The headline has its own remedy, which warns against following this one.
-		case aboutNode && code == reason.VoterDown:
-			if !down {
-				addQuorumWarning(h)
-			}
-		case aboutNode && code == reason.FenceDeviceFailed && areDevicesUnresponsive(s, h.Node):
-			if !down && h.Codes[0] != string(reason.FenceUnproven) && !slices.Contains(h.Codes, c.Code) {
-				h.Detail = joinClauses(h.Detail, "its fence device is not responding either")
-			}
-		case aboutNode && (c.Code == h.Codes[0] || c.Action == "" || c.Action == action):
-		case down && slices.Contains(h.Groups, c.Subject) && (code == reason.GroupFailed || code == reason.NoCandidate || c.Code == h.Codes[0]):
-		case strings.Contains(sentence, first) && (c.Action == "" || strings.Contains(action, c.Action)):
-		default:
-			continue
-		}
-		if c.Told = true; !slices.Contains(h.Codes, c.Code) {
-			h.Codes = append(h.Codes, c.Code)
-		}
-	}
-}
-
-func hasCondition(s *control.Status, code reason.Code) bool {
-	return slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(code) })
-}
-
-// areDevicesUnresponsive reports whether a node has fence devices that failed their check, and all of those
-// failed by not responding. Any other failure, such as a rejected password, has its own remedy.
-func areDevicesUnresponsive(s *control.Status, node string) (unresponsive bool) {
-	for _, n := range s.Nodes {
-		for _, f := range n.Fence {
-			if n.Name != node || f.State != "failed" {
-				continue
-			}
-			if !f.NoAnswer {
-				return false
-			}
-			unresponsive = true
-		}
-	}
-	return unresponsive
 }
 
 // recentOutageWindow is how long a past outage remains in the headline, so that an operator who was woken by
@@ -348,8 +264,10 @@ func healthyHeadline(s *control.Status) control.Headline {
 		return c.Code == string(reason.GroupsMove) || c.Code == string(reason.NobodyLeads)
 	}); i >= 0 {
 		h.Act, h.Text, h.Codes = control.ActWait, ConditionText(s, s.Conditions[i]), []string{s.Conditions[i].Code}
-		h.Cause = h.Text
-		markCovered(s, &h, "", false)
+		p := *fillLegacyProblem(s.Conditions[i]).Problem
+		LimitWait(&p, 0)
+		h.Cause, h.DeadlineMS = h.Text, cmp.Or(longestTimeoutMS(s.Groups), p.DeadlineMS)
+		markCovered(s, &h, &p, false)
 		return h
 	}
 	i := slices.IndexFunc(s.Brief.Lately, func(x control.Happening) bool {
@@ -360,77 +278,20 @@ func healthyHeadline(s *control.Status) control.Headline {
 	}
 	x := &s.Brief.Lately[i]
 	x.Told = true
-	h.Text, h.Detail, h.Since = "the cluster is healthy again", fmt.Sprintf("%s; down for %s", x.Text, FormatDowntime(x.WithNewestOutage())), x.Time
+	h.Text, h.Since = "the cluster is healthy again", x.Time
+	h.Why = []string{x.Text, "down for " + FormatDowntime(x.WithNewestOutage()) + DescribeRecurrence(*x)}
 	if slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Action != "" }) {
 		h.Text = "the outage is over" // A note below says what is left to fix.
 	}
-	h.Detail += DescribeRecurrence(*x)
 	if node := runningOn(s, x.Group); node != "" && node != x.Node {
-		h.Detail += fmt.Sprintf("; %s is now running on %s", x.Group, node)
+		h.Why = append(h.Why, x.Group+" is now running on "+node)
 	}
 	return h
 }
 
-// IsRoutineTransition reports whether a trouble is an ordered start or stop that has not yet taken unusually long.
-func IsRoutineTransition(t control.Trouble) bool {
-	return t.Ordered && t.ForMS < startGracePeriod.Milliseconds() && !slices.Contains(Ordered, reason.Code(t.Code))
-}
-
-// TroubleUrgency returns whether and how soon an operator must act on a trouble, as a value of
-// control.Headline.Act.
-func TroubleUrgency(t control.Trouble) string {
-	code := reason.Code(t.Code)
-	switch {
-	case t.State == control.TroubleDanger && slices.Contains(Ordered, code):
-		return control.ActNone
-	case t.State == control.TroubleDanger && code != reason.CopyFirst:
-		return control.ActSoon
-	case slices.Contains(transientCodes, code), IsRoutineTransition(t), code == reason.FenceUnproven && awaitsRestartedBMC(t):
-		return control.ActWait
-	case code == reason.MonitorUnsure: // If the health check stays inconclusive, picket treats it as failed.
-		return control.ActWait
-	case t.Action == "" && (code != reason.StartFailedHere || t.ForMS < startGracePeriod.Milliseconds()):
-		return control.ActWait
+func longestTimeoutMS(groups []control.GroupStatus) (ms int64) {
+	for _, g := range groups {
+		ms = max(ms, g.TimeoutInMS)
 	}
-	return control.ActNow
-}
-
-// awaitingStatus equals device.AwaitingStatus, which this package cannot import. A test in package status checks that.
-const awaitingStatus = "the wait for a reliable status"
-
-// awaitsRestartedBMC reports whether fencing only waits until a restarted BMC can be trusted. The Raft log has that fact only
-// as the text of the attempt.
-func awaitsRestartedBMC(t control.Trouble) bool {
-	return strings.Contains(t.Text, awaitingStatus) || strings.Contains(t.Text, legacyAwaitingStatus)
-}
-
-// startGracePeriod is how long a group may spend starting, stopping or moving on after a failed start before an
-// operator is needed.
-const startGracePeriod = 10 * time.Second
-
-// ConditionUrgency returns whether and how soon an operator must act on a condition with the given code, as a
-// value of control.Headline.Act.
-func ConditionUrgency(code reason.Code) string {
-	switch {
-	case slices.Contains(Ordered, code):
-		return control.ActNone
-	case slices.Contains(transientCodes, code):
-		return control.ActWait
-	case reason.Explain(code).Severity == reason.Critical && code != reason.FenceNoDevice && code != reason.FenceIdentity &&
-		code != reason.CleanupBlocksRejoin:
-		return control.ActNow
-	}
-	return control.ActSoon
-}
-
-// Ordered lists the codes of the conditions that result from an operator's request.
-var Ordered = append(state.AllRestrictions.Filter(state.Restriction.IsRequested).Codes(), reason.WatchdogDrill)
-
-// transientCodes lists the reasons that resolve without an operator, at the latest through a timeout on which
-// picket acts.
-var transientCodes = []reason.Code{
-	reason.WaitsForFence, reason.WaitsForAgreement, reason.WaitsForWatchdog, reason.WaitsForLapse, reason.WaitsForDrain,
-	reason.NodeFencing, reason.Starting, reason.Releasing, reason.Restarting, reason.RestartLasts, reason.StopLasts,
-	reason.NoLeader, reason.CatchingUp, reason.LinkLate, reason.CopyFirst, reason.VoteWaits, reason.NodeRejoining,
-	reason.WaitsForSilence, reason.StatusUnconfirmed, reason.WaitsForDetach,
+	return ms
 }

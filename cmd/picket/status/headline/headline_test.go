@@ -88,8 +88,8 @@ func TestHeadlines(t *testing.T) {
 		"node2", reason.New(reason.DiskFull))
 	held.Nodes[0].Fence = failedOver.Nodes[0].Fence
 	heading := func(r reason.Reason) string {
-		text, detail := splitHeading(r.Text())
-		return text + " | " + detail + " | " + r.Advice() + " | "
+		text, detail := splitHeading([]string{r.Text()})
+		return text + " | " + strings.Join(detail, "; ") + " | " + r.Advice() + " | "
 	}
 	const atRisk = "soon | node1 is off; mailer and web are at risk | " + QuorumWarning + " | switch it on | "
 	movedOn, stopped := withFailover(newStatus("online"), time.Minute, "web"), withFailover(stuck, time.Minute)
@@ -156,16 +156,19 @@ func TestHeadlines(t *testing.T) {
 	}
 }
 
-// TestSplitAction checks, for every reason code, that a conditional offer of a command that can destroy data is
-// split off, and that nothing else is.
+// TestSplitAction checks that the advice of an older node, which is one sentence, gets a warning for every dangerous command.
 func TestSplitAction(t *testing.T) {
 	for _, e := range reason.All() {
-		action := reason.New(e.Code, "node", "node1", "other", "node2", "entry", "7").Advice()
-		harmless, risky := SplitHarmlessAndRisky(action)
-		offered := strings.Contains(action, "if you") && strings.Contains(action, "picket fence confirm") || e.Code == reason.WaitsForNewer ||
-			strings.Contains(action, "picket witness overrule")
-		if offered != (risky != "") || offered && strings.Contains(harmless, "fence confirm") || joinClauses(harmless, risky) != action {
-			t.Errorf("%s: %q and %q", e.Code, harmless, risky)
+		r := reason.New(e.Code, "node", "node1", "other", "node2")
+		harmless, risky := SplitHarmlessAndRisky(r.Advice())
+		for _, step := range r.Remedy() {
+			part := harmless
+			if step.DestroysData && step.Command != "" {
+				part = risky
+			}
+			if !strings.Contains(part, step.String()) {
+				t.Errorf("%s: got %q and %q, which misplaces %+v", e.Code, harmless, risky, step)
+			}
 		}
 	}
 }

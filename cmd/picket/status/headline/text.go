@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -95,53 +96,27 @@ func formatDuration(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// riskyActionPattern matches the final part of a remedy if that part ends with a command that can destroy data.
-var riskyActionPattern = regexp.MustCompile(`(?:^|; )((?:only )?if [^;]*: picket (?:fence confirm [^ ;]+|group accept-loss [^;]+|witness overrule [^;]+))$`)
-
 // LastResort is the warning that precedes the risky part of a remedy wherever it is shown.
 const LastResort = "last resort (a mistake can destroy data): "
 
 // SplitHarmlessAndRisky splits a remedy into its harmless part and a final part that can destroy data. Either may be
 // empty.
 func SplitHarmlessAndRisky(action string) (harmless, risky string) {
-	at := riskyActionPattern.FindStringSubmatchIndex(action)
-	if at == nil {
-		return action, ""
-	}
-	return action[:at[0]], action[at[2]:]
+	safeSteps, riskySteps := reason.ParseRemedy(action).Split()
+	return safeSteps.String(), riskySteps.String()
 }
 
 // SeenClauses is the set of clauses that a reader has already seen. It is used to state a cause only once,
 // however many groups, nodes and devices it affects.
 type SeenClauses map[string]bool
 
-// numberPattern matches ages, counts and addresses. Two clauses that differ only in these are considered the
-// same. It does not match the digits at the end of a name.
-var numberPattern = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
-
 // clausePattern matches one clause of a sentence, including its separator.
 var clausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
-
-// namePattern matches a word that may be the name of a node or a group.
-var namePattern = regexp.MustCompile(`\w+(?:-\w+)*`)
 
 // MaskNumbersAndNames replaces the numbers in text, and any of the given names, with placeholders, so that texts that
 // differ only in those compare equal.
 func MaskNumbersAndNames(text string, names ...string) string {
-	return numberPattern.ReplaceAllString(strings.TrimRight(maskNames(text, names), ":;) "), "#")
-}
-
-// maskNames replaces each of the given names in text with an asterisk.
-func maskNames(text string, names []string) string {
-	if len(names) == 0 {
-		return text
-	}
-	return namePattern.ReplaceAllStringFunc(text, func(w string) string {
-		if slices.Contains(names, w) {
-			return "*"
-		}
-		return w
-	})
+	return reason.MaskNumbers(strings.TrimRight(reason.MaskNames(text, names...), ":;) "))
 }
 
 // DropSeen returns text without the clauses that were seen before, and adds its clauses to the set. The first
@@ -173,11 +148,24 @@ func CutFirstClause(text string) (first, rest string) {
 	return strings.TrimRight(first, ":; "), text[len(first):]
 }
 
-// splitHeading splits text at its first colon into a heading and the rest. control.Headline.Sentence restores
-// the text, and no decision depends on where it was split.
-func splitHeading(text string) (heading, rest string) {
-	heading, rest, _ = strings.Cut(text, ": ")
-	return heading, rest
+// splitHeading splits the first of the statements at its first colon into a heading and the rest. No decision depends on
+// where it was split.
+func splitHeading(statements []string) (heading string, rest []string) {
+	heading, after, found := strings.Cut(statements[0], ": ")
+	if found {
+		rest = []string{after}
+	}
+	return heading, append(rest, statements[1:]...)
+}
+
+// DescribeWait says until when picket handles a problem. left is the time from now until the deadline, or 0 if an older
+// daemon has not reported one.
+func DescribeWait(now time.Time, left time.Duration) string {
+	if left <= 0 {
+		return "picket is handling this"
+	}
+	left = (left + time.Second - 1).Truncate(time.Second)
+	return fmt.Sprintf("picket is handling this until %s (%s from now)", now.Add(left).Format("15:04:05 MST"), left)
 }
 
 // trimLeadingClause returns the part of text that follows prefix and its punctuation, or all of text if it does

@@ -1,0 +1,146 @@
+package headline
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// ForCondition returns the headline for condition c of status s.
+func ForCondition(s *control.Status, c control.Condition) control.Headline {
+	return withSentences(forCondition(s, inContext(s, c)))
+}
+
+func forCondition(s *control.Status, c control.Condition) control.Headline {
+	h := control.Headline{Act: problemUrgency(c.Problem), Codes: []string{c.Code}, Since: c.Since, Remedy: c.Problem.Remedy}
+	h.Text, h.Why = splitHeading(reason.Statements(c.Problem.Causes))
+	h.Cause = h.Text
+	if c.Code == string(reason.VoterDown) {
+		h.Why = nil
+		addQuorumWarning(&h)
+	}
+	if isNodeAbsent(s, c.Subject) && !s.LacksLeaderOrQuorum() {
+		h.Node = c.Subject
+		rewriteAfterFailover(s, &h)
+	}
+	addDeadline(&h, c.Problem)
+	return h
+}
+
+// ConditionText returns the text of a condition for a reader who has no other context. It adds the name of the
+// affected group, and omits the heartbeat and lease timings of an unreachable node.
+func ConditionText(s *control.Status, c control.Condition) string { return inContext(s, c).Text }
+
+// inContext returns the condition in the wording of ConditionText. The result always has a Problem.
+func inContext(s *control.Status, c control.Condition) control.Condition {
+	return withLead(fillLegacyProblem(c), func(text string) string {
+		switch {
+		case c.Code == string(reason.LostSilent):
+			return reason.New(reason.LostSilent).Brief(c.Subject)
+		case reason.Mentions(c.Text, c.Subject), !slices.ContainsFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == c.Subject }):
+			return text
+		}
+		for _, subject := range []string{"the group ", "it "} { // Older leaders write "it".
+			if rest, ok := strings.CutPrefix(text, subject); ok {
+				return "group " + c.Subject + " " + rest
+			}
+		}
+		return "in group " + c.Subject + ", " + text
+	})
+}
+
+// withLead returns a copy of the condition with its first statement rewritten.
+func withLead(c control.Condition, rewrite func(string) string) control.Condition {
+	p := *c.Problem
+	p.Causes = slices.Clone(p.Causes)
+	first := &p.Causes[0]
+	first.Statements = append([]string{rewrite(first.Statements[0])}, first.Statements[1:]...)
+	c.Problem, c.Text = &p, reason.Sentence(p.Causes)
+	return c
+}
+
+// LostNodeText returns the text of a condition about a lost node, followed by QuorumWarning if the remaining
+// voters cannot tolerate another failure.
+func LostNodeText(s *control.Status, c control.Condition) string {
+	remaining := 0
+	for _, n := range s.Nodes {
+		if n.Voter && n.Is(state.NodeOnline) && n.Name != c.Subject {
+			remaining++
+		}
+	}
+	switch {
+	case c.Code == string(reason.VoterDown):
+		return "voter " + c.Subject + " is unreachable; " + QuorumWarning
+	case 2*(remaining-1) > s.Quorum.Voters:
+		return ConditionText(s, c)
+	}
+	return ConditionText(s, c) + "; " + QuorumWarning
+}
+
+// markCovered marks the conditions in s.Brief that headline h states or that result from its cause, and adds
+// their codes to h. p is the headline's problem, and down is set if the headline is about an
+// outage.
+func markCovered(s *control.Status, h *control.Headline, p *reason.Problem, down bool) {
+	for i := range s.Brief.Conditions {
+		c := &s.Brief.Conditions[i]
+		hasOwnRemedy := !p.Remedy.Includes(c.Problem.Remedy)
+		code, aboutNode := reason.Code(c.Code), h.Node != "" && c.Subject == h.Node
+		switch {
+		case c.Told:
+			continue
+		case s.LacksLeaderOrQuorum() && code.Has(reason.AboutLeadership):
+		case code == reason.NodesApart && p.Code == reason.NoQuorum && !s.LacksLeaderOrQuorum(): // That is why quorum is at risk.
+		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && hasOwnRemedy && hasCondition(s, reason.ForeignCluster):
+			// The headline has its own remedy, which warns against following this one.
+		case aboutNode && code == reason.VoterDown:
+			if !down {
+				addQuorumWarning(h)
+			}
+		case aboutNode && code == reason.FenceDeviceFailed && areDevicesUnresponsive(s, h.Node):
+			if !down && h.Codes[0] != string(reason.FenceUnproven) && !slices.Contains(h.Codes, c.Code) {
+				h.Why = append(h.Why, "its fence device is not responding either")
+			}
+		case aboutNode && (c.Code == h.Codes[0] || !hasOwnRemedy):
+		case down && slices.Contains(h.Groups, c.Subject) && (code == reason.GroupFailed || code == reason.NoCandidate || c.Code == h.Codes[0]):
+		case !hasOwnRemedy && states(p, c.Problem.Causes[0]):
+		default:
+			continue
+		}
+		c.Told = true
+		if !slices.Contains(h.Codes, c.Code) {
+			h.Codes = append(h.Codes, c.Code)
+		}
+	}
+}
+
+// states reports whether a problem has the given fact among its causes.
+func states(p *reason.Problem, fact reason.Cause) bool {
+	if isLegacy(fact) {
+		return legacyStates(p, fact)
+	}
+	return reason.Seen(p.Causes).HasFact(fact)
+}
+
+func hasCondition(s *control.Status, code reason.Code) bool {
+	return slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(code) })
+}
+
+// areDevicesUnresponsive reports whether a node has fence devices that failed their check, and all of those
+// failed by not responding. Any other failure, such as a rejected password, has its own remedy.
+func areDevicesUnresponsive(s *control.Status, node string) (unresponsive bool) {
+	for _, n := range s.Nodes {
+		for _, f := range n.Fence {
+			if n.Name != node || f.State != "failed" {
+				continue
+			}
+			if !f.NoAnswer {
+				return false
+			}
+			unresponsive = true
+		}
+	}
+	return unresponsive
+}

@@ -1,0 +1,113 @@
+package reason
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// This file interprets text that has no structure: the errors of resources and fence devices, the sentences in the Raft
+// log, and the messages of older nodes. No other code may base a decision on wording.
+
+// remedyPrefixes lists the beginnings of the commands that a resource may suggest in an error message, after
+// the cause and a colon.
+var remedyPrefixes = []string{"chmod ", "chown ", "systemctl ", "install "}
+
+// ParseResourceError splits a resource's error message into a shortened cause and the suggested command, which is "" if
+// there is none. The caller must name the node.
+func ParseResourceError(message string) (cause, fix string) {
+	cause = NameNode(message, "")
+	if id, rest, ok := strings.Cut(strings.TrimPrefix(cause, "resource "), " failed to start: "); ok && rest != "" {
+		if _, name, _ := strings.Cut(id, ":"); !strings.Contains(rest, name) {
+			rest = id + ": " + rest
+		}
+		cause = rest
+	}
+	for _, v := range remedyPrefixes {
+		if i := strings.LastIndex(cause, ": "+v); i > 0 {
+			return cause[:i], cause[i+2:]
+		}
+	}
+	return cause, ""
+}
+
+// NameNode rewrites an error that a resource or a fence device has reported on the given node for a reader on another node.
+// If node is empty, the location is left out.
+func NameNode(message, node string) string {
+	if node != "" {
+		node = " on " + node
+	}
+	return strings.Replace(message, " on this node", node, 1)
+}
+
+// ParseIdentityConflict splits the message with which a reserved disk reports two indistinguishable nodes.
+func ParseIdentityConflict(message string) (conflict, remedy string) {
+	if i := strings.Index(message, ": give "); i >= 0 {
+		return message[:i], message[i+2:]
+	}
+	return message, ""
+}
+
+// AwaitsRestartedBMC reports whether the error of a fencing attempt says that it only waits until a restarted BMC can be
+// trusted. The Raft log has that fact only as text. The second wording is that of versions up to 0.2.0.
+func AwaitsRestartedBMC(message string) bool {
+	return strings.Contains(message, "the wait for a reliable status") || strings.Contains(message, "it is believed once it has answered")
+}
+
+// ParseChange interprets a sentence in which the Raft log describes a configuration change. It reports whether the change
+// concerns the group, and whether it can make a resource of that group fail.
+func ParseChange(sentence, group string) (concernsGroup, mayCauseFailure bool) {
+	concernsGroup = strings.HasPrefix(sentence, "group "+group+" ")
+	isHarmless := slices.ContainsFunc([]string{" is new", " client_check", "(client_check)", " before a planned stop"},
+		func(suffix string) bool { return strings.HasSuffix(sentence, suffix) })
+	return concernsGroup, concernsGroup && !isHarmless
+}
+
+var riskyCommandPattern = regexp.MustCompile(`picket (fence confirm|group accept-loss|witness overrule|postgresql (recover|reinit)) `)
+
+// ParseRemedy converts the advice of a node before version 0.4.0, which is one sentence.
+func ParseRemedy(advice string) (steps Remedy) {
+	for clause := range strings.SplitSeq(advice, clauseSeparator) {
+		isRisky, last := riskyCommandPattern.MatchString(clause), len(steps)-1
+		switch {
+		case clause == "":
+		case last >= 0 && !isRisky && !steps[last].DestroysData: // The semicolon may be part of a shell command.
+			steps[last].Text += clauseSeparator + clause
+		default:
+			steps = append(steps, Step{Text: clause, DestroysData: isRisky})
+		}
+	}
+	return steps
+}
+
+var (
+	// numberPattern matches ages, counts and addresses, but not the digits at the end of a name.
+	numberPattern   = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
+	durationPattern = regexp.MustCompile(`\b([0-9.]+(ms|µs|h|m|s))+\b`)
+	// namePattern matches a word that may be the name of a node or a group.
+	namePattern = regexp.MustCompile(`\w+(?:-\w+)*`)
+)
+
+// MaskNumbers replaces the numbers in an error message, so that messages that differ only in those compare equal.
+func MaskNumbers(message string) string { return numberPattern.ReplaceAllString(message, "#") }
+
+// MaskDurations is like MaskNumbers, but replaces only durations. A different exit code or address is a different error.
+func MaskDurations(message string) string { return durationPattern.ReplaceAllString(message, "#") }
+
+// MaskNames is like MaskNumbers, but replaces the given names of nodes or groups.
+func MaskNames(message string, names ...string) string {
+	if len(names) == 0 {
+		return message
+	}
+	return namePattern.ReplaceAllStringFunc(message, func(word string) string {
+		if slices.Contains(names, word) {
+			return "*"
+		}
+		return word
+	})
+}
+
+// Mentions reports whether a message contains the name of a node or a group as a word.
+func Mentions(message, name string) bool {
+	return slices.Contains(namePattern.FindAllString(message, -1), name)
+}

@@ -11,7 +11,7 @@ var statusMutants = []mutant{
 		{statusDir + "outages.go", "\t\tc.recordStop(e)\n", ""}}, 0, caughtByStatus},
 	{"status: a rebooted node is called unreachable", []sourceEdit{
 		{"plan/rejoin.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
-		{"plan/trouble_rules.go", "x.Silent && owner.Node != c.f.Self", "x.Silent || true"}}, 0, caughtByStatus},
+		{"plan/trouble_owner.go", "x.Silent && owner.Node != c.f.Self", "x.Silent || true"}}, 0, caughtByStatus},
 	{"status: fence confirm is recommended for a running node", []sourceEdit{
 		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, 0, caughtByStatus},
 	{"status: a past recovery is reported as the present location", []sourceEdit{
@@ -22,6 +22,10 @@ var statusMutants = []mutant{
 		{statusDir + "status.go", "\twarnIfLeaderUnconfirmed(&s)\n", ""}}, 0, caughtByStatus},
 	{"status: a correct fence is called contradicted", []sourceEdit{
 		{"plan/fence_status.go", "if ff.SinceProof < 2*timingOf(s).Dead {", "if false {"}}, 0, caughtByStatus},
+	{"status: a group without a carrier is called served", []sourceEdit{
+		{"plan/trouble_network.go", "x.downNICs == 0 ||", "true ||"}}, 0, caughtByStatus},
+	{"status: the group of a hung daemon is called not served", []sourceEdit{
+		{"plan/trouble_owner.go", "Unconfirmed: c.mayStillServe()", "Unconfirmed: false"}}, 0, caughtByStatus},
 	{"status: a dead link is said to carry heartbeats", []sourceEdit{
 		{statusDir + "why.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, caughtByStatus},
 	{"status: an outdated definition is reported as an outage", []sourceEdit{

@@ -152,6 +152,7 @@ func (j *statusJudge) check(n *statusNode) {
 	}
 	a.checkQuorum()
 	a.checkGroups()
+	a.checkServices()
 	a.checkNodes()
 	a.checkSentences()
 	a.checkDowntime()
@@ -409,7 +410,7 @@ func (a *statusAnswer) checkWhy() {
 		if e.Trouble != nil {
 			trouble = *e.Trouble
 		}
-		if e.Code != g.Reason.Code || trouble.State != a.trouble(g.Name).State || !strings.Contains(e.Verdict, " is "+g.State) ||
+		if e.Code != g.Reason.Code || e.Service.State != g.Service.State || trouble.State != a.trouble(g.Name).State || !strings.Contains(e.Verdict, " is "+g.State) ||
 			g.Owner != "" && !strings.Contains(e.Verdict, " on "+g.Owner) {
 			a.violationf("why", "status has %s %s on %q (%s), and why says %q (%s)", g.Name, g.State, g.Owner, g.Reason.Code, e.Verdict, e.Code)
 		}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -83,6 +84,20 @@ var statusScenarios = []statusScenario{
 		w.applyConfig(c)
 		w.run(10 * time.Second)
 	}, []reason.Code{reason.CheckOutdated}},
+
+	{"daemon hangs and cannot be fenced", Options{}, func(w *World, node1 *machine) {
+		node1.bmc.dead, node1.proc.paused = true, true
+		w.run(12 * time.Second)
+	}, []reason.Code{"unknown", "down"}},
+
+	{"the only eligible node loses its carrier", Options{}, func(w *World, node1 *machine) {
+		w.submitOperatorCommand(state.NodeMode{Node: "node2", Standby: true, Operator: "root"})
+		w.submitOperatorCommand(state.NodeMode{Node: "node3", Standby: true, Operator: "root"})
+		w.run(time.Second)
+		node1.setNIC(0, nic{noCarrier: true})
+		node1.proc.step(core.Connectivity{Down: []string{"eth0"}})
+		w.run(8 * time.Second)
+	}, []reason.Code{"down"}},
 
 	{"leader is cut off", Options{}, func(w *World, _ *machine) {
 		m := w.leader().m

@@ -70,6 +70,9 @@ type groundTruth struct {
 	// doubtful records when the group is down or being stopped, or its node has a fault that other nodes cannot
 	// distinguish from a crash.
 	doubtful timelines[ids.Group]
+	// reachable records when the group runs on a node with a carrier, and its health check works. unplugged records when
+	// it runs on a node without a carrier.
+	reachable, unplugged timelines[ids.Group]
 	// unwanted records when an operator has stopped the group.
 	unwanted timelines[ids.Group]
 	// responsive records when the daemon answers requests.
@@ -86,7 +89,7 @@ type groundTruth struct {
 func newGroundTruth() *groundTruth {
 	return &groundTruth{down: timelines[ids.Group]{}, doubtful: timelines[ids.Group]{}, audible: timelines[direction]{},
 		inaudible: timelines[direction]{}, isolated: timelines[ids.Node]{}, responsive: timelines[ids.Node]{},
-		unwanted: timelines[ids.Group]{}}
+		unwanted: timelines[ids.Group]{}, reachable: timelines[ids.Group]{}, unplugged: timelines[ids.Group]{}}
 }
 
 func (t *groundTruth) record(w *World) {
@@ -123,6 +126,8 @@ func (t *groundTruth) record(w *World) {
 		m := w.servingMachine(g)
 		t.unwanted.get(g.Name).record(w.now, w.ledger.head.Group(g.Name).Stopped)
 		t.down.get(g.Name).record(w.now, m == nil)
+		t.reachable.get(g.Name).record(w.now, m != nil && !m.nics[0].noCarrier && m.opFaults["monitor "+string(g.Name)] == "")
+		t.unplugged.get(g.Name).record(w.now, m != nil && m.nics[0].noCarrier)
 		t.doubtful.get(g.Name).record(w.now, m == nil || slices.Contains(impaired, m) || m.isDisrupting(g.Name))
 	}
 }

@@ -41,7 +41,7 @@ func (s *Status) ServiceOf(g GroupStatus) Service {
 	switch {
 	case t != nil && t.IsOutage():
 		return Service{State: t.ServiceState(), Outage: true, Code: t.Code, Evidence: cmp.Or(t.Cause, t.Text)}
-	case t != nil && s.LacksLeaderOrQuorum():
+	case t != nil && s.LacksLeaderOrQuorum() && g.Owner == s.Node:
 		return served("the group is running on " + s.Node)
 	case s.Source != SourceLeader:
 		return Service{State: ServiceUnknown, Code: string(reason.StatusUnconfirmed), Evidence: "no leader has confirmed the state of the group"}

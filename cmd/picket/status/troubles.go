@@ -203,7 +203,7 @@ func (r *Status) startedByHandPredicate(v core.View) func(ids.Group) bool {
 // from the beginning of the current wait, because the outage may have had another cause before.
 func withDeadlines(troubles []control.Trouble, conditions []timedCondition) []control.Trouble {
 	for _, t := range troubles {
-		if headline.TroubleUrgency(t) != control.ActWait {
+		if headline.TroubleUrgency(t) != control.ActWait && !t.Problem.Code.Has(reason.Transient) {
 			t.Problem.DeadlineMS = 0
 			continue
 		}

@@ -175,7 +175,7 @@ func forTrouble(s *control.Status, t control.Trouble, seen *reason.Seen) control
 func addDeadline(h *control.Headline, p *reason.Problem) {
 	if h.Act == control.ActWait {
 		h.DeadlineMS = p.DeadlineMS
-	} else if p.Overdue {
+	} else if p.Overdue && h.Act != control.ActNone {
 		h.Why = append(h.Why, "this normally ends without an operator, but it has lasted too long")
 	}
 }

@@ -1,0 +1,106 @@
+package plan
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// This file has the rules for a group whose resources run, but which clients may be unable to reach.
+
+// lacksCarrier applies if the interface of a virtual IP cannot pass traffic.
+func (c *troubleCase) lacksCarrier() *Trouble {
+	conf, owner := &state.GroupConfig{Resources: c.group.Held}, c.group.Owner.Node
+	nics := addressInterfaces(conf)
+	x := c.f.connectivityOf(&c.s, conf, owner, nics)
+	if x.downNICs == 0 || !c.view.Is(state.GroupRunning, state.GroupUnmanaged) {
+		return nil
+	}
+	why := NICDownReason(owner, x.firstDownNIC, x.fact.Off)
+	if slices.Contains(x.fact.Absent, x.firstDownNIC) {
+		why = MissingNICReason(owner, x.firstDownNIC, x.fact.NICs)
+	}
+	p := why.Problem(c.owner())
+	switch {
+	case c.code() == reason.ReachDamped:
+		left, _ := time.ParseDuration(c.view.Reason.Get("left"))
+		p.Causes = append(p.Causes, reason.Remark("the group moves if this persists"))
+		p.SetDeadline(max(left, time.Second))
+	case c.isAboutToMove():
+		p.Causes = append(p.Causes, reason.Remark("the group is moving to another node"))
+		p.SetDeadline(timingOf(c.s).Lease)
+	default:
+		c.explainWhyItStays(&p)
+	}
+	return &Trouble{Down: x.downNICs == len(nics), Silent: x.downNICs < len(nics), For: x.fact.Since, Summary: why.Text(), Problem: p}
+}
+
+func (c *troubleCase) isAboutToMove() bool {
+	return slices.ContainsFunc(c.p.Ops, func(op Op) bool {
+		revoke, ok := op.Cmd.(state.Revoke)
+		return ok && revoke.Group == c.group.Name
+	})
+}
+
+// explainWhyItStays adds to p why the group cannot move to another node, and reports whether it cannot.
+func (c *troubleCase) explainWhyItStays(p *reason.Problem) bool {
+	obstacle := c.problem()
+	if c.isRunning() {
+		others := c.otherNodes()
+		if !areAllExcluded(others.Nodes) {
+			return false
+		}
+		obstacle = noCandidateTrouble(c.s, &state.Group{Name: c.group.Name}, others).Problem
+		p.Causes = append(p.Causes, reason.Remark("no other node can take over"))
+	}
+	p.Causes, p.Remedy = append(p.Causes, obstacle.Causes...), append(p.Remedy, asAlternative(obstacle.Remedy)...)
+	return true
+}
+
+// cutOffThreshold is how long an interface with a carrier must have passed nothing before its groups count as not responding.
+// The nodes do not all notice a change of the network at the same time.
+const cutOffThreshold = 10 * time.Second
+
+// isCutOffFromClients applies if the group cannot leave a node whose interface has a carrier but passes nothing, although
+// that of another node does.
+func (c *troubleCase) isCutOffFromClients() *Trouble {
+	conf := c.s.Config.Group(c.group.Name)
+	if conf == nil || !c.view.Is(state.GroupRunning, state.GroupUnmanaged) {
+		return nil
+	}
+	nics := addressInterfaces(conf)
+	own := c.f.connectivityOf(&c.s, conf, c.group.Owner.Node, nics)
+	for _, n := range c.s.Nodes {
+		other, t := c.f.connectivityOf(&c.s, conf, n.Name, nics), Trouble{Silent: true}
+		switch deficit := own.deficitAgainst(other); {
+		case deficit == heartbeatDeficit:
+			why := reason.New(reason.NicUnheard, "node", c.owner(), "interface", own.unheardNIC(other), "to", string(n.Name))
+			t.Problem, t.For = why.Problem(c.owner()), own.fact.Passing
+		case deficit == pingDeficit && own.reached == 0 && len(nics) > 0:
+			why := reason.New(reason.ReachesLess, "node", c.owner(), "count", "0", "total", strconv.Itoa(len(c.s.Config.Connectivity.Targets)),
+				"to", string(n.Name), "more", strconv.Itoa(other.reached))
+			t.Problem, t.For = why.Problem(c.owner()), own.fact.Since
+		}
+		if t.For >= cutOffThreshold && c.explainWhyItStays(&t.Problem) {
+			return &t
+		}
+	}
+	return nil
+}
+
+func (c *troubleCase) isUnreachableForClients() *Trouble {
+	if !c.isRunning() {
+		return nil
+	}
+	switch c.code() {
+	case reason.ClientCheckExhausted, reason.ClientCheckBlocked:
+		return &Trouble{Silent: true, Problem: c.problem()}
+	case reason.ReachDamped:
+		cause := reason.Remark("clients may be unable to reach the group: {why}; the group moves if this persists", "why", c.view.Reason.Get("why"))
+		return &Trouble{Problem: reason.Problem{Code: c.code(), Causes: []reason.Cause{cause}}}
+	}
+	return nil
+}

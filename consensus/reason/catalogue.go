@@ -891,6 +891,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		"alert {alert} could not be delivered to {target} and will not be retried: {why}",
 		Remedy{Run("read the alert with", "picket alerts"), Run("fix the cause, then run", "picket alerts test")}},
 	{AlertTest, Info, Informs, "this is a test alert sent from {node}: no action is needed", nil},
+	{AlertKeepalive, Info, Informs, "the cluster is able to send alerts, and {node} is its leader", nil},
 	{AllWell, Info, Informs, "all nodes are online and all groups are in the desired state", nil},
 })
 

@@ -415,7 +415,8 @@ const (
 	BesideStopped     Code = "BESIDE_STOPPED"
 	RefusedEverywhere Code = "REFUSED_EVERYWHERE"
 
-	AlertsFail   Code = "ALERTS_FAIL"
-	AlertGivenUp Code = "ALERT_GIVEN_UP"
-	AlertTest    Code = "ALERT_TEST"
+	AlertsFail     Code = "ALERTS_FAIL"
+	AlertGivenUp   Code = "ALERT_GIVEN_UP"
+	AlertTest      Code = "ALERT_TEST"
+	AlertKeepalive Code = "ALERT_KEEPALIVE"
 )

@@ -37,6 +37,9 @@ type AlertTarget struct {
 	// Link is the URL of the web UI to include in the alerts (format 8). If it is "", alerts link to the
 	// sending node, provided that it serves the web UI.
 	Link string `json:"link,omitempty"`
+	// Keepalive makes the target a dead man's switch, which receives a notification at this interval and no alerts
+	// (format 10).
+	Keepalive time.Duration `json:"keepalive,omitempty"`
 
 	Mail    *AlertMail    `json:"mail,omitempty"`
 	Webhook *AlertWebhook `json:"webhook,omitempty"`
@@ -96,7 +99,7 @@ func (t *AlertTarget) UsesHookFormat(format string) bool {
 
 // TracksOpenIncidents reports whether the target keeps an incident open until it is notified of the resolution.
 func (t *AlertTarget) TracksOpenIncidents() bool {
-	return t.UsesHookFormat(HookPagerDuty) || t.UsesHookFormat(HookAlertmanager)
+	return t.Keepalive == 0 && (t.UsesHookFormat(HookPagerDuty) || t.UsesHookFormat(HookAlertmanager))
 }
 
 // AlertProgram describes a Pacemaker alert agent, or another program that reads the same environment variables.
@@ -109,7 +112,7 @@ type AlertProgram struct {
 
 // Wants reports whether item i should be sent to the target.
 func (t *AlertTarget) Wants(i AlertItem) bool {
-	if t.RCD != "" || i.Severity < max(t.Least, reason.Warning) || t.ID != "" && i.Subject == t.ID {
+	if t.RCD != "" || t.Keepalive != 0 || i.Severity < max(t.Least, reason.Warning) || t.ID != "" && i.Subject == t.ID {
 		return false // In particular, a target is not notified that it is itself unreachable.
 	}
 	return len(t.Groups) == 0 ||
@@ -129,6 +132,8 @@ type AlertItem struct {
 	Subject string      `json:"subject,omitempty"`
 	Node    ids.Node    `json:"node,omitempty"`
 	Groups  []ids.Group `json:"groups,omitempty"`
+	// Parts is the structured form of Text and Action (format 10). It is shared, so it must not be modified in place.
+	Parts *AlertParts `json:"parts,omitempty"`
 }
 
 // The values of AlertItem.Kind.
@@ -137,7 +142,7 @@ const (
 	AlertProblem  = "wrong"   // any other ongoing problem
 	AlertFence    = "fence"   // a node was confirmed down
 	AlertService  = "service" // services failed and are running again
-	AlertConfig   = "config"  // an unconfirmed configuration was rolled back
+	AlertConfig   = "config"  // a configuration was rolled back, or has removed a running group
 	AlertResolved = "over"    // a reported problem has been resolved
 )
 

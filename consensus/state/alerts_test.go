@@ -33,7 +33,11 @@ func (g generator) alertCommand() state.Command {
 		return state.Alerted{Message: m.ID, Target: pick(g, "mail:a", "mail:a", "program:/a"), By: g.node(), Why: pick(g, "", "", g.text())}
 	}
 	item := state.AlertItem{Kind: g.text(), Code: reason.Code(g.text()), Severity: reason.Severity(g.intN(4)), Text: g.text(), Node: g.node(), Groups: []ids.Group{"web"}}
+	if g.oneIn(2) {
+		item.Parts = &state.AlertParts{Heading: g.text(), Why: []string{g.text()}, Remedy: reason.Remedy{reason.Run(g.text(), g.text())}}
+	}
 	cmd := state.Alert{After: a.LastMessageID() + uint64(pick(g, 0, 0, 0, 1)), Told: g.s.Index - uint64(g.intN(3)), Thread: a.LastMessageID(), Items: []state.AlertItem{item}, More: g.num()}
+	cmd.NewIncident = g.oneIn(3)
 	for range g.intN(4) {
 		key := pick(g, "a", "b", "c", g.text())
 		cmd.Begun = append(cmd.Begun, state.OpenAlertTopic{Key: key, Item: item})

@@ -28,6 +28,9 @@ type Alert struct {
 	// Forget lists the keys of topics that have been resolved for longer than AlertTopicRetention, on the
 	// proposer's clock (format 8).
 	Forget []string `json:"forget,omitempty"`
+	// NewIncident moves the topics in Begun to a thread that begins with this message, even if they are open. A pager
+	// notifies nobody of a change to an incident that it already has (format 10).
+	NewIncident bool `json:"new_incident,omitempty"`
 }
 
 // OpenAlertTopic is an ongoing problem that an Alert reports.
@@ -89,6 +92,9 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 		i, known := at(key)
 		if !known && len(list) == MaxAlertTopics {
 			old := slices.IndexFunc(list, func(t AlertTopic) bool { return t.Thread == 0 })
+			if old < 0 && b.Item.Kind == AlertDown && c.has(RuleOutagesPage) {
+				old = slices.IndexFunc(list, func(t AlertTopic) bool { return t.Item.Kind != AlertDown })
+			}
 			if old < 0 {
 				continue // The list is full of open topics, so the resolution of this one will not be reported.
 			}
@@ -102,6 +108,9 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 		if t.Thread == 0 {
 			t.Thread, t.Over = thread, 0
 			t.Times++
+		}
+		if cmd.NewIncident && c.has(RuleOutagesPage) {
+			t.Thread = c.index
 		}
 		t.Item, t.Stale = c.clipAlertItem(b.Item), false
 	}
@@ -117,6 +126,7 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 func (c applyContext) clipAlertItem(i AlertItem) AlertItem {
 	i.Kind, i.Code = clip(i.Kind), reason.Code(clip(string(i.Code)))
 	i.Text, i.Action, i.Subject, i.Node = clip(i.Text), clip(i.Action), clip(i.Subject), ids.Node(clip(string(i.Node)))
+	i.Parts = c.s.StorableAlertParts(i.Parts)
 	limit := maxAlertGroups
 	if !c.has(RuleAlertDetails) {
 		limit = maxAlertGroupsBeforeFormat8

@@ -147,6 +147,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		if w := t.Webhook; w != nil && w.Format+w.RoutingKeyFile != "" {
 			needs(RuleAlertDetails, "the format of a webhook")
 		}
+		if t.Keepalive != 0 {
+			needs(RuleAlertKeepalive, "'keepalive'")
+		}
 		if t.Link != "" {
 			needs(RuleAlertDetails, "the link of an alert")
 		}

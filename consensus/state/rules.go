@@ -201,4 +201,10 @@ const (
 	RuleKeepWithoutQuorum Rule = 10
 	// RuleStuckStartCounts records a failed start even if the stop that follows it fails too.
 	RuleStuckStartCounts Rule = 10
+	// RuleStructuredAlerts stores the parts of an alert item, and not only its sentences.
+	RuleStructuredAlerts Rule = 10
+	// RuleOutagesPage lets an alert move open topics to a new incident, and an outage displace another topic.
+	RuleOutagesPage Rule = 10
+	// RuleAlertKeepalive lets an alert target be a dead man's switch.
+	RuleAlertKeepalive Rule = 10
 )

@@ -14,6 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/picket-ha/picket/cmd/picket/alerts"
+	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -84,6 +86,7 @@ func checkPresentation(t *testing.T, pos string, s state.State, f plan.Facts) {
 			printStatus(pos, shown)
 		}
 		checkHeadlines(t, pos, shown)
+		checkPages(t, pos, v, shown)
 		want := presentationDecisions(v, shown)
 		defer reason.RewordForTest(meaninglessToken)()
 		if d := cmp.Diff(want, presentationDecisions(presentStatus(s, f))); d != "" {
@@ -113,7 +116,55 @@ func presentationDecisions(v core.View, s control.Status) []string {
 	for _, g := range s.Groups {
 		out = append(out, fmt.Sprintln("group", g.Name, g.Service.State, g.Service.Outage, g.Service.Code))
 	}
+	return append(out, alertDecisions(v, s)...)
+}
+
+// alertDecisions lists everything that is not wording about the alerts that a status causes if it lasts for an hour and then ends.
+func alertDecisions(v core.View, s control.Status) (out []string) {
+	for _, m := range composeAlerts(v, s) {
+		out = append(out, fmt.Sprintln("alert", m.Severity, m.Thread, m.Well, strings.Count(m.Body(), headline.LastResort), strings.Count(m.Body(), "\n\n")))
+		for _, i := range m.ItemStatuses() {
+			harmless, risky := i.Parts.Remedy.Split()
+			out = append(out, fmt.Sprintln("item", i.Key, i.Kind, i.Code, i.Severity, i.Parts.Act, i.Parts.DeadlineMS, i.Parts.QuorumAtRisk, len(harmless), len(risky)))
+		}
+	}
 	return out
+}
+
+func composeAlerts(v core.View, s control.Status) (out []compose.Notification) {
+	v.State.Format, v.State.Config.Alerts = state.Format, []state.AlertTarget{{ID: "ann", Mail: &state.AlertMail{}}}
+	var composer compose.Composer
+	for _, minute := range []time.Duration{0, 1, 59, 60, 61} {
+		if minute > 60 {
+			s = control.Status{}
+		}
+		snap := alerts.NewSnapshot(v, s, nil, v.State.Index)
+		snap.Now = minute * time.Minute
+		if cmd, ok := composer.NextAlert(&v.State, snap); ok {
+			next, _ := state.Apply(v.State, v.State.Index+1, state.Entry{At: 1, Cmd: cmd})
+			v.State = next
+			composer.MarkCommitted(cmd)
+			out = append(out, compose.NewNotification(&next, &next.Alerts.Messages[len(next.Alerts.Messages)-1], &next.Config.Alerts[0], v.Leader, "id"))
+		}
+	}
+	return out
+}
+
+// checkPages checks that exactly the groups that have an outage are paged.
+func checkPages(t *testing.T, pos string, v core.View, s control.Status) {
+	paged := map[string]bool{}
+	for _, m := range composeAlerts(v, s) {
+		for _, i := range m.ItemStatuses() {
+			if compose.IsPage(i.AlertItem) {
+				paged[string(i.Groups[0])] = true
+			}
+		}
+	}
+	for _, g := range s.Groups {
+		if paged[g.Name] != g.Service.Outage {
+			t.Errorf("%s: the service of %s is %+v, and the paged groups are %v", pos, g.Name, g.Service, paged)
+		}
+	}
 }
 
 // checkHeadlines checks the rules that hold for the headlines of every status.

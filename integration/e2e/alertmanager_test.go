@@ -141,7 +141,7 @@ func TestAlertmanagerMails(t *testing.T) {
 		s.must(s.Lab.SetPower(s.ctx, dead, false))
 		p.expectMails(s, allRulesDue, nodeDownSubject(dead))
 		s.setFileOnAllNodes("broken", "yes")
-		const app = "oncall: app is down on all nodes of cluster prod"
+		const app = "oncall: app is down or not responding in cluster prod"
 		p.expectMails(s, 0, app)
 		s.setFileOnAllNodes("broken", "")
 		s.runPicket(s.awaitStatus("somebody leads", cluster.Status.IsCurrent).Leader, "group", "cleanup", "app")

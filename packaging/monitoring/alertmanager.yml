@@ -12,6 +12,9 @@ route:
   group_interval: 1m
   repeat_interval: 24h
   routes:
+    - matchers: ['alertname="PicketKeepalive"']
+      receiver: picket-keepalive
+      repeat_interval: 1m
     - matchers: ['severity="critical"']
       receiver: picket-night
 
@@ -23,6 +26,7 @@ inhibit_rules:
     equal: [cluster]
 
 receivers:
+  - name: picket-keepalive # add the webhook of your dead man's switch, with send_resolved: false
   - name: picket-night
     email_configs:
       - &mail

@@ -32,7 +32,7 @@ groups:
 
       - record: picket:service_down
         expr: >-
-          max by (cluster, group) (picket_group_trouble{state="down"} == 1)
+          max by (cluster, group) (picket_group_trouble{state=~"down|unknown"} == 1)
           or picket:service_down and on (cluster) picket:unled
 
       - record: picket:service_in_danger
@@ -130,7 +130,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.group }} is down on all nodes of cluster {{ $labels.cluster }}"
+          summary: "{{ $labels.group }} is down or not responding in cluster {{ $labels.cluster }}"
           description: 'Run "picket status" on any node. Its first lines show the cause and the next step.'
 
       - alert: PicketNodeDown

@@ -31,6 +31,8 @@ const (
 	// minRetryDelay is the delay before the second delivery attempt. The delay doubles with each attempt, up to
 	// maxRetryDelay. A delivery that has not succeeded after giveUpAfter is abandoned.
 	minRetryDelay, maxRetryDelay, giveUpAfter = 10 * time.Second, 10 * time.Minute, 6 * time.Hour
+	// maxPageRetryDelay takes the place of maxRetryDelay while an outage has not been paged.
+	maxPageRetryDelay = time.Minute
 	// lateAfter is the age from which a message states its age and which of its problems have been resolved in
 	// the meantime. A retried message does so at any age.
 	lateAfter = 15 * time.Second
@@ -50,6 +52,11 @@ type Options struct {
 	// Returns returns the recoveries recorded after the given log index, and the highest index that was
 	// examined. See status.Status.Recoveries.
 	Returns func(after uint64) ([]status.Recovery, uint64)
+	// Known returns the last known state, which has the targets even if there has been no leader since this node booted.
+	// LeaderStatus returns the status as an operator would get it, and RaftTerm returns the current term. Each may be nil.
+	Known        func() state.State
+	LeaderStatus func(context.Context) (control.Status, error)
+	RaftTerm     func() uint64
 	// Event records an event for an alert that is not in the Raft log. It may be nil.
 	Event func(control.Event)
 	// Clock returns the time on a monotonic clock.
@@ -77,6 +84,9 @@ type Notifier struct {
 	// its next reminder of the open incidents.
 	retryAfter, remindAt map[string]time.Duration
 
+	keepalives map[string]keepalive // by target
+
+	leadership     leadership
 	leaderless     leaderlessAlert
 	leaderlessSent []state.AlertMessage // the messages that this node has sent without a leader
 }
@@ -93,9 +103,10 @@ type deliveryState struct {
 	attempts               int
 	maybeArrived           bool // an earlier attempt, perhaps by another leader, may have succeeded
 	// the final result, which remains to be recorded in the log; nil until known
-	outcome   *state.Alerted
-	lastError string // the error of the latest failed attempt
-	refused   bool   // that error concerned this message rather than the target
+	outcome    *state.Alerted
+	lastError  string // the error of the latest failed attempt
+	delaysPage bool   // the message pages a current outage, or such a message is queued behind it
+	refused    bool   // that error concerned this message rather than the target
 }
 
 // callAlerted is the RPC method with which a former leader passes the outcome of its delivery to the current
@@ -116,6 +127,12 @@ func New(opts Options, calls cluster.CallMux) *Notifier {
 		return nil, err
 	})
 	calls.Handle(callFailures, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.pendingFailures()) })
+	calls.Handle(callKeepalives, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.ownKeepalives()) })
+	calls.Handle(callPaged, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.ownPages()) })
+	calls.Handle(callStuck, func(context.Context, cluster.Call) ([]byte, error) {
+		r.markLeaderStuck()
+		return nil, nil
+	})
 	calls.Handle(callRelay, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		return []byte(r.handleRelay(ctx, c.Body)), nil
 	})
@@ -130,6 +147,7 @@ func (r *Notifier) resetLeaderState() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.proposedInTerm, r.deliveries = map[uint64]uint64{}, map[deliveryKey]*deliveryState{}
+	r.keepalives = map[string]keepalive{}
 	if r.busy == nil { // Keep the per-target state across terms, because sends may still be in progress.
 		r.busy, r.retryAfter, r.remindAt = map[string]bool{}, map[string]time.Duration{}, map[string]time.Duration{}
 	}
@@ -140,7 +158,7 @@ func (r *Notifier) resetLeaderState() {
 // node. It returns when ctx is done.
 func (r *Notifier) Run(ctx context.Context) error {
 	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
-		s := r.State()
+		s := r.knownState()
 		if len(s.Config.Alerts) > 0 {
 			r.updateLeaderlessAlert(ctx, &s)
 		}
@@ -157,6 +175,14 @@ func (r *Notifier) Run(ctx context.Context) error {
 	})
 }
 
+// knownState returns the state from which the targets are taken. An outdated list of targets is better than none.
+func (r *Notifier) knownState() state.State {
+	if r.Known == nil {
+		return r.State()
+	}
+	return r.Known()
+}
+
 // pollAsLeader takes a snapshot of the cluster, proposes an alert if one is due, and starts the pending
 // deliveries. It returns false if this node is not the leader or its view is unavailable.
 func (r *Notifier) pollAsLeader(ctx context.Context) bool {
@@ -169,7 +195,9 @@ func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 		r.resetLeaderState()
 		r.term, r.leaderSince = v.Term, now
 	}
-	snap := newSnapshot(v, r.Render(v), recoveries, upTo)
+	r.makeRoomInHistory(ctx, &v.State)
+	st := r.Render(v)
+	snap := NewSnapshot(v, st, recoveries, upTo)
 	snap.Now = r.Clock()
 	if cmd, ok := r.composer.NextAlert(&v.State, snap); ok {
 		r.proposeAlert(ctx, cmd)
@@ -181,6 +209,7 @@ func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 		}
 	}
 	r.startDeliveries(ctx, others)
+	r.startKeepalives(ctx, &v.State, &st)
 	return true
 }
 
@@ -200,9 +229,7 @@ func (r *Notifier) unreportedRecoveries() ([]status.Recovery, uint64) {
 
 // proposeAlert appends an alert to the Raft log. If that fails, the next poll composes the alert again.
 func (r *Notifier) proposeAlert(ctx context.Context, cmd state.Alert) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	index, err := r.Propose(ctx, cmd)
+	index, err := r.proposeOrReportStuck(ctx, cmd)
 	if err != nil {
 		r.Log.Info("failed to record an alert in the Raft log; will retry", "err", err)
 		return

@@ -329,19 +329,19 @@ func TestLeaderlessAlert(t *testing.T) {
 	})
 }
 
-// TestIsFirstByName checks that only one of the nodes that can reach each other reports the absence of a
-// leader.
-func TestIsFirstByName(t *testing.T) {
+// TestTurns checks that a node waits only for the nodes before it that are sending heartbeats.
+func TestTurns(t *testing.T) {
 	v := core.View{
 		Inc:   ids.Incarnation{Node: "n2"},
 		State: state.State{Nodes: []state.Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}},
 		Peers: []heartbeat.PeerView{{Peer: "n1", Ever: true}, {Peer: "n3", Ever: true}},
 	}
-	if isFirstAmongReachable(v) {
-		t.Error("isFirstAmongReachable = true for n2 while n1 is sending heartbeats, want false")
+	if got := turnOf(v); got != 1 {
+		t.Errorf("n2 waits for %d turns while n1 is sending heartbeats, want 1", got)
 	}
-	if v.Peers[0].Silent = true; !isFirstAmongReachable(v) {
-		t.Error("isFirstAmongReachable = false for n2 while n1 is unreachable, want true")
+	v.Peers[0].Silent = true
+	if got := turnOf(v); got != 0 {
+		t.Errorf("n2 waits for %d turns while n1 is unreachable, want 0", got)
 	}
 }
 
@@ -363,7 +363,7 @@ func TestNewSnapshot(t *testing.T) {
 	}
 	recoveries := []status.Recovery{{Happening: control.Happening{Group: "web", Node: "n2", Text: "web failed and went to n2: n1 is silent"}, Failed: true},
 		{Happening: control.Happening{Group: "db", Text: "db went to n2"}}}
-	l := newSnapshot(core.View{State: s}, st, recoveries, 18)
+	l := NewSnapshot(core.View{State: s}, st, recoveries, 18)
 	var got []string
 	for _, i := range append(l.Wrong, l.Happened...) {
 		got = append(got, i.Kind+" "+string(i.Code)+" "+i.Text)

@@ -18,6 +18,5 @@ func rollbackItems(s *state.State, upTo uint64) []state.AlertItem {
 	if !r.Automatic || r.Entry <= s.Alerts.Told || r.Entry > upTo {
 		return nil
 	}
-	why := r.Reason()
-	return []state.AlertItem{{Kind: state.AlertConfig, Code: why.Code, Severity: reason.Warning, Text: why.Text(), Action: why.Advice()}}
+	return []state.AlertItem{eventItem(state.AlertConfig, reason.Warning, r.Reason())}
 }

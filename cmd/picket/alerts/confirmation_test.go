@@ -31,7 +31,7 @@ func TestConfirmationAlerts(t *testing.T) {
 			if p := st.PendingConfirmation; p != nil {
 				st.Conditions = []control.Condition{{Code: p.Code, Text: p.Text}}
 			}
-			snap := newSnapshot(scene.View, st, nil, scene.State.Index)
+			snap := NewSnapshot(scene.View, st, nil, scene.State.Index)
 			snap.Now = now
 			if cmd, ok := composer.NextAlert(&scene.State, snap); ok {
 				scene.Apply(cmd)

@@ -47,7 +47,9 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 					first.nextAttempt = min(first.nextAttempt, w.nextAttempt)
 				}
 			}
-			if queueHead[d.Target] != nil {
+			w.delaysPage = pagesOpenOutage(&s, m, t)
+			if first := queueHead[d.Target]; first != nil {
+				first.delaysPage = first.delaysPage || w.delaysPage
 				continue
 			}
 			if needsOrderedDelivery(t) && !w.refused && w.outcome == nil {
@@ -89,7 +91,7 @@ const reminderInterval = time.Minute
 func (r *Notifier) startReminders(ctx context.Context, s *state.State, now time.Duration) {
 	for i := range s.Config.Alerts {
 		t := &s.Config.Alerts[i]
-		if !t.UsesHookFormat(state.HookAlertmanager) || r.busy[t.ID] || now < max(r.remindAt[t.ID], r.retryAfter[t.ID]) ||
+		if !t.UsesHookFormat(state.HookAlertmanager) || t.Keepalive != 0 || r.busy[t.ID] || now < max(r.remindAt[t.ID], r.retryAfter[t.ID]) ||
 			slices.ContainsFunc(slices.Collect(maps.Keys(r.deliveries)), func(k deliveryKey) bool { return k.target == t.ID }) {
 			continue
 		}
@@ -147,11 +149,14 @@ func (r *Notifier) attemptDelivery(ctx context.Context, k deliveryKey, t state.A
 	if err != nil {
 		f := asFailure(err)
 		w.lastError, w.maybeArrived, w.refused = err.Error(), w.maybeArrived || f.Maybe, f.Refused
-		if now-w.startedAt >= giveUpAfter {
+		if now-w.startedAt >= giveUpAfter && !slices.ContainsFunc(l.Items, compose.IsPage) {
 			outcome = &state.Alerted{Message: k.message, Target: k.target, By: r.Self(), Why: w.lastError}
 		}
 	}
 	w.outcome, w.nextAttempt = outcome, now+retryDelay(w.attempts)
+	if w.delaysPage {
+		w.nextAttempt = now + pageRetryDelay(&t, w.attempts, err)
+	}
 	r.mu.Unlock()
 	if err != nil {
 		r.Log.Warn("failed to send an alert; will retry",
@@ -175,6 +180,15 @@ func retryDelay(attempts int) time.Duration {
 		d = min(2*d, maxRetryDelay)
 	}
 	return d
+}
+
+// pageRetryDelay is like retryDelay for the page of an outage, whose last attempt ended with err. A mail or a program run
+// that may have succeeded keeps the usual delay, because a person would receive every duplicate.
+func pageRetryDelay(t *state.AlertTarget, attempts int, err error) time.Duration {
+	if t.Webhook == nil && asFailure(err).Maybe {
+		return retryDelay(attempts)
+	}
+	return min(retryDelay(attempts), maxPageRetryDelay)
 }
 
 // recordOutcome writes the outcome of a delivery to the Raft log. If this node is no longer the leader, it
@@ -231,6 +245,11 @@ func (r *Notifier) Conditions() []plan.Condition {
 	for k, w := range r.deliveries {
 		if w.lastError != "" && w.outcome == nil && (w.attempts > 1 || r.Clock()-w.startedAt >= reportFailureAfter) {
 			failing[k.target] = w.lastError
+		}
+	}
+	for target, k := range r.keepalives {
+		if k.failures >= reportKeepaliveAfter && s.Config.AlertTarget(target) != nil {
+			failing[target] = k.Why
 		}
 	}
 	r.mu.Unlock()

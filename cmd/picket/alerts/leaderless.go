@@ -2,206 +2,251 @@ package alerts
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/heartbeat"
 )
 
 const (
-	// noLeaderAlertDelay is how long the cluster must be without a leader before a node sends an alert on its
-	// own. leaderRestoredDelay is how long a leader must be back before the node resolves that alert.
-	noLeaderAlertDelay  = time.Minute
-	leaderRestoredDelay = 30 * time.Second
+	// turnDelay is how long a node waits for each reachable node that sorts before it, up to maxTurns of them.
+	turnDelay, maxTurns = 10 * time.Second, 3
+	// callPaged is the RPC method that asks a node which targets have received its current leaderless alert.
+	callPaged = "alerts-paged"
 )
 
-// leaderlessAlert is the state of the alert that a node sends when there is no leader. The alert bypasses the
-// Raft log, which accepts no entries at that time.
+// leaderlessAlert is the state of the alert that a node sends when no leader can report. The alert bypasses the Raft log.
 type leaderlessAlert struct {
-	lostSince, restoredSince time.Duration // when the leader was lost or restored; 0 in the opposite state
-	raisedAt                 time.Time     // when the alert was raised; zero if it has not been
-	items                    []state.AlertItem
-	delivered                map[string]bool // the targets that have received the alert
-	needsResolution          map[string]bool // the targets that may have received the alert, but not its resolution
-	// resolving is set once the node starts sending the resolution, and resolved when nothing is left to send.
-	// Both are false in a new process, which does not know what its predecessor sent.
-	resolving, resolved bool
-	nextAttempt         time.Duration
-	attempts            int
-	// a broadcast is in progress
-	busy bool
+	raisedAt time.Time // when the alert was raised or last became worse; zero if it has not been raised
+	items    []state.AlertItem
+	down     []ids.Group // the groups whose outage it has reported
+	worsened bool
+	targets  map[string]*leaderlessDelivery
+	// resolving is set once the node starts sending the resolution, at resolvingSince. It is false in a new process,
+	// which does not know what its predecessor sent.
+	resolving      bool
+	resolvingSince time.Duration
+	resolvedAt     time.Time
 }
 
-// updateLeaderlessAlert sends an alert when there is no leader, and its resolution when there is a leader
-// again. Among nodes that can reach each other, only the first by name sends the alert.
+// leaderlessDelivery is the state of a leaderlessAlert for one target.
+type leaderlessDelivery struct {
+	delivered       bool // the target has received the alert, from this node or another
+	needsResolution bool // it may have received the alert, but not its resolution
+	sending         bool
+	attempts        int
+	nextAttempt     time.Duration
+	lastError       string
+}
+
+func (o *leaderlessAlert) delivery(target string) *leaderlessDelivery {
+	if o.targets == nil {
+		o.targets = map[string]*leaderlessDelivery{}
+	}
+	if o.targets[target] == nil {
+		o.targets[target] = &leaderlessDelivery{}
+	}
+	return o.targets[target]
+}
+
+// restartDeliveries makes a new notification due for every target.
+func (o *leaderlessAlert) restartDeliveries() {
+	for _, d := range o.targets {
+		*d = leaderlessDelivery{needsResolution: d.needsResolution, sending: d.sending}
+	}
+}
+
+// updateLeaderlessAlert sends an alert when no leader can report, and its resolution when a leader is steady again.
 func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
-	now := r.Clock()
+	leader, term := r.Leader(), uint64(0)
+	if r.RaftTerm != nil {
+		term = r.RaftTerm()
+	}
+	r.mu.Lock()
+	r.leadership.observe(leader, term, r.Clock())
+	seen := r.leadership
+	if o := &r.leaderless; o.resolving && seen.mutedFor() >= noLeaderAlertDelay {
+		*o = leaderlessAlert{targets: o.targets} // From now on, some node may have opened the incident again.
+	}
+	r.mu.Unlock()
+	if seen.isSteady() {
+		r.resolveLeaderlessAlert(ctx, s)
+	} else if seen.mutedFor() >= noLeaderAlertDelay {
+		r.raiseLeaderlessAlert(ctx, s, seen)
+	}
+}
+
+// raiseLeaderlessAlert sends the alert to the targets that have not received it from any node. The nodes take turns, because
+// any of them may be the only one that can reach a target.
+func (r *Notifier) raiseLeaderlessAlert(ctx context.Context, s *state.State, seen leadership) {
+	v, err := r.Look(ctx)
+	v.State = *s
+	if err != nil || v.Leader != seen.leader || seen.mutedFor() < noLeaderAlertDelay+time.Duration(turnOf(v))*turnDelay {
+		return
+	}
+	items, down := r.unloggedItems(ctx, v)
+	if len(items) == 0 || !r.updateLeaderlessItems(s, items, down) {
+		return
+	}
+	responses := r.callOthers(ctx, s, callPaged)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, t := range r.dueLeaderlessTargets(s) {
+		d := r.leaderless.delivery(t.ID)
+		if !d.delivered && wasPaged(responses, t.ID, down) {
+			d.delivered, d.lastError, d.nextAttempt = true, "", r.Clock()+reminderInterval
+		} else {
+			r.startLeaderlessSend(ctx, t, r.leaderlessNotification(s))
+		}
+	}
+}
+
+// updateLeaderlessItems raises the alert unless it already covers the groups that are down. It reports whether a target is due.
+func (r *Notifier) updateLeaderlessItems(s *state.State, items []state.AlertItem, down []ids.Group) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	o := &r.leaderless
-	if o.busy {
-		return
+	if o.raisedAt.IsZero() || !containsAll(o.down, down) {
+		o.worsened = !o.raisedAt.IsZero()
+		o.raisedAt, o.items, o.down = time.Now(), items, append(o.down, down...)
+		o.restartDeliveries()
 	}
-	if o.needsResolution == nil {
-		o.needsResolution = map[string]bool{}
-	}
-	if r.Leader() != "" {
-		if o.lostSince = 0; o.restoredSince == 0 {
-			o.restoredSince, o.nextAttempt, o.attempts = now, now+leaderRestoredDelay, 0
+	return len(r.dueLeaderlessTargets(s)) > 0
+}
+
+// dueLeaderlessTargets returns the targets to which the alert or its resolution should be sent now. The caller must hold r.mu.
+func (r *Notifier) dueLeaderlessTargets(s *state.State) (due []*state.AlertTarget) {
+	o := &r.leaderless
+	for i := range s.Config.Alerts {
+		t := &s.Config.Alerts[i]
+		d := o.delivery(t.ID)
+		isNeeded := d.needsResolution
+		if !o.resolving {
+			isNeeded = (!d.delivered || t.UsesHookFormat(state.HookAlertmanager)) && slices.ContainsFunc(o.items, t.Wants)
 		}
-		if !o.resolved && now >= o.nextAttempt {
-			r.resolveLeaderlessAlert(ctx, s, now)
+		if isNeeded && !d.sending && r.Clock() >= max(d.nextAttempt, r.retryAfter[t.ID]) {
+			due = append(due, t)
 		}
-		return
 	}
-	if o.restoredSince = 0; o.lostSince == 0 {
-		o.lostSince, o.nextAttempt, o.attempts = now, now+noLeaderAlertDelay, 0
-	}
-	if now < o.nextAttempt {
-		return
-	}
-	if o.resolving || o.resolved {
-		o.resolving, o.resolved, o.raisedAt = false, false, time.Time{}
-	}
-	v, err := r.Look(ctx)
-	if err != nil || v.Leader != "" || !isFirstAmongReachable(v) {
-		return
-	}
-	if o.raisedAt.IsZero() {
-		// Render calls Conditions, which takes r.mu if this node has become the leader in the meantime. Nothing
-		// else changes o while no broadcast is in progress.
-		r.mu.Unlock()
-		items := leaderlessItems(r.Render(v))
-		r.mu.Lock()
-		if len(items) == 0 {
-			return
-		}
-		o.raisedAt, o.items, o.delivered = time.Now(), items, map[string]bool{}
-	}
-	l := r.leaderlessNotification(s, false)
-	r.sendToTargetsAsync(ctx, s, l, func(t *state.AlertTarget) bool {
-		return (!o.delivered[t.ID] || t.UsesHookFormat(state.HookAlertmanager)) && slices.ContainsFunc(l.Items, t.Wants)
-	}, func(target string, err error) {
-		o.delivered[target] = o.delivered[target] || err == nil
-		o.needsResolution[target] = o.needsResolution[target] || err == nil || asFailure(err).Maybe
-	})
+	return due
 }
 
 // resolveLeaderlessAlert sends the resolution until every target that needs it has received it, or giveUpAfter
 // has passed. Every node that was without a leader or has just started sends it to the targets that keep
-// incidents: the node that opened the incident may be gone, and closing an incident that is not open is
-// harmless. The caller must hold r.mu.
-func (r *Notifier) resolveLeaderlessAlert(ctx context.Context, s *state.State, now time.Duration) {
+// incidents: the node that opened the incident may be gone, and closing an incident that is not open is harmless.
+func (r *Notifier) resolveLeaderlessAlert(ctx context.Context, s *state.State) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	o := &r.leaderless
 	if !o.resolving {
-		o.resolving = true
+		o.resolving, o.resolvingSince, o.resolvedAt = true, r.Clock(), time.Now()
+		o.restartDeliveries()
 		for i := range s.Config.Alerts {
 			if t := &s.Config.Alerts[i]; t.TracksOpenIncidents() {
-				o.needsResolution[t.ID] = true
+				o.delivery(t.ID).needsResolution = true
 			}
 		}
 	}
-	if now-o.restoredSince >= giveUpAfter || !slices.ContainsFunc(s.Config.Alerts, func(t state.AlertTarget) bool { return o.needsResolution[t.ID] }) {
-		*o = leaderlessAlert{resolved: true}
+	if r.Clock()-o.resolvingSince >= giveUpAfter {
 		return
 	}
-	r.sendToTargetsAsync(ctx, s, r.leaderlessNotification(s, true), func(t *state.AlertTarget) bool { return o.needsResolution[t.ID] },
-		func(target string, err error) { o.needsResolution[target] = err != nil })
+	for _, t := range r.dueLeaderlessTargets(s) {
+		r.startLeaderlessSend(ctx, t, r.leaderlessNotification(s))
+	}
 }
 
-// isFirstAmongReachable reports whether this node sorts before all the peers whose heartbeats it receives.
-func isFirstAmongReachable(v core.View) bool {
-	return !slices.ContainsFunc(v.State.Nodes, func(x state.Node) bool {
-		return x.Name < v.Inc.Node &&
-			slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == x.Name && p.Ever && !p.Silent })
+// turnOf returns the number of turns for which this node waits.
+func turnOf(v core.View) (turn int) {
+	for _, p := range v.Peers {
+		if p.Peer < v.Inc.Node && p.Ever && !p.Silent {
+			turn++
+		}
+	}
+	return min(turn, maxTurns)
+}
+
+// ownPages returns the response to callPaged: the groups whose outage has been reported, by target.
+func (r *Notifier) ownPages() map[string][]ids.Group {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	pages := map[string][]ids.Group{}
+	for target, d := range r.leaderless.targets {
+		if d.delivered {
+			pages[target] = r.leaderless.down
+		}
+	}
+	return pages
+}
+
+// wasPaged reports whether one of the responses to callPaged says that the target knows of the groups that are down.
+func wasPaged(responses [][]byte, target string, down []ids.Group) bool {
+	return slices.ContainsFunc(responses, func(b []byte) bool {
+		var pages map[string][]ids.Group
+		err := json.Unmarshal(b, &pages)
+		groups, ok := pages[target]
+		return err == nil && ok && containsAll(groups, down)
 	})
 }
 
-// leaderlessItems returns the alert item for a status without a leader, based on its first condition. It
-// returns nil if there is no condition, or if this node was removed from the cluster.
-func leaderlessItems(st control.Status) []state.AlertItem {
-	if len(st.Conditions) == 0 ||
-		slices.Contains([]string{string(reason.NodeRemoved), string(reason.NodeReplaced)}, st.Conditions[0].Code) {
-		return nil
-	}
-	c := st.Conditions[0]
-	i := state.AlertItem{
-		Kind:     state.AlertDown,
-		Code:     reason.Code(c.Code),
-		Severity: reason.Critical,
-		Text:     c.Text,
-		Action:   c.Action,
-	}
-	for _, t := range st.Troubles {
-		i.Groups = append(i.Groups, groupIDs(t.Groups...)...)
-	}
-	if len(st.Troubles) > 0 {
-		i.Text = headline.ForTrouble(&st, st.Troubles[0]).Sentence() // The first trouble is the most severe.
-	}
-	return []state.AlertItem{i}
+func containsAll(list, groups []ids.Group) bool {
+	return !slices.ContainsFunc(groups, func(g ids.Group) bool { return !slices.Contains(list, g) })
 }
 
-// leaderlessNotification returns the notification that there is no leader or, if resolved is set, that there is
-// one again.
-func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose.Notification {
+// leaderlessNotification returns the alert, or its resolution once that has begun. The caller must hold r.mu.
+func (r *Notifier) leaderlessNotification(s *state.State) compose.Notification {
 	o := &r.leaderless
-	m := state.AlertMessage{ID: s.Index, At: o.raisedAt.UnixMilli(), Thread: s.Index, Items: slices.Clone(o.items)}
-	if resolved {
-		if m.At = time.Now().UnixMilli(); len(m.Items) == 0 { // Another process may have sent the alert.
-			m.Items = []state.AlertItem{{Code: reason.NoQuorum, Severity: reason.Critical, Text: "the cluster had no leader"}}
-		}
-		for i := range m.Items {
-			m.Items[i].Kind, m.Items[i].Action = state.AlertResolved, ""
-			m.Items[i].Text = fmt.Sprintf("%s has quorum and a leader again; earlier, %s", r.Self(), compose.ToPastTense(m.Items[i].Text))
-		}
+	m := state.AlertMessage{ID: s.Index, At: o.raisedAt.UnixMilli(), Thread: s.Index, Items: o.items}
+	if o.resolving {
+		m.At, m.Items = o.resolvedAt.UnixMilli(), []state.AlertItem{leaderRestoredItem(r.Self(), o.items)}
 	}
 	l := compose.NewNotification(s, &m, &state.AlertTarget{}, r.Self(), r.ID)
-	name := fmt.Sprintf("picket-%s-alone-%d", r.ID, o.raisedAt.Unix())
-	if l.ID, l.Alone = name, compose.NoLeader; resolved {
-		l.ID, l.Thread = name+"-over", name
+	l.ID, l.Alone = fmt.Sprintf("picket-%s-alone-%d", r.ID, o.raisedAt.Unix()), compose.NoLeader
+	l.Worsened = o.worsened && !o.resolving
+	if o.resolving {
+		l.ID, l.Thread = l.ID+"-over", l.ID
 	}
 	return l
 }
 
-// sendToTargetsAsync sends a notification concurrently to the targets for which shouldSend is true, and does not wait
-// for the results. The caller must hold r.mu, which is also held during the calls to shouldSend and done.
-func (r *Notifier) sendToTargetsAsync(ctx context.Context, s *state.State, l compose.Notification, shouldSend func(*state.AlertTarget) bool,
-	done func(target string, err error)) {
+// startLeaderlessSend sends the alert or its resolution to one target, and does not wait. The caller must hold r.mu.
+func (r *Notifier) startLeaderlessSend(ctx context.Context, t *state.AlertTarget, l compose.Notification) {
 	o := &r.leaderless
-	o.busy = true
-	var wg sync.WaitGroup
-	for i := range s.Config.Alerts {
-		t := &s.Config.Alerts[i]
-		if !shouldSend(t) || r.Clock() < r.retryAfter[t.ID] {
-			continue
-		}
-		wg.Go(func() {
-			err := r.sendOnce(ctx, t, l)
-			if err != nil {
-				r.Log.Warn("failed to send an alert; will retry",
-					"code", reason.AlertsFail, "target", state.RedactTargets(t.ID), "err", err)
-			}
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			if done(t.ID, err); err == nil && !o.raisedAt.IsZero() {
-				r.recordLeaderlessDelivery(t.ID, l)
-			}
-		})
-	}
+	d, raisedAt, isResolution := o.delivery(t.ID), o.raisedAt, o.resolving
+	d.sending = true
 	go func() {
-		wg.Wait()
+		err := r.sendOnce(ctx, t, l)
+		if err != nil {
+			r.Log.Warn("failed to send an alert; will retry", "code", reason.AlertsFail, "target", state.RedactTargets(t.ID), "err", err)
+		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		o.attempts++
-		o.busy, o.nextAttempt = false, r.Clock()+retryDelay(o.attempts)
+		d.sending = false
+		if isResolution {
+			d.needsResolution = err != nil
+		} else if err == nil || asFailure(err).Maybe {
+			d.needsResolution = true
+		}
+		if err == nil && !raisedAt.IsZero() {
+			r.recordLeaderlessDelivery(t.ID, l)
+		}
+		switch {
+		case isResolution != o.resolving || !raisedAt.Equal(o.raisedAt): // A newer notification is due.
+		case err == nil:
+			d.delivered, d.lastError, d.nextAttempt = !isResolution, "", r.Clock()+reminderInterval
+		case isResolution:
+			d.attempts++
+			d.nextAttempt = r.Clock() + retryDelay(d.attempts)
+		default:
+			d.attempts++
+			d.lastError, d.nextAttempt = err.Error(), r.Clock()+pageRetryDelay(t, d.attempts, err)
+		}
 	}()
 }
 

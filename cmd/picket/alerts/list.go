@@ -14,7 +14,8 @@ import (
 // Alerts returns the configured targets and the recent messages, from this node's Raft log and from those that
 // it sent without a leader.
 func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
-	s := r.State()
+	s := r.knownState()
+	keepalives := r.leaderKeepalives(ctx, &s)
 	why := r.deliveryFailureLookup(ctx, &s)
 	r.mu.Lock()
 	s.Alerts.Messages = slices.Clone(s.Alerts.Messages)
@@ -24,6 +25,10 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 			at = len(s.Alerts.Messages)
 		}
 		s.Alerts.Messages = slices.Insert(s.Alerts.Messages, at, m)
+	}
+	unsent := map[string]string{}
+	for target, d := range r.leaderless.targets {
+		unsent[target] = d.lastError
 	}
 	r.mu.Unlock()
 	out := control.Alerts{Targets: []control.AlertTarget{}, Messages: []control.AlertMessage{}}
@@ -42,6 +47,12 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 					x.At = status.TimeFromLogMillis(d.At)
 				}
 			}
+		}
+		if unsent[t.ID] != "" {
+			x.State, x.Text = "waits", unsent[t.ID]
+		}
+		if t.Keepalive != 0 {
+			keepalives[t.ID].describe(&x, t.Keepalive)
 		}
 		out.Targets = append(out.Targets, x)
 	}

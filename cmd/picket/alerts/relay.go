@@ -36,35 +36,41 @@ type relayRequest struct {
 const relaySent, relayUnsent, relayUnknown = "sent", "unsent", "unknown"
 
 // sendOrRelay sends a notification from this node. If a mail or webhook has certainly not arrived, and the
-// target has neither refused it nor requested a delay, sendOrRelay asks the other nodes in turn to send it. by
-// is the node that succeeded, and err describes this node's own failure.
+// target has neither refused it nor requested a delay, sendOrRelay asks the other nodes in turn to send it. From its
+// second attempt, the page of an outage is relayed after any failure except a requested delay.
+// by is the node that succeeded, and err describes this node's own failure.
 func (r *Notifier) sendOrRelay(ctx context.Context, t *state.AlertTarget, l compose.Notification, w *deliveryState,
 	others []ids.Node) (by ids.Node, err error) {
 	if err = r.sendOnce(ctx, t, l); err == nil {
 		return r.Self(), nil
 	}
 	own := asFailure(err)
-	if t.Program != nil || own.Maybe || own.Refused || own.Wait > 0 {
-		return "", err
-	}
 	r.mu.Lock()
+	// For an outage, a duplicate is better than nothing. A firewall that drops packets looks like a lost response.
+	insists := w.delaysPage && w.attempts > 0
 	w.lastError = err.Error() // Let the status show the error without waiting for the other nodes.
 	r.mu.Unlock()
-	q := relayRequest{Message: l.Number, Target: t.ID, Again: l.Again, Late: l.Late}
+	if own.Wait > 0 || !insists && (t.Program != nil || own.Maybe || own.Refused) {
+		return "", err
+	}
+	q := relayRequest{Message: l.Number, Target: t.ID, Again: l.Again || own.Maybe, Late: l.Late}
 	for n, i := range l.Items {
 		if i.Kind == state.AlertResolved {
 			q.Over = append(q.Over, n)
 		}
 	}
-	body, _ := json.Marshal(q)
 	for _, to := range others {
+		body, _ := json.Marshal(q)
 		switch r.requestRelay(ctx, to, body) {
 		case relaySent:
 			r.Log.Warn("this node could not send an alert, so another node sent it",
 				"code", reason.AlertsFail, "target", state.RedactTargets(t.ID), "by", to, "err", err)
 			return to, nil
 		case relayUnknown:
-			return "", &send.Failure{Why: own.Why, Maybe: true}
+			q.Again, err = true, &send.Failure{Why: own.Why, Maybe: true, Refused: own.Refused}
+			if !insists {
+				return "", err
+			}
 		}
 	}
 	return "", err
@@ -92,7 +98,7 @@ func (r *Notifier) handleRelay(ctx context.Context, body []byte) string {
 	}
 	s := r.State()
 	t, at := s.Config.AlertTarget(q.Target), slices.IndexFunc(s.Alerts.Messages, func(m state.AlertMessage) bool { return m.ID == q.Message })
-	if t == nil || t.Mail == nil && t.Webhook == nil || at < 0 {
+	if t == nil || t.RCD != "" || at < 0 {
 		return relayUnsent
 	}
 	l := compose.NewNotification(&s, &s.Alerts.Messages[at], t, r.Self(), r.ID)

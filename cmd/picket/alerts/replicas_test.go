@@ -30,7 +30,7 @@ func TestReplicaAlerts(t *testing.T) {
 				st.Conditions = append(st.Conditions,
 					control.Condition{Code: string(c.Reason.Code), Text: c.Reason.Text(), Subject: c.Subject, Since: time.Time{}.Add(began)})
 			}
-			snap := newSnapshot(scene.View, st, nil, 0)
+			snap := NewSnapshot(scene.View, st, nil, 0)
 			snap.Now = now
 			if cmd, ok := composer.NextAlert(&scene.State, snap); ok {
 				scene.Apply(cmd)

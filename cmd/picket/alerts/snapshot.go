@@ -1,9 +1,7 @@
 package alerts
 
 import (
-	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
@@ -16,66 +14,53 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// unredactedTargetID returns the ID of the target that the status shows as redacted. The state needs the real
-// ID to avoid notifying a target of its own failure.
-func unredactedTargetID(c *state.Config, redacted string) string {
-	for _, t := range c.Alerts {
-		if state.RedactTargets(t.ID) == redacted {
-			return t.ID
-		}
+// An outage is critical at once, except in these cases.
+const (
+	// unsurePageDelay applies while picket is finding out whether a group is served.
+	unsurePageDelay = 30 * time.Second
+	// orderedPageDelay applies to a requested start, restart or switchover, whose operator is presumably watching.
+	orderedPageDelay = 2 * time.Minute
+	// maintenancePageDelay applies to a service that an operator may have stopped by hand in order to work on it.
+	maintenancePageDelay = 15 * time.Minute
+)
+
+// pageDelay returns how long an outage may last before it is critical, and its severity until then.
+func pageDelay(t control.Trouble) (time.Duration, reason.Severity) {
+	switch {
+	case t.Ordered && reason.Code(t.Code).Has(reason.Requested):
+		return maintenancePageDelay, reason.Warning
+	case headline.IsRoutineTransition(t):
+		return orderedPageDelay, reason.Info
+	case t.Ordered:
+		return orderedPageDelay, reason.Warning
+	case t.State == control.TroubleUnknown && headline.TroubleUrgency(t) == control.ActWait:
+		return unsurePageDelay, reason.Info
 	}
-	return redacted
+	return 0, reason.Critical
 }
 
-// newSnapshot converts a status, and the fences and recoveries up to log index upTo, to the input of the
+// NewSnapshot converts a status, and the fences and recoveries up to log index upTo, to the input of the
 // composer. The alert items use the wording of the status.
-func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, upTo uint64) compose.Snapshot {
-	snap := compose.Snapshot{Upto: upTo, For: map[string]time.Duration{}}
+func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, upTo uint64) compose.Snapshot {
+	snap := compose.Snapshot{Upto: upTo, PageAfter: map[ids.Group]time.Duration{}}
 	down := map[string]bool{}
 	for _, t := range headline.MergeSimilarTroubles(st.Troubles) {
-		if t.State != control.TroubleDown || headline.IsRoutineTransition(t) {
+		if !t.IsOutage() {
 			continue
 		}
+		i := outageItem(&st, t)
+		delay, severity := pageDelay(t)
+		i.Severity = severity
+		if compose.HasOpenTopic(&v.State, i) { // The outage must not be resolved before the groups are served.
+			i.Severity = max(severity, reason.Warning)
+		}
 		for _, g := range t.Groups {
-			down[g] = true
-		}
-		age, h := time.Duration(t.ForMS)*time.Millisecond, headline.ForTrouble(&st, t)
-		i := state.AlertItem{
-			Kind:     state.AlertDown,
-			Code:     reason.Code(t.Code),
-			Severity: reason.Critical,
-			Text:     reason.WithoutDuration(h.Sentence(), age),
-			Action:   cmp.Or(t.Action, h.Action),
-			Node:     ids.Node(h.Node),
-			Groups:   groupIDs(t.Groups...),
-		}
-		snap.For[i.Text] = age
-		if t.Ordered { // The operator who ordered the operation already knows about it.
-			i.Severity = reason.Warning
+			down[g], snap.PageAfter[ids.Group(g)] = i.Severity > reason.Info, delay
 		}
 		snap.Wrong = append(snap.Wrong, i)
 	}
 	for _, c := range st.Conditions {
-		i := state.AlertItem{
-			Kind:     state.AlertProblem,
-			Code:     reason.Code(c.Code),
-			Severity: reason.Code(c.Code).Severity(),
-			Text:     headline.ConditionText(&st, c),
-			Action:   c.Action,
-			Subject:  c.Subject,
-		}
-		if i.Code == reason.ConfigUnconfirmed && isConfirmationLate(st.PendingConfirmation) {
-			i.Severity = reason.Warning
-		}
-		if i.Code == reason.AlertsFail {
-			i.Subject = unredactedTargetID(&v.State.Config, c.Subject)
-		}
-		if compose.IsAboutLostNode(&v.State, i) {
-			i.Text = headline.LostNodeText(&st, c)
-		}
-		if v.State.Group(ids.Group(c.Subject)) != nil {
-			i.Groups = groupIDs(c.Subject)
-		}
+		i := conditionItem(&v.State, &st, c)
 		if deservesReplicaGracePeriod(&st, c) && !compose.HasOpenTopic(&v.State, i) {
 			continue
 		}
@@ -99,13 +84,17 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 	var list []compose.Recovery
 	for _, b := range recoveries {
 		if b.Failed {
+			how := "failed and recovered on "
 			if b.Moved {
+				how = "failed over to "
 				snap.FailedOver = append(snap.FailedOver, ids.Group(b.Group))
 			}
 			list = append(list, compose.Recovery{
 				Group: ids.Group(b.Group),
 				Node:  ids.Node(b.Node),
-				How:   strings.TrimPrefix(b.Text, b.Group+" "),
+				How:   how + b.Node,
+				Cause: b.Cause,
+				Text:  b.Text,
 				Down:  time.Duration(b.DownMS) * time.Millisecond,
 				Most:  time.Duration(b.MostMS) * time.Millisecond,
 			})
@@ -134,26 +123,4 @@ func deservesReplicaGracePeriod(st *control.Status, c control.Condition) bool {
 			slices.ContainsFunc(st.Conditions, func(o control.Condition) bool { return o.Code == string(reason.NodeAway) })
 	}
 	return false
-}
-
-// fenceItem returns the alert item for a completed fence.
-func fenceItem(f *state.Fence) state.AlertItem {
-	node := string(f.Target.Node)
-	return state.AlertItem{
-		Kind:     state.AlertFence,
-		Code:     f.Reason.Code,
-		Severity: reason.Warning,
-		Text:     node + " went down: " + f.Reason.BriefPast(node) + "; " + state.ConfirmationReason(f).Text(),
-		Action:   "check " + node + "; to see the fencing attempts, run: picket fence history",
-		Subject:  node,
-		Node:     f.Target.Node,
-		Groups:   slices.Clone(f.Groups),
-	}
-}
-
-func groupIDs(names ...string) (out []ids.Group) {
-	for _, n := range names {
-		out = append(out, ids.Group(n))
-	}
-	return out
 }

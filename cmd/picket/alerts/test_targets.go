@@ -37,7 +37,7 @@ type testResult struct {
 // SendTestAlerts makes every node send a test alert to every target, because any node may be the leader when a problem
 // occurs.
 func (r *Notifier) SendTestAlerts(ctx context.Context) (control.Answer, error) {
-	s := r.State()
+	s := r.knownState()
 	if len(s.Config.Alerts) == 0 {
 		return control.Answer{}, control.Refused("", "the cluster configuration has no alert targets",
 			"add one, such as 'alerts: [{mail: admin@example.org}]' (see docs/how-to/monitoring.md), then run: picket apply FILE")
@@ -102,15 +102,13 @@ func formatTestResults(all []testResult, errs []error) (control.Answer, error) {
 // sendLocalTestAlerts sends a test alert from this node to all targets concurrently. Status scripts are only checked, not
 // run.
 func (r *Notifier) sendLocalTestAlerts(ctx context.Context) testResult {
-	s := r.State()
+	s := r.knownState()
 	out := testResult{By: r.Self()}
 	now := time.Now()
 	l := compose.NewNotification(&s, &state.AlertMessage{At: now.UnixMilli()}, &state.AlertTarget{}, r.Self(), r.ID)
 	l.Alone = fmt.Sprintf("test-%s-%d", r.Self(), now.UnixNano())
 	l.ID = "picket-" + r.ID + "-" + l.Alone
-	l.Items = []state.AlertItem{
-		{Kind: "test", Code: reason.AlertTest, Text: reason.New(reason.AlertTest, "node", string(r.Self())).Text()},
-	}
+	l.Items = []state.AlertItem{eventItem("test", reason.Info, reason.New(reason.AlertTest, "node", string(r.Self())))}
 	out.Errors = make([]string, len(s.Config.Alerts))
 	var wg sync.WaitGroup
 	for i := range s.Config.Alerts {

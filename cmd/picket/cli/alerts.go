@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -47,6 +48,12 @@ func renderAlerts(a control.Alerts) string {
 		last := map[string]string{"": "no alert sent yet", "waits": "PENDING", "given-up": "DELIVERY FAILED"}[t.State]
 		if t.State == "sent" {
 			last = "sent " + t.At.UTC().Format(utcSeconds)
+		}
+		if t.KeepaliveMS > 0 {
+			description = "every " + (time.Duration(t.KeepaliveMS) * time.Millisecond).String()
+			if t.State != "sent" {
+				last = "NOT SENT"
+			}
 		}
 		if t.Text != "" {
 			last += ": " + t.Text

@@ -33,10 +33,10 @@ const (
 )
 
 // alertKinds maps each key that selects a kind of alert target to the sibling keys that only that kind accepts.
-var alertKinds = map[string][]string{"mail": nil, "webhook": nil, "program": {"to", "params", "timeout"}, "rcd": nil}
+var alertKinds = map[string][]string{"mail": nil, "webhook": {"keepalive"}, "program": {"to", "params", "timeout"}, "rcd": nil}
 
 var alertKeys = keySet{
-	known: []string{"mail", "webhook", "program", "rcd", "severity", "groups", "link", "to", "params", "timeout"},
+	known: []string{"mail", "webhook", "program", "rcd", "severity", "groups", "link", "to", "params", "timeout", "keepalive"},
 	hints: map[string]string{
 		"server":           "write 'mail: {to: [...], server: ...}'",
 		"from":             "write 'mail: {to: [...], from: ...}'",
@@ -134,6 +134,9 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 			list = []state.AlertTarget{{ID: "rcd:" + path, RCD: path}}
 		}
 	}
+	if _, has := byName["keepalive"]; has && len(list) > 0 {
+		r.readKeepalive(byName, &list[0])
+	}
 	if len(r.errs)+r.omittedErrs > errsBefore {
 		return nil
 	}
@@ -142,6 +145,28 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 		r.astNodes["alert/"+list[i].ID] = byName[kind].key
 	}
 	return list
+}
+
+// The limits of the interval at which a dead man's switch is notified.
+const minKeepalive, maxKeepalive = 10 * time.Second, time.Hour
+
+// readKeepalive makes target t a dead man's switch. byName holds the keys of its entry.
+func (r *clusterReader) readKeepalive(byName map[string]field, t *state.AlertTarget) {
+	f := byName["keepalive"]
+	switch {
+	case t.Webhook == nil:
+		r.fail(f.key, "move it to an entry with the 'webhook' of a dead man's switch", "'keepalive' belongs to 'webhook'")
+	case t.Webhook.Format != "" && !t.UsesHookFormat(state.HookAlertmanager):
+		r.fail(f.key, "use the URL of a dead man's switch, with the format picket or alertmanager",
+			"%s would notify people of every keepalive, and not of a missing one", t.Webhook.Format)
+	}
+	for _, name := range []string{"severity", "groups"} {
+		if k, has := byName[name]; has {
+			r.fail(k.key, "remove it, or add a separate entry for the alerts", "'%s' has no effect, because a target with 'keepalive' receives no alerts", name)
+		}
+	}
+	t.Keepalive = r.readDuration(f, "keepalive", time.Minute, minKeepalive, maxKeepalive)
+	t.ID += " keepalive" // An Alertmanager may receive alerts at the same URL.
 }
 
 // DiagAtAlert returns a Diag that holds the position of the alert target with the given ID. See

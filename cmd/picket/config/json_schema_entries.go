@@ -203,9 +203,12 @@ func alertJSONSchema() *jsonSchema {
 	}).orText(url(""))
 	webhook.MinProperties = 1
 	return jsonTypedEntry("alert", jsonProperties{
-		"mail":    jsonMapping("", mergeKeys(common, jsonProperties{"mail": mail.orSpelled(jsonType("number", "boolean", "null"))})),
-		"webhook": jsonMapping("", mergeKeys(common, jsonProperties{"webhook": webhook})),
-		"rcd":     jsonMapping("", mergeKeys(common, jsonProperties{"rcd": jsonPath("The directory that contains a Heartbeat status script.")})),
+		"mail": jsonMapping("", mergeKeys(common, jsonProperties{"mail": mail.orSpelled(jsonType("number", "boolean", "null"))})),
+		"webhook": jsonMapping("", mergeKeys(common, jsonProperties{
+			"webhook":   webhook,
+			"keepalive": jsonDuration("Makes the webhook a dead man's switch, which receives a request at this interval and no alerts.", minKeepalive, maxKeepalive),
+		})),
+		"rcd": jsonMapping("", mergeKeys(common, jsonProperties{"rcd": jsonPath("The directory that contains a Heartbeat status script.")})),
 		"program": jsonMapping("", mergeKeys(common, jsonProperties{
 			"program": jsonPath("A Pacemaker-style alert agent, which must exist on every node."),
 			"to":      jsonTexts("The recipients, which the program receives in CRM_alert_recipient.", 0, 0),

@@ -22,6 +22,9 @@ type AlertTarget struct {
 	// Groups restricts the target to alerts about these resource groups. If it is empty, all groups are
 	// included.
 	Groups []string `json:"groups,omitempty"`
+	// KeepaliveMS is set if the target is a dead man's switch, and is the interval in milliseconds. State is then "sent"
+	// or "waits", and At is when the current leader last reached the target.
+	KeepaliveMS int64 `json:"keepalive_ms,omitempty"`
 	// State is the delivery state of the target's latest alert: "waits", "sent" or "given-up". It is empty if
 	// there has been no alert.
 	State string `json:"state,omitempty"`

@@ -308,15 +308,18 @@ func (n *Node) createStatusComponents() error {
 		Looks:      n.replicaProgress,
 	}, n.handlers)
 	n.alerts = alerts.New(alerts.Options{
-		Cluster: n.cluster,
-		Log:     n.log,
-		ID:      n.conf.ClusterID,
-		Look:    n.observer.View,
-		Render:  n.status.Render,
-		Returns: n.status.Recoveries,
-		Event:   func(e control.Event) { n.events.Append(e) },
-		Clock:   BootClock,
-		Sender:  sender,
+		Cluster:      n.cluster,
+		Log:          n.log,
+		ID:           n.conf.ClusterID,
+		Look:         n.observer.View,
+		Render:       n.status.Render,
+		Returns:      n.status.Recoveries,
+		Known:        n.lastKnown.State,
+		LeaderStatus: n.status.Status,
+		RaftTerm:     n.raft.Term,
+		Event:        func(e control.Event) { n.events.Append(e) },
+		Clock:        BootClock,
+		Sender:       sender,
 	}, n.handlers)
 	n.meters.RegisterSource(status.MetricsSource{
 		Context:  n.lifecycle.Context,

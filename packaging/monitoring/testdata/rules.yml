@@ -71,7 +71,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: prod, group: web}
             exp_annotations:
-              summary: web is down on all nodes of cluster prod
+              summary: web is down or not responding in cluster prod
               description: >-
                 Run "picket status" on any node. Its first lines show the cause and the next step.
       - eval_time: 20m

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -38,8 +37,10 @@ type Snapshot struct {
 	Now time.Duration
 	// Wrong lists the current problems, most severe first.
 	Wrong []state.AlertItem
-	// For gives the duration of each current outage, by the text of its item.
+	// For gives the duration of each current outage, by the text of its item. It is needed only for items without parts.
 	For map[string]time.Duration
+	// PageAfter gives the duration from which the outage of a group is critical, if it is not critical at once.
+	PageAfter map[ids.Group]time.Duration
 	// Happened lists the completed events, such as fences and recoveries, from the log entries that no message
 	// has covered yet, up to the index Upto.
 	Happened []state.AlertItem
@@ -60,9 +61,10 @@ type Composer struct {
 	batchSize     int                      // the number of pending items in the last snapshot
 	startedAt     time.Duration            // the time of the first snapshot
 	started       bool
-	nodeLostAt    map[string]time.Duration // by node: when it was last seen to be lost
-	deferred      int                      // the number of problems that did not fit in the last composed message
-	overflowed    bool                     // the last committed message was full, so the next one continues its thread
+	nodeLostAt    map[string]time.Duration    // by node: when it was last seen to be lost
+	downSince     map[ids.Group]time.Duration // since when this leader has seen each current outage
+	deferred      int                         // the number of problems that did not fit in the last composed message
+	overflowed    bool                        // the last committed message was full, so the next one continues its thread
 }
 
 // topicState is what this leader has observed of one topic.
@@ -71,8 +73,17 @@ type topicState struct {
 	duration time.Duration // how long it had lasted by then; 0 if unknown
 	// it is present in the latest snapshot
 	active      bool
-	occurrences int  // how often it has occurred, counting from its last report
-	reported    bool // this leader has reported it; the log stores only a limited number of topics
+	occurrences int // how often it has occurred, counting from its last report
+	// item is the latest observation. reportedItem is this leader's last report, or nil; the log stores only a limited
+	// number of topics.
+	item         state.AlertItem
+	reportedItem *state.AlertItem
+	// hasRecurred is set if the problem has ended and returned since its last report, most recently at activeSince.
+	hasRecurred bool
+	activeSince time.Duration
+	wasUrgent   bool   // it has needed an operator since then, perhaps only between two attempts to start
+	cause       string // see causeOf
+	causeSince  time.Duration
 	// resolvedEarly is set if a late message has reported the problem as resolved, although the log has no such
 	// resolution.
 	resolvedEarly bool
@@ -83,7 +94,7 @@ type topicState struct {
 // NextAlert processes a snapshot and returns an alert if one is due. s is the current replicated state. The caller
 // must call MarkCommitted once the alert is in the Raft log.
 func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) {
-	problems := c.dropLostNodeDeviceFailures(s, snap.Now, assignTopicKeys(s, snap.Wrong))
+	problems := c.dropLostNodeDeviceFailures(s, snap.Now, assignTopicKeys(s, c.promoteLastingOutages(snap)))
 	c.updateTopicStates(s, snap, problems)
 	if len(s.Config.Alerts) == 0 || s.Alerts.IsFullOfPending() {
 		c.batchSize = 0
@@ -107,6 +118,7 @@ func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) 
 	cmd.Well = len(problems) == 0 && !slices.ContainsFunc(s.Alerts.Topics, func(t state.AlertTopic) bool {
 		return t.Thread != 0 && !slices.Contains(cmd.Over, t.Key)
 	})
+	fitToFormat(s, &cmd)
 	return cmd, len(cmd.Items) > 0
 }
 
@@ -118,32 +130,37 @@ func (c *Composer) addNewProblems(s *state.State, snap Snapshot, problems []keye
 		if slices.Contains(cmd.Forget, k.key) {
 			t = nil
 		}
-		open := t != nil && t.Thread != 0
-		if !isWantedByAnyTarget(s, k.item) || open && !t.Stale && !hasEscalated(k.item, t.Item) && !c.topics[k.key].resolvedEarly || t == nil && c.topics[k.key].reported {
+		x, open := c.topics[k.key], t != nil && t.Thread != 0
+		isNews := true
+		if open {
+			isNews = x.isNews(t.Item, snap.Now)
+		} else if t == nil && x.reportedItem != nil {
+			isNews = x.isNews(*x.reportedItem, snap.Now)
+		}
+		mustRepeat := open && (t.Stale || x.resolvedEarly)
+		if !isWantedByAnyTarget(s, k.item) || !isNews && !mustRepeat {
 			continue
 		}
-		i := k.item
-		if i.Text = reason.WithDuration(i.Text, snap.For[i.Text]); !open && t != nil {
-			i.Text += fmt.Sprintf(" (%d times within a day)", t.Times+1)
+		i, stored := k.item, k.topicItem()
+		i.Text = reason.WithDuration(i.Text, snap.legacyDuration(i))
+		if !open && t != nil {
+			i = withNote(i, fmt.Sprintf("%d times within a day", t.Times+1))
 		}
 		items := mergeItem(slices.Clone(cmd.Items), i)
 		if len(items) > state.MaxAlertItems {
 			deferred++
 			continue
 		}
-		cmd.Items, cmd.Begun = items, append(cmd.Begun, state.OpenAlertTopic{Key: k.key, Item: k.topicItem()})
 		if open {
 			cmd.Thread = t.Thread
+			if stored.Parts != nil {
+				stored = withEarlierCauses(stored, t.Item)
+			}
 		}
+		cmd.Items, cmd.Begun = items, append(cmd.Begun, state.OpenAlertTopic{Key: k.key, Item: stored})
+		cmd.NewIncident = cmd.NewIncident || isNews && i.Severity == reason.Critical && (open || !c.overflowed)
 	}
 	return deferred
-}
-
-// hasEscalated reports whether a reported problem must be reported again, either because it is more severe or
-// because an outage that picket was handling now needs an operator.
-func hasEscalated(current, reported state.AlertItem) bool {
-	return current.Severity > reported.Severity ||
-		current.Kind == state.AlertDown && current.Severity == reported.Severity && urgency(current) == control.ActNow && urgency(reported) == control.ActWait
 }
 
 // MarkCommitted records that the Raft log has accepted cmd, which Next returned.
@@ -151,7 +168,11 @@ func (c *Composer) MarkCommitted(cmd state.Alert) {
 	c.overflowed = c.deferred > 0
 	for _, b := range cmd.Begun {
 		if x := c.topics[b.Key]; x != nil {
-			x.occurrences, x.reported, x.resolvedEarly = 1, true, false
+			reported := x.item
+			if x.reportedItem != nil {
+				reported = withEarlierCauses(reported, *x.reportedItem)
+			}
+			x.occurrences, x.reportedItem, x.resolvedEarly, x.hasRecurred = 1, &reported, false, false
 		}
 	}
 }
@@ -180,10 +201,10 @@ func (c *Composer) dropLostNodeDeviceFailures(s *state.State, at time.Duration, 
 	})
 }
 
-// mergeItem appends i to list, or adds its groups to an existing item with the same text, so that groups that
+// mergeItem appends i to list, or adds its groups to an existing item about the same problem, so that groups that
 // are down for the same reason share one sentence.
 func mergeItem(list []state.AlertItem, i state.AlertItem) []state.AlertItem {
-	at := slices.IndexFunc(list, func(o state.AlertItem) bool { return o.Kind == i.Kind && o.Subject == i.Subject && o.Text == i.Text })
+	at := slices.IndexFunc(list, func(o state.AlertItem) bool { return o.Subject == i.Subject && canMerge(o, i) })
 	if at < 0 {
 		return append(list, i)
 	}
@@ -193,6 +214,11 @@ func mergeItem(list []state.AlertItem, i state.AlertItem) []state.AlertItem {
 		}
 	}
 	return list
+}
+
+// canMerge reports whether two items say the same, apart from their subjects.
+func canMerge(a, b state.AlertItem) bool {
+	return a.Kind == b.Kind && a.Code == b.Code && partsOf(a).MergeKey != "" && partsOf(a).MergeKey == partsOf(b).MergeKey
 }
 
 // priority returns the sort rank of an item, where higher comes first. Items are ordered by severity. Among
@@ -236,13 +262,11 @@ func (c *Composer) updateTopicStates(s *state.State, snap Snapshot, problems []k
 	for _, k := range problems {
 		x := c.topics[k.key]
 		if x == nil {
-			x = &topicState{}
+			x = &topicState{lastSeen: snap.Now, activeSince: snap.Now, hasRecurred: mayHaveRecurred(s.Alerts.Topic(k.key), snap.Now-c.startedAt)}
 			c.topics[k.key] = x
 		}
-		if !x.active {
-			x.occurrences, x.recovery = x.occurrences+1, nil
-		}
-		x.lastSeen, x.duration, x.active, active[k.key] = snap.Now, snap.For[k.item.Text], true, true
+		x.observe(k.item, snap)
+		active[k.key] = true
 	}
 	maps.DeleteFunc(c.topics, func(key string, x *topicState) bool {
 		x.active = active[key]
@@ -296,7 +320,7 @@ func (l *Notification) ResolveItems(s *state.State, isResolved func(n int, i sta
 	l.Severity = reason.Info
 	for n, i := range l.Items {
 		if isOngoing(i) && isResolved(n, i) {
-			l.Items[n] = resolvedItem(s, i)
+			l.Items[n] = resolvedItem(s, i, 0)
 		}
 		l.raiseSeverity(l.Items[n])
 	}

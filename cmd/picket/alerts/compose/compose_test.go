@@ -112,7 +112,10 @@ func TestNodeFailure(t *testing.T) {
 	d := newHarness(t)
 	d.poll(3, Snapshot{})
 	d.poll(2, Snapshot{Wrong: []state.AlertItem{downItem("web", "db"), problemItem(reason.WaitsForFence, "n1", "n1 is being fenced")}, Moving: true})
-	recoveries := RecoveryItems([]Recovery{{"web", "n2", "failed over to n2: n1 is silent", 1 * time.Second, 0}, {"db", "n2", "failed over to n2: n1 is silent", 4120 * time.Millisecond, 0}})
+	recoveries := RecoveryItems([]Recovery{
+		{Group: "web", Node: "n2", How: "failed over to n2", Cause: "n1 is silent", Down: time.Second},
+		{Group: "db", Node: "n2", How: "failed over to n2", Cause: "n1 is silent", Down: 4120 * time.Millisecond},
+	})
 	fence := state.AlertItem{Kind: state.AlertFence, Code: reason.LostSilent, Severity: reason.Warning, Text: "n1 was lost", Subject: "n1",
 		Groups: []ids.Group{"web", "db"}}
 	lost := []state.AlertItem{problemItem(reason.NodeFenced, "n1", "n1 was fenced; "+headline.QuorumWarning), problemItem(reason.VoterDown, "n1", "voter n1 is down")}
@@ -331,7 +334,7 @@ func TestLateMessage(t *testing.T) {
 		return fmt.Sprintln(SeverityName(l.Severity), l.Title()) + l.Body()
 	}
 	if got := late(); !strings.HasPrefix(got, "critical ") || !strings.Contains(got, "is 1m0s old") ||
-		!strings.Contains(got, "RESOLVED: web was DOWN: one") || !strings.Contains(got, "\ndb is DOWN: two") {
+		!strings.Contains(got, "RESOLVED: web was DOWN [START_FAILED_HERE]\n * one") || !strings.Contains(got, "\ndb is DOWN [START_FAILED_HERE]\n * two") {
 		t.Errorf("wrong late message after one of two groups recovered: %s", got)
 	}
 	d.poll(1, Snapshot{})
@@ -371,7 +374,7 @@ func TestRecoveryResolvesOutage(t *testing.T) {
 	lost := []state.AlertItem{problemItem(reason.NodeLost, "n1", "n1 is lost"), problemItem(reason.FenceDeviceFailed, "n1", "its BMC does not answer")}
 	d.poll(30, Snapshot{Wrong: []state.AlertItem{held, lost[0]}})
 	d.poll(48, Snapshot{Wrong: append(lost, held)})
-	d.wantSent("4s ACT NOW: n1 is lost; 20 groups are DOWN: no BMC")
+	d.wantSent("4s ACT NOW: n1 is lost; 20 groups (including app-00 and app-01) are DOWN: no BMC")
 	first := d.s.Alerts.Messages[0].ID
 	var recoveries []Recovery
 	for _, g := range all {

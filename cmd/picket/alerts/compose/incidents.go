@@ -35,6 +35,9 @@ type Incident struct {
 // current state rather than from the message, so a message that is late or has been overtaken by its resolution
 // cannot open an incident that nothing would close.
 func (l Notification) Incidents() []Incident {
+	if l.Worsened { // The incident is already open, so only another one notifies anybody.
+		return []Incident{l.unloggedIncident(), {l.ID, reason.Critical, PhaseOneShot, l}}
+	}
 	if l.Alone != "" {
 		return []Incident{l.unloggedIncident()}
 	}
@@ -134,7 +137,7 @@ func Reminders(s *state.State, t *state.AlertTarget, by ids.Node, clusterID stri
 	var out []Notification
 	for _, x := range s.Alerts.OpenIncidents(t) {
 		if slices.ContainsFunc(s.Alerts.Messages, func(m state.AlertMessage) bool {
-			return m.Thread == x.Thread &&
+			return (m.Thread == x.Thread || m.ID == x.Thread) &&
 				slices.ContainsFunc(m.Items, func(i state.AlertItem) bool { return i.Severity > x.Severity && t.Wants(i) })
 		}) {
 			continue

@@ -35,9 +35,13 @@ type Notification struct {
 	// NodeIDs maps each node to a stable numeric ID.
 	NodeIDs map[ids.Node]uint64
 	Link    string
-	// Alone is the key of a message that is not in the Raft log, which is either a test or NoLeader. It is ""
+	// Alone is the key of a message that is not in the Raft log, which is a test, a keepalive or NoLeader. It is ""
 	// for other messages.
 	Alone string
+	// Worsened is set if a NoLeader alert follows another, because more groups are affected.
+	Worsened bool
+	// Keepalive is the interval of a notification for a dead man's switch, and 0 for other notifications.
+	Keepalive time.Duration
 
 	// The inputs of NewNotification, from which keys and incidents are derived.
 	clusterID string
@@ -74,7 +78,7 @@ func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget
 		}
 		i.Text, i.Action, i.Subject, i.Node = OneLine(i.Text), OneLine(i.Action), OneLine(i.Subject), ids.Node(OneLine(string(i.Node)))
 		i.Text, i.Subject = state.RedactTargets(i.Text), state.RedactTargets(i.Subject)
-		i.Code = reason.Code(OneLine(string(i.Code)))
+		i.Code, i.Parts = reason.Code(OneLine(string(i.Code))), printableParts(i.Parts)
 		i.Groups = slices.Clone(i.Groups)
 		if t.Program != nil && len(t.Groups) > 0 { // The program is run once for each group.
 			i.Groups = slices.DeleteFunc(i.Groups, func(g ids.Group) bool { return !slices.Contains(t.Groups, g) })

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,22 +16,27 @@ import (
 type Recovery struct {
 	Group ids.Group
 	Node  ids.Node // where the group is running now
-	How   string   // what happened, such as "failed over to node2: ..."
+	How   string   // what happened, such as "failed over to node2"
 	// Down and Most are the lower and upper bounds of the downtime, like DownMS and MostMS in
 	// control.Happening.
 	Down, Most time.Duration
+	// Cause is the failure as the events record it. Text is the status's complete sentence about this group. Either may be empty.
+	Cause, Text string
 }
 
-// downtimeSeparator precedes the length of an outage at the end of a text.
-const downtimeSeparator = "; down for "
+// mergeKey is equal for groups that recovered in the same way from the same error.
+func (x Recovery) mergeKey() string {
+	return reason.MaskNumbers(reason.MaskNames(x.How+"\x00"+cmp.Or(x.Cause, x.Text), string(x.Group)))
+}
 
 // RecoveryItems converts recoveries to alert items. Groups that recovered in the same way share one item.
 func RecoveryItems(list []Recovery) []state.AlertItem {
 	var out []state.AlertItem
 	var mergeKeys []string
+	var firsts []Recovery
 	var outages []control.Happening
 	for _, x := range list {
-		h, mergeKey := control.Happening{DownMS: x.Down.Milliseconds(), MostMS: x.Most.Milliseconds()}, headline.MaskNumbersAndNames(x.How, string(x.Group))
+		h, mergeKey := control.Happening{DownMS: x.Down.Milliseconds(), MostMS: x.Most.Milliseconds()}, x.mergeKey()
 		if i := slices.Index(mergeKeys, mergeKey); i >= 0 {
 			if !slices.Contains(out[i].Groups, x.Group) {
 				out[i].Groups = append(out[i].Groups, x.Group)
@@ -38,25 +44,40 @@ func RecoveryItems(list []Recovery) []state.AlertItem {
 			outages[i].KeepLongerOutage(h)
 			continue
 		}
-		mergeKeys, outages = append(mergeKeys, mergeKey), append(outages, h)
+		mergeKeys, outages, firsts = append(mergeKeys, mergeKey), append(outages, h), append(firsts, x)
 		out = append(out, state.AlertItem{
 			Kind:     state.AlertService,
 			Code:     reason.GroupRuns,
 			Severity: reason.Warning,
-			Text:     x.How,
 			Node:     x.Node,
 			Groups:   []ids.Group{x.Group},
 		})
 	}
 	for n := range out {
-		i := &out[n]
-		if slices.Sort(i.Groups); len(i.Groups) == 1 {
-			i.Action = "to see what happened, run: picket events; for the choice of node, run: picket why " + string(i.Groups[0])
-		}
-		i.Text = headline.Names(i.Groups) + " " + i.Text
-		if down := headline.FormatDowntime(outages[n]); down != "" {
-			i.Text += downtimeSeparator + down
-		}
+		describeRecovery(&out[n], firsts[n], outages[n])
 	}
 	return out
+}
+
+// describeRecovery fills in the texts of an item whose groups have all recovered like x.
+func describeRecovery(i *state.AlertItem, x Recovery, downtime control.Happening) {
+	slices.Sort(i.Groups)
+	p := &state.AlertParts{DownMS: downtime.DownMS, MostMS: downtime.MostMS}
+	i.Text = headline.Names(i.Groups) + " " + x.How
+	if cause := cmp.Or(x.Cause, x.Text); cause != "" {
+		i.Text += ": " + cause
+	}
+	if len(i.Groups) == 1 {
+		i.Text = cmp.Or(x.Text, i.Text)
+		p.Remedy = reason.Remedy{
+			reason.Run("to see what happened, run", "picket events"),
+			reason.Run("for the choice of node, run", "picket why "+string(x.Group)),
+		}
+	}
+	p.Heading, p.Why = splitForLayout(i.Text)
+	if down := headline.FormatDowntime(downtime); down != "" {
+		i.Text += "; down for " + down
+		p.Why = append(p.Why, "down for "+down)
+	}
+	i.Action, i.Parts = p.Remedy.String(), p
 }

@@ -2,11 +2,10 @@ package compose
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -102,9 +101,8 @@ func (c *Composer) addResolutions(s *state.State, snap Snapshot, cmd *state.Aler
 			continue
 		}
 		resolutions[at].item.Groups = append(slices.Clip(resolutions[at].item.Groups), e.item.Groups...)
-		if resolutions[at].duration = max(resolutions[at].duration, e.duration); parseMinDowntime(e.downtime) > parseMinDowntime(resolutions[at].downtime) {
-			resolutions[at].downtime = e.downtime
-		}
+		resolutions[at].duration = max(resolutions[at].duration, e.duration)
+		resolutions[at].downtime.KeepLongerOutage(e.downtime)
 	}
 	slices.SortStableFunc(resolutions, func(a, b resolution) int { return int(b.item.Severity) - int(a.item.Severity) })
 	for n, e := range resolutions {
@@ -114,18 +112,19 @@ func (c *Composer) addResolutions(s *state.State, snap Snapshot, cmd *state.Aler
 
 // resolution is the end of one or more topics that were reported as one item.
 type resolution struct {
-	item        state.AlertItem // as originally reported
-	running     bool            // the item's groups are running again
-	duration    time.Duration   // the duration that this leader last observed
-	downtime    string          // the formatted downtime from the group's recovery item
+	item        state.AlertItem   // as originally reported
+	running     bool              // the item's groups are running again
+	duration    time.Duration     // the duration that this leader last observed
+	downtime    control.Happening // the downtime from the group's recovery item
 	occurrences int
 }
 
 func (c *Composer) newResolution(s *state.State, t state.AlertTopic) resolution {
 	e := resolution{item: t.Item, running: isGroupRunningAgain(s, t)}
 	if x := c.topics[t.Key]; x != nil {
-		if e.duration, e.occurrences = x.duration, x.occurrences; x.recovery != nil {
-			_, e.downtime, _ = strings.Cut(x.recovery.Text, downtimeSeparator)
+		e.duration, e.occurrences = x.duration, x.occurrences
+		if x.recovery != nil {
+			e.downtime = downtimeOf(*x.recovery)
 		}
 	}
 	return e
@@ -143,56 +142,58 @@ func isGroupRunningAgain(s *state.State, t state.AlertTopic) bool {
 }
 
 func (e resolution) canMergeWith(o resolution) bool {
-	return e.item.Kind == state.AlertDown && o.item.Kind == state.AlertDown && e.item.Text == o.item.Text && e.running == o.running
+	return e.item.Kind == state.AlertDown && canMerge(e.item, o.item) && e.running == o.running
 }
 
 // toItem returns the item that reports the resolution. Its text starts with the current state.
 func (e resolution) toItem(s *state.State) state.AlertItem {
-	i := resolvedItem(s, e.item)
-	if !e.running {
-		i.Text = reason.WithDuration(i.Text, e.duration)
-	} else {
-		if e.downtime == "" || e.occurrences > 1 {
-			e.downtime = headline.FormatOutage(e.duration.Truncate(time.Second), 0)
+	i := resolvedItem(s, e.item, e.duration)
+	if e.running {
+		if e.downtime.DownMS == 0 || e.occurrences > 1 {
+			e.downtime = control.Happening{DownMS: e.duration.Truncate(time.Second).Milliseconds()}
 		}
-		i.Text = headline.RunAgain(i.Groups, e.downtime) + "; earlier, " + i.Text
+		i = ResolvedAs(e.item, headline.RunAgain(i.Groups, headline.FormatDowntime(e.downtime)))
 	}
 	if e.occurrences > 1 {
-		i.Text += fmt.Sprintf(" (occurred %d times)", e.occurrences)
+		i = withNote(i, fmt.Sprintf("occurred %d times", e.occurrences))
 	}
 	return i
 }
 
-// elapsedSuffixPattern matches the time for which a problem had lasted when it was reported, which is not its
-// final duration.
-var elapsedSuffixPattern = regexp.MustCompile(` for (\d+[hms])+$`)
-
-var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " has ", " had ", " have ", " had ",
-	" does not ", " did not ", " do not ", " did not ", " cannot ", " could not ", " keeps ", " kept ",
-	" comes and goes", " came and went", " waits for ", " waited for ")
-
-// ToPastTense rewrites the part of a problem's text before the first colon in the past tense, and removes the
-// elapsed time from it.
-func ToPastTense(text string) string {
-	claim, cause, more := strings.Cut(text, ": ")
-	if text = pastTense.Replace(elapsedSuffixPattern.ReplaceAllString(claim, "")); more {
-		text += ": " + cause
+// ResolvedAs returns the resolution of outage i, which describes the current state with the sentence now and then quotes the cause.
+func ResolvedAs(i state.AlertItem, now string) state.AlertItem {
+	if i.Parts == nil {
+		return asResolution(i, legacyResolutionText(i, now, 0), nil)
 	}
-	return text
+	causes := slices.DeleteFunc(append([]string{i.Parts.Cause}, i.Parts.Why...), func(text string) bool { return text == "" })
+	if len(causes) == 0 {
+		return asResolution(i, now, &state.AlertParts{Heading: now})
+	}
+	why := "the reported cause was: " + causes[0]
+	return asResolution(i, now+"; "+why, &state.AlertParts{Heading: now, Why: []string{why}})
 }
 
-// resolvedItem converts a problem to the item that reports its resolution.
-func resolvedItem(s *state.State, i state.AlertItem) state.AlertItem {
-	i.Text = ToPastTense(i.Text)
-	if n := s.Node(ids.Node(i.Subject)); i.Kind == state.AlertProblem && hasNodeLossCode(i) && n != nil && !n.Left &&
-		!s.IsMarkedForFencing(n.Name, n.Up.Boot) {
-		i.Text = i.Subject + " is back online"
-	}
-	if i.Kind == state.AlertProblem && isAboutUnreadyReplica(i) && areReplicasReady(s, s.Config.Group(ids.Group(i.Subject))) {
-		i.Text = "all replicas of " + i.Subject + " are in sync again"
-	}
-	i.Kind, i.Action = state.AlertResolved, ""
+func asResolution(i state.AlertItem, text string, parts *state.AlertParts) state.AlertItem {
+	i.Kind, i.Text, i.Action, i.Parts = state.AlertResolved, text, "", parts
 	return i
+}
+
+// resolvedItem converts a problem to the item that reports its resolution. lasted is 0 if the duration is unknown.
+func resolvedItem(s *state.State, i state.AlertItem, lasted time.Duration) state.AlertItem {
+	p := partsOf(i)
+	switch n := s.Node(ids.Node(i.Subject)); {
+	case i.Kind == state.AlertProblem && hasNodeLossCode(i) && n != nil && !n.Left && !s.IsMarkedForFencing(n.Name, n.Up.Boot):
+		p.Heading = i.Subject + " is back online"
+	case i.Kind == state.AlertProblem && isAboutUnreadyReplica(i) && areReplicasReady(s, s.Config.Group(ids.Group(i.Subject))):
+		p.Heading = "all replicas of " + i.Subject + " are in sync again"
+	case i.Parts == nil:
+		return asResolution(i, legacyResolutionText(i, "", lasted), nil)
+	case i.Kind == state.AlertDown: // The groups may have been stopped or removed.
+		return ResolvedAs(i, "picket no longer reports an outage of "+headline.Names(i.Groups))
+	default:
+		p.Heading = `"` + p.Heading + `" no longer applies`
+	}
+	return asResolution(i, p.Heading, &state.AlertParts{Heading: p.Heading, MergeKey: p.MergeKey})
 }
 
 // areReplicasReady reports whether the replicas on every node of group g are ready to take over. The end of a

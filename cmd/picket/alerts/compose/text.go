@@ -34,26 +34,35 @@ func (l Notification) Title() string {
 	if l.Late >= minLateInTitle {
 		more += fmt.Sprintf(" (%s late)", l.Late.Round(time.Second))
 	}
-	return truncateAtWord(l.Cluster+": "+directoryPattern.ReplaceAllString(l.nameSubscribedGroups(text), "$1"), maxTitleLen-len(more)) + more
+	return truncateAtWord(l.Cluster+": "+directoryPattern.ReplaceAllString(l.nameCountedGroups(text), "$1"), maxTitleLen-len(more)) + more
 }
 
-// groupCountPattern matches the part of a sentence that counts groups instead of naming them.
-var groupCountPattern = regexp.MustCompile(`\b\d+ groups\b`)
-
-// nameSubscribedGroups adds, to a text that only counts the affected groups, the names of those to which the
-// target has subscribed.
-func (l Notification) nameSubscribedGroups(text string) string {
-	at := groupCountPattern.FindStringIndex(text)
-	if l.target == nil || at == nil {
-		return text
+// nameCountedGroups adds names to a text that only counts the affected groups: those to which the target has subscribed, or
+// else the first ones of an outage.
+func (l Notification) nameCountedGroups(text string) string {
+	var sets [][]ids.Group
+	var recovered, down []ids.Group
+	for _, i := range l.Items {
+		sets = append(sets, i.Groups)
+		switch i.Kind {
+		case state.AlertService:
+			recovered = append(recovered, i.Groups...)
+		case state.AlertDown:
+			down = append(down, i.Groups...)
+		}
 	}
-	extra := slices.DeleteFunc(slices.Clone(l.target.Groups), func(g ids.Group) bool {
-		return !slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return slices.Contains(i.Groups, g) })
-	})
-	if len(extra) == 0 {
-		return text
+	wanted := down[:min(len(down), 2)]
+	if l.target != nil && len(l.target.Groups) > 0 {
+		wanted = l.target.Groups
 	}
-	return text[:at[1]] + " (including " + OneLine(headline.List(extra, 2)) + ")" + text[at[1]:]
+	for _, groups := range append(sets, recovered) {
+		count := headline.Names(groups)
+		named := slices.DeleteFunc(slices.Clone(wanted), func(g ids.Group) bool { return !slices.Contains(groups, g) })
+		if len(named) > 0 && count != headline.List(groups, len(groups)) && strings.Contains(text, count) {
+			return strings.Replace(text, count, count+" (including "+OneLine(headline.List(named, 2))+")", 1)
+		}
+	}
+	return text
 }
 
 // leadSentence returns the first sentence of the notification, and a function that reports whether that
@@ -70,7 +79,7 @@ func (l Notification) leadSentence() (text string, covers func(state.AlertItem) 
 		return text, covers
 	}
 	covers = func(i state.AlertItem) bool {
-		return i.Kind == first.Kind && i.Code == first.Code && (i.Kind == state.AlertProblem || i.Text == first.Text) || isAboutOutageNode(i, first)
+		return i.Kind == first.Kind && i.Code == first.Code && (i.Kind == state.AlertProblem || i.Subject == first.Subject && slices.Equal(i.Groups, first.Groups)) || isAboutOutageNode(i, first)
 	}
 	switch text = first.Text; urgency(first) {
 	case control.ActNow:
@@ -86,17 +95,6 @@ func isAboutOutageNode(i, outage state.AlertItem) bool {
 	return outage.Kind == state.AlertDown && i.Kind == state.AlertProblem && i.Subject != "" && i.Subject == string(outage.Node) && hasNodeLossCode(i)
 }
 
-// urgency returns whether and how soon an operator must act on an item, as a value of control.Headline.Act.
-func urgency(i state.AlertItem) string {
-	switch i.Kind {
-	case state.AlertDown:
-		return headline.TroubleUrgency(control.Trouble{State: control.TroubleDown, Code: string(i.Code), Text: i.Text, Action: i.Action})
-	case state.AlertProblem:
-		return headline.ConditionUrgency(i.Code)
-	}
-	return control.ActNone
-}
-
 // isResolution reports whether the notification contains resolutions and no ongoing problem.
 func (l Notification) isResolution() bool {
 	return slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved }) &&
@@ -105,12 +103,11 @@ func (l Notification) isResolution() bool {
 
 // resolutionSentence returns the first sentence of a notification for which isResolution is true.
 func (l Notification) resolutionSentence() string {
-	text := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved })].Text
+	first := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved })]
 	if !l.Well {
-		return resolvedPrefix + text
+		return resolvedPrefix + first.Text
 	}
-	first, _ := headline.CutFirstClause(text)
-	return resolvedPrefix + first + "; the cluster is healthy"
+	return resolvedPrefix + partsOf(first).Heading + "; the cluster is healthy"
 }
 
 // resolvedPrefix precedes the text of a problem that has ended.
@@ -132,41 +129,30 @@ func (l Notification) failoverSentence() (text string, covers func(state.AlertIt
 		return i.Kind == state.AlertProblem && i.Subject == fence.Subject && hasNodeLossCode(i)
 	}
 	var groups []ids.Group
-	downtime, repair, wasOff := "", "", false
+	downtime, repair, wasOff := control.Happening{}, "", false
 	for _, i := range l.Items {
 		if moved(i) {
 			groups = append(groups, i.Groups...)
-			if _, d, _ := strings.Cut(i.Text, downtimeSeparator); parseMinDowntime(d) > parseMinDowntime(downtime) {
-				downtime = d
-			}
+			downtime.KeepLongerOutage(downtimeOf(i))
 		}
 		if isNodeLoss(i) {
 			repair, wasOff = ". Repair "+fence.Subject, wasOff || i.Code == reason.NodeLeftOff
-			if strings.Contains(i.Text, headline.QuorumWarning) {
+			if partsOf(i).QuorumAtRisk {
 				repair += ": quorum is at risk" // The full warning does not fit in a subject, and the body has it.
 			}
 		}
 	}
 	text, cause := headline.DescribeNodeLoss(fence.Subject, wasOff), ""
 	if fence.Code != reason.LostSilent && fence.Code != reason.NewBoot {
-		_, cause, _ = strings.Cut(fence.Text, ": ")
-		cause, _ = headline.CutFirstClause(cause)
-		text, cause = fence.Subject+" was fenced", ": "+cause
-		downtime = "" // The cause must fit in the subject, and the body has the downtime.
+		text, cause = fence.Subject+" was fenced", ": "+partsOf(fence).Cause
+		downtime = control.Happening{} // The cause must fit in the subject, and the body has the downtime.
 	}
 	if slices.Sort(groups); len(groups) > 0 {
-		text += "; " + headline.RunAgain(groups, downtime)
+		text += "; " + headline.RunAgain(groups, headline.FormatDowntime(downtime))
 	}
 	return text + cause + repair, func(i state.AlertItem) bool {
 		return moved(i) || isNodeLoss(i) || i.Kind == state.AlertFence && i.Subject == fence.Subject
 	}
-}
-
-// parseMinDowntime returns the lower bound of a downtime that headline.FormatOutage has formatted.
-func parseMinDowntime(outage string) time.Duration {
-	first, _, _ := strings.Cut(outage, " ")
-	d, _ := time.ParseDuration(first) // 0 if the downtime is unknown
-	return d
 }
 
 // truncateAtWord shortens s to at most n bytes including an ellipsis, preferably at a space.
@@ -185,10 +171,9 @@ func truncateAtWord(s string, n int) string {
 const duplicateNotice = "This message may be a duplicate, because picket could not confirm an earlier delivery."
 
 // actionPrefixes maps each urgency to the text that precedes the action.
-var actionPrefixes = map[string]string{control.ActNow: "-> ACT NOW: ", control.ActSoon: "-> ACT SOON: ", control.ActNone: "-> ",
-	control.ActWait: ".. picket is handling this; "}
+var actionPrefixes = map[string]string{control.ActNow: "ACT NOW: ", control.ActSoon: "ACT SOON: "}
 
-// Body returns the notification as plain text. It states each clause and each remedy only once.
+// Body returns the notification as plain text. It states each cause and each step only once.
 func (l Notification) Body() string {
 	var b strings.Builder
 	if l.Again {
@@ -203,32 +188,15 @@ func (l Notification) Body() string {
 		past := func(i state.AlertItem) int { return map[bool]int{true: 1}[i.Kind != state.AlertProblem] }
 		slices.SortStableFunc(items, func(a, b state.AlertItem) int { return past(a) - past(b) })
 	}
-	seen, remedies := headline.SeenClauses{}, map[string]bool{"": true}
+	given := map[string]bool{}
 	items, otherSubjects := mergeSimilarItems(items)
 	for n, i := range items {
 		if slices.ContainsFunc(items, func(o state.AlertItem) bool {
-			return isAboutOutageNode(i, o) && (i.Action == "" || i.Action == o.Action)
+			return isAboutOutageNode(i, o) && partsOf(o).Remedy.Includes(partsOf(i).Remedy)
 		}) {
 			continue
 		}
-		if i.Kind == state.AlertResolved {
-			b.WriteString(resolvedPrefix)
-		}
-		text, down, timed := strings.Cut(i.Text, downtimeSeparator)
-		if text, _ = seen.DropSeen(text); timed {
-			text += downtimeSeparator + down
-		}
-		action, lastResort := formatAction(i, remedies)
-		// If the first clause names the node at fault, the action is more urgent than the rest of the cause.
-		if claim, why, ok := strings.Cut(text, ": "); ok && i.Kind == state.AlertDown && i.Node != "" &&
-			strings.Contains(claim, string(i.Node)) {
-			fmt.Fprintf(&b, "%s\n%s   cause: %s [%s]\n%s", claim, action, why, i.Code, lastResort)
-		} else {
-			fmt.Fprintf(&b, "%s [%s]\n%s%s", text, i.Code, action, lastResort)
-		}
-		if names := headline.List(i.Groups, len(i.Groups)); i.Kind != state.AlertFence && len(i.Groups) > 1 && !strings.Contains(text, names) {
-			fmt.Fprintf(&b, "   groups: %s\n", names)
-		}
+		l.writeItem(&b, i, given)
 		if len(otherSubjects[n]) > 0 {
 			fmt.Fprintf(&b, "   also affects %s\n", headline.List(otherSubjects[n], len(otherSubjects[n])))
 		}
@@ -252,8 +220,7 @@ func (l Notification) Body() string {
 func mergeSimilarItems(items []state.AlertItem) (out []state.AlertItem, otherSubjects [][]string) {
 	for _, i := range items {
 		at := slices.IndexFunc(out, func(o state.AlertItem) bool {
-			return i.Subject != "" && o.Subject != i.Subject && o.Kind == i.Kind && o.Code == i.Code &&
-				headline.MaskNumbersAndNames(o.Text, o.Subject) == headline.MaskNumbersAndNames(i.Text, i.Subject)
+			return i.Subject != "" && o.Subject != i.Subject && canMerge(o, i)
 		})
 		if at >= 0 {
 			otherSubjects[at] = append(otherSubjects[at], i.Subject)
@@ -264,19 +231,40 @@ func mergeSimilarItems(items []state.AlertItem) (out []state.AlertItem, otherSub
 	return out, otherSubjects
 }
 
-// formatAction returns the lines with an item's action and its last resort. It omits an action that is already
-// in given, and otherwise adds it there.
-func formatAction(i state.AlertItem, given map[string]bool) (action, lastResort string) {
-	if urgency(i) == control.ActWait && i.Action == "" {
-		return ".. picket is handling this\n", ""
+// writeItem lays out an item like a headline of picket status: what happened, why, and what to do. It omits the lines that
+// are in given, and adds the others there.
+func (l Notification) writeItem(b *strings.Builder, i state.AlertItem, given map[string]bool) {
+	writeOnce := func(prefix, line string) bool {
+		if given[line] {
+			return false
+		}
+		given[line] = true
+		b.WriteString(prefix + line + "\n")
+		return true
 	}
-	if given[i.Action] {
-		return "", ""
+	p := partsOf(i)
+	if i.Kind == state.AlertResolved {
+		b.WriteString(resolvedPrefix)
 	}
-	given[i.Action] = true
-	harmless, risky := headline.SplitHarmlessAndRisky(i.Action)
-	if risky != "" {
-		lastResort = "   " + headline.LastResort + risky + "\n"
+	fmt.Fprintf(b, "%s [%s]\n", p.Heading, i.Code)
+	for _, statement := range p.Why {
+		writeOnce(" * ", statement)
 	}
-	return strings.TrimRight(actionPrefixes[urgency(i)]+harmless, ":; ") + "\n", lastResort
+	if p.Act == control.ActWait {
+		b.WriteString(".. " + headline.DescribeWait(l.At, time.Duration(p.DeadlineMS)*time.Millisecond) + "\n")
+	}
+	harmless, risky := p.Remedy.Split()
+	prefix := actionPrefixes[p.Act]
+	for _, step := range harmless {
+		if writeOnce("-> "+prefix, step.String()) {
+			prefix = ""
+		}
+	}
+	for _, step := range risky {
+		writeOnce("   "+headline.LastResort, step.String())
+	}
+	isUnnamed := func(g ids.Group) bool { return !reason.Mentions(p.Heading, string(g)) }
+	if (i.Kind == state.AlertDown || i.Kind != state.AlertFence && len(i.Groups) > 1) && slices.ContainsFunc(i.Groups, isUnnamed) {
+		fmt.Fprintf(b, "   groups: %s\n", headline.List(i.Groups, len(i.Groups)))
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -34,7 +33,7 @@ const downKeyPrefix = "down "
 func assignTopicKeys(s *state.State, list []state.AlertItem) []keyedItem {
 	var out []keyedItem
 	for _, i := range list {
-		if i.Severity < reason.Warning || i.Kind != state.AlertDown && slices.Contains(headline.Ordered, i.Code) {
+		if i.Severity < reason.Warning || i.Kind != state.AlertDown && i.Code.Has(reason.Requested) {
 			continue
 		}
 		for _, key := range topicKeys(s, i) {
@@ -50,40 +49,7 @@ func assignTopicKeys(s *state.State, list []state.AlertItem) []keyedItem {
 	return out
 }
 
-// nodeLossCodes lists the codes that a node passes through from its loss, through fencing, to its return. They
-// share one topic per node.
-var nodeLossCodes = []reason.Code{
-	reason.NodeLost,
-	reason.NodeFenced,
-	reason.NodeFencing,
-	reason.NodeLeft,
-	reason.NodeLeftOff,
-	reason.NodeNotUp,
-	reason.NodeRejoining,
-	reason.CleanupBlocksRejoin,
-	reason.NodeSlept,
-	reason.MemorySetBack,
-	reason.VoterDown,
-	reason.LostSilent,
-	reason.LostDaemon,
-	reason.LostLease,
-	reason.DaemonFails,
-	reason.WaitsForFence,
-	reason.WaitsForWatchdog,
-	reason.WaitsForDetach,
-	reason.NoStandbyProof,
-	reason.WaitsForAgreement,
-	reason.WaitsForHandsOff,
-	reason.OwnerUnreached,
-	reason.FenceUnproven,
-	reason.FenceNoExecutor,
-	reason.RebootUnproven,
-	reason.NodeConfirmed,
-	reason.LogUnreached,
-	reason.LogStands,
-}
-
-func hasNodeLossCode(i state.AlertItem) bool { return slices.Contains(nodeLossCodes, i.Code) }
+func hasNodeLossCode(i state.AlertItem) bool { return i.Code.Has(reason.AboutLostNode) }
 
 // IsAboutLostNode reports whether an item describes a cluster node at some stage between its loss and its
 // return.
@@ -94,7 +60,7 @@ func IsAboutLostNode(s *state.State, i state.AlertItem) bool {
 // isAboutUnreadyReplica reports whether an item describes a replica that cannot take over. A replica that fails and
 // then catches up remains in one topic.
 func isAboutUnreadyReplica(i state.AlertItem) bool {
-	return i.Code == reason.CopyFailed || i.Code == reason.CopyBehind || i.Code == reason.CopyFirst
+	return i.Code.Has(reason.AboutUnreadyReplica)
 }
 
 // HasOpenTopic reports whether a topic of the item has been reported and not yet resolved.
@@ -118,7 +84,7 @@ func topicKeys(s *state.State, i state.AlertItem) (out []string) {
 		return []string{"node " + i.Subject}
 	case isAboutUnreadyReplica(i):
 		return []string{"copies " + i.Subject}
-	case strings.HasPrefix(string(i.Code), "LINK_") || i.Code == reason.NICDeaf:
+	case i.Code.Has(reason.AboutLink):
 		return []string{"link " + i.Subject}
 	}
 	return []string{string(i.Code) + " " + state.RedactTargets(i.Subject)}

@@ -16,6 +16,8 @@ const (
 	// oneShotDuration is how long an alert that has no resolution fires. Alertmanager sends no notification for
 	// an alert that ends within its group_wait.
 	oneShotDuration = 3 * time.Minute
+	// keepaliveMargin keeps a keepalive firing during a change of leader.
+	keepaliveMargin = time.Minute
 	// resolveBackdate is how far the end of a resolved alert is backdated. An end that is still in the future
 	// on Alertmanager's clock would lose against the later end that Alertmanager already has.
 	resolveBackdate = 30 * time.Second
@@ -44,6 +46,10 @@ func alertmanagerRequests(l compose.Notification, link string, now time.Time) []
 			a["startsAt"], a["endsAt"] = start, now.Add(oneShotDuration).UTC()
 		case compose.PhaseClose:
 			a["endsAt"] = start.Add(-resolveBackdate)
+		}
+		if l.Keepalive > 0 {
+			a["labels"] = jsonObject{"alertname": "PicketKeepalive", "cluster": l.Cluster, "severity": "none"}
+			a["endsAt"] = now.Add(2*l.Keepalive + keepaliveMargin).UTC()
 		}
 		if link != "" {
 			a["generatorURL"] = link

@@ -28,7 +28,7 @@ type Hook struct {
 type HookItem struct {
 	Key      string   `json:"key"`    // the same for a problem and its resolution
 	Status   string   `json:"status"` // "firing" or "resolved"
-	Kind     string   `json:"kind"`   // "down", "wrong", "fence", "service", "over" or "test"
+	Kind     string   `json:"kind"`   // "down", "wrong", "fence", "service", "config", "over", "test" or "keepalive"
 	Code     string   `json:"code"`
 	Severity string   `json:"severity"`
 	Text     string   `json:"text"`

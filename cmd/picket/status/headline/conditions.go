@@ -65,19 +65,24 @@ func withLead(c control.Condition, rewrite func(string) string) control.Conditio
 // LostNodeText returns the text of a condition about a lost node, followed by QuorumWarning if the remaining
 // voters cannot tolerate another failure.
 func LostNodeText(s *control.Status, c control.Condition) string {
-	remaining := 0
-	for _, n := range s.Nodes {
-		if n.Voter && n.Is(state.NodeOnline) && n.Name != c.Subject {
-			remaining++
-		}
-	}
 	switch {
 	case c.Code == string(reason.VoterDown):
 		return "voter " + c.Subject + " is unreachable; " + QuorumWarning
-	case 2*(remaining-1) > s.Quorum.Voters:
-		return ConditionText(s, c)
+	case IsQuorumAtRiskWithout(s, c.Subject):
+		return ConditionText(s, c) + "; " + QuorumWarning
 	}
-	return ConditionText(s, c) + "; " + QuorumWarning
+	return ConditionText(s, c)
+}
+
+// IsQuorumAtRiskWithout reports whether the online voters other than node cannot tolerate another failure.
+func IsQuorumAtRiskWithout(s *control.Status, node string) bool {
+	remaining := 0
+	for _, n := range s.Nodes {
+		if n.Voter && n.Is(state.NodeOnline) && n.Name != node {
+			remaining++
+		}
+	}
+	return 2*(remaining-1) <= s.Quorum.Voters
 }
 
 // markCovered marks the conditions in s.Brief that headline h states or that result from its cause, and adds

@@ -1,0 +1,82 @@
+package compose
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// partsOf returns the structured form of an item.
+func partsOf(i state.AlertItem) state.AlertParts {
+	if i.Parts == nil {
+		return legacyParts(i)
+	}
+	return *i.Parts
+}
+
+// urgency returns whether and how soon an operator must act on an item, as a value of control.Headline.Act.
+func urgency(i state.AlertItem) string { return cmp.Or(partsOf(i).Act, control.ActNone) }
+
+// downtimeOf returns the downtime that an item reports.
+func downtimeOf(i state.AlertItem) control.Happening {
+	p := partsOf(i)
+	return control.Happening{DownMS: p.DownMS, MostMS: p.MostMS}
+}
+
+// IsPage reports whether an item is the critical report of an outage.
+func IsPage(i state.AlertItem) bool {
+	return i.Kind == state.AlertDown && i.Severity == reason.Critical
+}
+
+// withNote returns the item with a remark after its causes.
+func withNote(i state.AlertItem, note string) state.AlertItem {
+	i.Text += " (" + note + ")"
+	if i.Parts != nil {
+		p := *i.Parts
+		p.Why = append(slices.Clip(p.Why), note)
+		i.Parts = &p
+	}
+	return i
+}
+
+// splitForLayout breaks a sentence into lines at its first colon. No decision depends on where it was broken.
+func splitForLayout(sentence string) (heading string, why []string) {
+	heading, rest, found := strings.Cut(sentence, ": ")
+	if found {
+		why = []string{rest}
+	}
+	return heading, why
+}
+
+// printableParts returns a copy of the parts in which every text is one printable line without secret URLs.
+func printableParts(parts *state.AlertParts) *state.AlertParts {
+	if parts == nil {
+		return nil
+	}
+	clean := func(text string) string { return state.RedactTargets(OneLine(text)) }
+	p := *parts
+	p.Heading, p.Cause, p.Why, p.Remedy = clean(p.Heading), clean(p.Cause), nil, nil
+	for _, statement := range parts.Why {
+		p.Why = append(p.Why, clean(statement))
+	}
+	for _, step := range parts.Remedy {
+		step.Text, step.Command = clean(step.Text), clean(step.Command)
+		p.Remedy = append(p.Remedy, step)
+	}
+	return &p
+}
+
+// fitToFormat removes from cmd what the cluster's log format cannot hold, because an older node would exit on the entry.
+func fitToFormat(s *state.State, cmd *state.Alert) {
+	cmd.NewIncident = cmd.NewIncident && s.Has(state.RuleOutagesPage)
+	for n, i := range cmd.Items {
+		cmd.Items[n].Parts = s.StorableAlertParts(i.Parts)
+	}
+	for n, b := range cmd.Begun {
+		cmd.Begun[n].Item.Parts = s.StorableAlertParts(b.Item.Parts)
+	}
+}

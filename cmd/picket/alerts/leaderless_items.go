@@ -1,0 +1,76 @@
+package alerts
+
+import (
+	"context"
+	"slices"
+
+	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// unloggedItems returns what a node reports when no leader can, and the groups that are not known to be served. The caller
+// must not hold r.mu, because rendering a status calls Conditions.
+func (r *Notifier) unloggedItems(ctx context.Context, v core.View) (items []state.AlertItem, down []ids.Group) {
+	st := r.Render(v)
+	if v.Leader == "" {
+		return leaderlessItems(&v.State, &st)
+	}
+	if !v.Leading && r.LeaderStatus != nil {
+		if fromLeader, err := r.LeaderStatus(ctx); err == nil {
+			st = fromLeader
+		}
+	}
+	return mutedLeaderItems(&st)
+}
+
+// mutedLeaderItems returns the critical outages in the status of a leader that cannot report them.
+func mutedLeaderItems(st *control.Status) (items []state.AlertItem, down []ids.Group) {
+	for _, t := range headline.MergeSimilarTroubles(st.Troubles) {
+		delay, _ := pageDelay(t)
+		if !t.IsOutage() || t.ForMS < delay.Milliseconds() {
+			continue
+		}
+		i := outageItem(st, t)
+		i.Parts.Why = append(i.Parts.Why, "the leader keeps changing or cannot write to the Raft log")
+		items, down = append(items, i), append(down, i.Groups...)
+	}
+	return items, down
+}
+
+// leaderlessItems returns the item for a status without a leader, which concerns every group that should be running. It
+// returns nil if there is no condition, or if this node was removed from the cluster.
+func leaderlessItems(s *state.State, st *control.Status) (items []state.AlertItem, down []ids.Group) {
+	if len(st.Conditions) == 0 || slices.Contains([]string{string(reason.NodeRemoved), string(reason.NodeReplaced)}, st.Conditions[0].Code) {
+		return nil, nil
+	}
+	i := conditionItem(s, st, st.Conditions[0])
+	if len(st.Troubles) > 0 {
+		i = outageItem(st, st.Troubles[0]) // The first trouble is the most severe.
+	}
+	i.Kind, i.Severity, i.Subject, i.Parts.Act = state.AlertDown, reason.Critical, "", control.ActNow
+	for n := range s.Groups {
+		g := &s.Groups[n]
+		if !g.Stopped && !slices.Contains(i.Groups, g.Name) {
+			i.Groups = append(i.Groups, g.Name)
+		}
+		if t := st.TroubleOf(string(g.Name)); t != nil && t.IsOutage() {
+			down = append(down, g.Name)
+		}
+	}
+	return []state.AlertItem{i}, down
+}
+
+// leaderRestoredItem returns the resolution of the given items, of which there are none if another process sent the alert.
+// It says nothing about the groups, because the leader reports those that are still down.
+func leaderRestoredItem(self ids.Node, reported []state.AlertItem) state.AlertItem {
+	i := state.AlertItem{Code: reason.NoQuorum, Severity: reason.Critical, Parts: &state.AlertParts{}}
+	if len(reported) > 0 {
+		i = reported[0]
+	}
+	return compose.ResolvedAs(i, string(self)+" has quorum and a leader again")
+}

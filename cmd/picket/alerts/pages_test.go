@@ -1,0 +1,166 @@
+package alerts
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/hooksim"
+	"github.com/picket-ha/picket/integration/tier"
+)
+
+// setTrouble gives web an outage that lasts for at least the given time.
+func (w *webhookHarness) setTrouble(t control.Trouble, code reason.Code, lasts time.Duration) {
+	p := reason.New(code).Problem("")
+	t.Groups, t.State, t.Impact, t.Code, t.Problem = []string{"web"}, cmp.Or(t.State, control.TroubleDown), "DOWN", string(code), &p
+	w.withLock(func() { w.troubles = []control.Trouble{t} })
+	time.Sleep(lasts)
+}
+
+func (w *webhookHarness) isPaged() bool {
+	return slices.ContainsFunc(w.sim.FiringKeys(hooksim.PagerDuty), func(key string) bool { return strings.Contains(key, "critical") })
+}
+
+func TestDelayedPages(t *testing.T) {
+	for code, c := range map[reason.Code]struct {
+		trouble control.Trouble
+		delay   time.Duration
+	}{
+		reason.ClientCheckBlocked: {control.Trouble{State: control.TroubleUnknown}, 0},
+		reason.MonitorUnsure:      {control.Trouble{State: control.TroubleUnknown}, 30 * time.Second},
+		reason.Starting:           {control.Trouble{Ordered: true}, 2 * time.Minute},
+		reason.GroupUnmanaged:     {control.Trouble{Ordered: true}, 15 * time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWebhookHarness(t)
+			w.setTrouble(c.trouble, code, c.delay)
+			early := w.isPaged()
+			time.Sleep(10 * time.Second)
+			if early || !w.isPaged() {
+				t.Errorf("%s: paged before %v: %t, and afterward: %t", code, c.delay, early, w.isPaged())
+			}
+		})
+	}
+}
+
+// TestDamping checks that flapping causes a few pages, and hides neither a lasting recurrence nor a new cause.
+func TestDamping(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWebhookHarness(t)
+		for range 30 {
+			w.setTrouble(control.Trouble{}, reason.FenceUnproven, 30*time.Second)
+			w.setDown()
+			time.Sleep(time.Minute)
+		}
+		w.wantIncidents(2, 1)
+		w.restart()
+		w.setTrouble(control.Trouble{}, reason.FenceUnproven, 10*time.Minute)
+		w.wantIncidents(3, 1)
+		for range 5 {
+			w.setTrouble(control.Trouble{}, reason.WaitsForHandsOff, 20*time.Second)
+			w.wantIncidents(4, 1)
+			w.setTrouble(control.Trouble{}, reason.FenceUnproven, 20*time.Second)
+		}
+	})
+}
+
+// TestFullTables checks that an outage is paged although a dead target has filled the history, and warnings have filled the topics.
+func TestFullTables(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWebhookHarness(t)
+		w.configure(func(c *state.Config) {
+			c.Alerts = append(slices.Clip(c.Alerts), state.AlertTarget{ID: "dead", Webhook: &state.AlertWebhook{URLFile: filepath.Join(t.TempDir(), "missing")}})
+		})
+		w.withLock(func() {
+			for i := range state.MaxAlerts*state.MaxAlertItems + 1 {
+				w.conditions = append(w.conditions, control.Condition{Code: string(reason.DiskFull), Subject: fmt.Sprint(i)})
+			}
+		})
+		time.Sleep(45 * time.Second)
+		if a := w.c.State().Alerts; len(a.Messages) != state.MaxAlerts || len(a.Topics) != state.MaxAlertTopics {
+			t.Fatalf("only %d messages and %d topics", len(a.Messages), len(a.Topics))
+		}
+		w.setTrouble(control.Trouble{}, reason.FenceUnproven, 10*time.Second)
+		if !w.isPaged() {
+			t.Error("the outage was not paged")
+		}
+	})
+}
+
+func TestPageIsNeverAbandoned(t *testing.T) {
+	if !tier.Slow {
+		t.Skip("simulates more than six hours")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWebhookHarness(t)
+		w.setUnavailable(true)
+		w.setTrouble(control.Trouble{}, reason.FenceUnproven, giveUpAfter+2*maxRetryDelay)
+		w.setUnavailable(false)
+		time.Sleep(maxPageRetryDelay + time.Second)
+		w.wantIncidents(1, 1)
+	})
+}
+
+// TestOlderFormat checks that an entry has no field on which an older node would exit.
+func TestOlderFormat(t *testing.T) {
+	v := core.View{State: newHarness(t).c.State()}
+	v.State.Format = state.RuleStructuredAlerts.Format() - 1
+	snap := NewSnapshot(v, control.Status{Troubles: []control.Trouble{{Groups: []string{"web"}, State: control.TroubleDown}}}, nil, 0)
+	var c compose.Composer
+	c.NextAlert(&v.State, snap)
+	snap.Now = time.Minute
+	if cmd, ok := c.NextAlert(&v.State, snap); !ok || cmd.NewIncident || cmd.Items[0].Parts != nil || cmd.Begun[0].Item.Parts != nil {
+		t.Errorf("got %+v", cmd)
+	}
+}
+
+// TestKeepalive checks that keepalives need no log entries, and arrive only while an outage could be reported.
+func TestKeepalive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWebhookHarness(t)
+		w.configure(func(c *state.Config) {
+			c.Alerts = []state.AlertTarget{c.Alerts[0], {ID: "dead", Webhook: &state.AlertWebhook{URLFile: filepath.Join(t.TempDir(), "missing")}}}
+			c.Alerts[0].Keepalive = time.Minute
+		})
+		expect := func(requests int, text string) {
+			t.Helper()
+			time.Sleep(2*time.Minute + time.Millisecond)
+			w.withLock(func() { w.requestTimes = nil })
+			time.Sleep(5 * time.Minute)
+			list, err := w.Alerts(t.Context())
+			got := list.Targets[0]
+			w.withLock(func() {
+				if err != nil || len(w.requestTimes) != requests || !strings.Contains(got.State+" "+got.Text, text) {
+					t.Errorf("got %d requests, %+v and %v; want %d and %q", len(w.requestTimes), got, err, requests, text)
+				}
+			})
+		}
+		entries := len(w.c.Proposed())
+		expect(5, "sent")
+		if more := w.c.Proposed()[entries:]; len(more) > 0 {
+			t.Errorf("an idle cluster proposed %v", more)
+		}
+		w.setUnavailable(true)
+		expect(5, "back soon")
+		if len(w.Conditions()) != 1 {
+			t.Error("the status does not report the failing keepalive")
+		}
+		w.setUnavailable(false)
+		w.c.leaderless.Store(true)
+		expect(0, "no leader")
+		w.c.leaderless.Store(false)
+		expect(5, "sent")
+		w.setDown("web")
+		expect(0, "an outage cannot be reported to dead")
+	})
+}

@@ -279,7 +279,7 @@ func (w *lastingWorld) setMode(m *machine, gc *state.GroupConfig) {
 }
 
 // reload replaces the daemon within a moment, either as "picket reload" does or as systemd does after a crash.
-func (w *lastingWorld) reload(m *machine, _ *state.GroupConfig) {
+func (w *World) reload(m *machine, _ *state.GroupConfig) {
 	p := m.proc
 	if p == nil || p.paused || p.terminating {
 		return

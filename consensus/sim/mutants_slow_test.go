@@ -87,7 +87,7 @@ func TestMutants(t *testing.T) {
 func (m mutant) dir() string {
 	switch m.suite {
 	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck,
-		caughtByReservedDisks, caughtByUnreached, caughtByAvailability:
+		caughtByReservedDisks, caughtByUnreached, caughtByAlerts, caughtByAvailability:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -127,6 +127,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		tries = [][]string{{"-test.run", "TestDeadline", "-test.failfast", "-deadline-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByStatus:
 		tries = [][]string{{"-test.run", "TestStatus$", "-status-seeds", fmt.Sprint(m.seeds)}}
+	case m.suite == caughtByAlerts:
+		tries = [][]string{{"-test.run", "TestAlerts$", "-test.failfast", "-alert-seeds", fmt.Sprint(m.seeds)}}
 	case m.suite == caughtByDrain:
 		tries = [][]string{{"-test.run", "TestDrain", "-drain-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByServing:

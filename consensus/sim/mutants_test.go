@@ -52,6 +52,8 @@ const (
 	caughtByClientCheck testSuite = "client check"
 	// caughtByStatus runs TestStatus in mutant.seeds worlds.
 	caughtByStatus testSuite = "status"
+	// caughtByAlerts runs TestAlerts with mutant.seeds random combinations.
+	caughtByAlerts testSuite = "alerts"
 )
 
 // These suites are the tests of the package below consensus/ that the value names. They are for rules that do
@@ -168,4 +170,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, availabilityMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, clientCheckMutants, unreachedMutants)
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)

@@ -21,6 +21,7 @@ const (
 	ruleConsistency = "status-inconsistent"
 	ruleDowntime    = "downtime-untrue"
 	ruleAdvice      = "advice-refused"
+	rulePages       = "not-paged"
 
 	ruleRowLost           = "acknowledged-row-lost"
 	ruleTwoPrimaries      = "two-primaries"
@@ -58,6 +59,7 @@ var checkers = []struct {
 	{ruleConsistency, false, (*weekFacts).checkStatusConsistency},
 	{ruleDowntime, false, (*weekFacts).checkReportedDowntime},
 	{ruleAdvice, false, (*weekFacts).checkRemediesAccepted},
+	{rulePages, false, (*weekFacts).checkPages},
 	{ruleNotRecovered, true, (*weekFacts).checkHealthyAtEnd},
 	{ruleRowLost, true, (*weekFacts).checkAcknowledgedRows},
 	{ruleTwoPrimaries, true, (*weekFacts).checkSinglePrimary},

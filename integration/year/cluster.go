@@ -63,6 +63,8 @@ type labCluster struct {
 	edits     sync.Map
 	applyMu   sync.Mutex
 	finalized atomic.Bool
+	// hasPager is set once a configuration with pagerScript is active. The oldest release has no alerts.
+	hasPager atomic.Bool
 }
 
 // newLabCluster creates the cluster for a scenario in dir, and waits until its services are up.
@@ -72,6 +74,7 @@ func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*
 	}
 	lc := &labCluster{testEnv: env, members: nodeNames, release: s.release, witnessKind: s.witnessKind, expiry: s.expiry}
 	lc.finalized.Store(s.release == "")
+	lc.hasPager.Store(s.release == "")
 	o := cluster.Options{Lab: netlab.Options{
 		Picket: env.binaries[s.release], Daemon: []string{"sh", "-c", unitScript}, RestartDaemon: 100 * time.Millisecond,
 		Env: []string{"PICKET_CLOCK_SHIFT=/etc/picket/knobs/clock"}, DiskMiB: 128, EchoEvery: requestInterval,
@@ -138,7 +141,7 @@ func (lc *labCluster) installFiles() error {
 		errs = append(errs, copyProgram(lc.binaries[lc.release], filepath.Join(bin, first)))
 	}
 	for _, n := range lc.Nodes {
-		errs = append(errs, lc.installPicket(n, first))
+		errs = append(errs, lc.installPicket(n, first), lc.writeFile(n, "scripts/pager", pagerScript, 0o755))
 	}
 	for _, n := range lc.members {
 		for _, g := range scriptGroups {
@@ -327,6 +330,9 @@ func (lc *labCluster) currentConfig() clusterConfig {
 	if lc.db != nil {
 		f.pgVersion = lc.pgVersion
 	}
+	if lc.finalized.Load() {
+		f.alerts = []string{"{program: /etc/picket/scripts/pager, severity: critical}"}
+	}
 	for _, change := range lc.edits.Range {
 		change.(func(*clusterConfig))(&f)
 	}
@@ -339,7 +345,12 @@ func (lc *labCluster) currentConfig() clusterConfig {
 func (lc *labCluster) applyConfig(ctx context.Context, n int, flags string) error {
 	lc.applyMu.Lock()
 	defer lc.applyMu.Unlock()
-	return lc.applyConfigText(ctx, n, lc.currentConfig().String(), flags)
+	hasPager := lc.finalized.Load()
+	err := lc.applyConfigText(ctx, n, lc.currentConfig().String(), flags)
+	if err == nil {
+		lc.hasPager.Store(hasPager)
+	}
+	return err
 }
 
 func (lc *labCluster) applyConfigText(ctx context.Context, n int, text, flags string) error {

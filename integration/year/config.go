@@ -108,7 +108,7 @@ type clusterConfig struct {
 	members []string
 	timing  string
 	comment string
-	alerts  string
+	alerts  []string
 	expiry  bool // as in scenario
 	// pgVersion is the version of PostgreSQL, or "" if the configuration does not have that group.
 	pgVersion string
@@ -132,8 +132,8 @@ func (f clusterConfig) String() string {
 		fmt.Fprintf(&b, "  %s:\n    fence:\n      - ipmitool: -I lanplus -H %s-bmc -U %s -f /etc/picket/%s.bmc -C 17 -L OPERATOR\n",
 			n, bmcNode, netlab.BMCUser, n)
 	}
-	if f.alerts != "" {
-		fmt.Fprintf(&b, "alerts: %s\n", f.alerts)
+	if len(f.alerts) > 0 {
+		fmt.Fprintf(&b, "alerts: [%s]\n", strings.Join(f.alerts, ", "))
 	}
 	b.WriteString("groups:\n")
 	for _, g := range allGroups {

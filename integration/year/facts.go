@@ -21,6 +21,8 @@ type weekFacts struct {
 	// ranOldRelease is true if an earlier release may have run during the week, because the upgrade had not
 	// been finalized at its start.
 	ranOldRelease bool
+	// hasPager is true if pagerScript was an alert target throughout the week.
+	hasPager bool
 	// placement maps each group to the node that served it at the start of the week.
 	placement map[string]string
 	start     int64 // a value of check.Now

@@ -89,7 +89,7 @@ var editKinds = []eventKind{
 			}
 		}
 		return editConfig(func(_ *eventTask, f *clusterConfig) {
-			f.alerts = "[{program: /etc/picket/scripts/alert}, {mail: {to: [admin@example.org], server: mail.example.org}}]"
+			f.alerts = append(f.alerts, "{program: /etc/picket/scripts/alert}", "{mail: {to: [admin@example.org], server: mail.example.org}}")
 		})(t)
 	}},
 	{name: "edit-slip", inject: applyInvalidConfig},

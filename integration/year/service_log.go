@@ -33,6 +33,7 @@ const (
 	entryCrashed    = "crash"       // the service exited because of its own failure
 	entryKilled     = "I am killed" // written by followServiceLog for an instance that vanished
 	entryStopAction = "stop"        // the script's stop action was called
+	entryPaged      = "paged"       // a critical alert reported the group as down
 	entryResponse   = "answer"      // the client received a response
 	entryLocalAck   = "local ack"   // PostgreSQL acknowledged a row to the writer on its own node
 )

@@ -47,6 +47,7 @@ func (wr *weekRunner) elapsed() time.Duration { return time.Duration(check.Now()
 func (lc *labCluster) runWeek(ctx context.Context, events week) (*weekFacts, error) {
 	wr := &weekRunner{labCluster: lc, start: check.Now(), inUse: map[string]bool{}}
 	f := &weekFacts{wallStart: time.Now(), nodes: lc.Nodes, members: lc.members, witnessKind: lc.witnessKind, expiry: lc.expiry, ranOldRelease: !lc.finalized.Load(), placement: map[string]string{}}
+	f.hasPager = lc.hasPager.Load()
 	for _, g := range lc.groups() {
 		f.placement[g.name] = lc.observer.lastServingNode(g.name)
 	}

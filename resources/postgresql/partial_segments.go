@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -20,10 +21,15 @@ import (
 // keptSegmentName is the file in pg_wal that holds the latest such segment, in case a faulty disk has caused its gap.
 const keptSegmentName = "picket-partial-segment"
 
-// setPartialSegmentsAside moves those files out of the way. The server must not be running.
+// setPartialSegmentsAside moves those files out of the way. The server must not be running, and must not start after an error.
 func (s *diskState) setPartialSegmentsAside() error {
 	dir := filepath.Join(s.dataDir, "pg_wal")
-	for _, name := range s.partialSegments() {
+	partial, err := s.partialSegments()
+	if err != nil {
+		return fmt.Errorf("cannot rule out that a partly received WAL segment hides acknowledged writes: %w; "+
+			"repair the file, or reinitialize this replica", err)
+	}
+	for _, name := range partial {
 		if err := renameDurably(filepath.Join(dir, name), filepath.Join(dir, keptSegmentName)); err != nil {
 			return fmt.Errorf("set a partly received WAL segment aside: %w", err)
 		}
@@ -32,17 +38,31 @@ func (s *diskState) setPartialSegmentsAside() error {
 	return nil
 }
 
+// mayHavePartialSegments reports whether a running server must be restarted before its WAL can be trusted.
+func (s *diskState) mayHavePartialSegments() bool {
+	partial, err := s.partialSegments()
+	return err != nil || len(partial) > 0
+}
+
 // partialSegments lists the first segments of timelines that lack WAL from before the switch which the file of an ancestor has. The
 // standby cannot have acknowledged anything after such a gap.
-func (s *diskState) partialSegments() (partial []string) {
+func (s *diskState) partialSegments() (partial []string, err error) {
 	dir := filepath.Join(s.dataDir, "pg_wal")
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
 	newest, ends := s.readTimelineHistory()
+	if newest > max(s.control.timeline, 1) && len(ends) == 0 {
+		return nil, fmt.Errorf("%s is unreadable or names no earlier timeline", filepath.Join(dir, historyFileName(newest)))
+	}
 	type walFile struct {
 		name     string
 		timeline int64
 	}
 	ancestors := map[string]walFile{} // the latest file so far for each segment number
-	for _, name := range listDir(dir) {
+	for _, entry := range entries {
+		name := entry.Name()
 		m := walFileName.FindStringSubmatch(name)
 		if m == nil || m[2] == "" {
 			continue
@@ -53,54 +73,82 @@ func (s *diskState) partialSegments() (partial []string) {
 		}
 		segment := m[2] + m[3]
 		ancestor, ok := ancestors[segment]
+		hasGap := false
 		// A checkpoint on the timeline shows that the server has passed the switch.
-		if ok && timeline > s.control.timeline && hasGapBefore(dir, name, ancestor.name, ends[ancestor.timeline]) {
+		if ok && timeline > s.control.timeline {
+			hasGap, err = hasGapBefore(dir, name, ancestor.name, ends[ancestor.timeline])
+			if err != nil {
+				return nil, err
+			}
+		}
+		if hasGap {
 			partial = append(partial, name)
 		} else {
 			ancestors[segment] = walFile{name, timeline}
 		}
 	}
-	return partial
+	return partial, nil
 }
 
 // hasGapBefore applies isPartialCopy to two WAL segments in dir, up to a position. It returns false unless they contain that position.
-func hasGapBefore(dir, name, original string, position int64) bool {
-	var readers []io.Reader
+func hasGapBefore(dir, name, original string, position int64) (bool, error) {
+	var files []*os.File
+	var size int64 // of a complete segment; one of the files may be truncated
 	for _, n := range []string{name, original} {
 		f, err := os.OpenFile(filepath.Join(dir, n), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+		if errors.Is(err, unix.ELOOP) {
+			return false, fmt.Errorf("%s is a symbolic link", filepath.Join(dir, n))
+		}
 		if err != nil {
-			return false
+			return false, err
 		}
 		defer f.Close()
-		size, _ := f.Seek(0, io.SeekEnd)
-		if size <= 0 || !strings.HasSuffix(n, fmt.Sprintf("%08X%08X", position>>32, int64(uint32(position))/size)) {
-			return false
+		info, err := f.Stat()
+		if err != nil {
+			return false, err
 		}
-		readers = append(readers, io.NewSectionReader(f, 0, position%size))
+		if !info.Mode().IsRegular() {
+			return false, fmt.Errorf("%s is not a regular file", f.Name())
+		}
+		files, size = append(files, f), max(size, info.Size())
 	}
-	return isPartialCopy(readers[0], readers[1])
+	if size == 0 || !strings.HasSuffix(name, fmt.Sprintf("%08X%08X", position>>32, int64(uint32(position))/size)) {
+		return false, nil
+	}
+	return isPartialCopy(io.LimitReader(files[0], position%size), io.LimitReader(files[1], position%size))
 }
 
-// isPartialCopy reports whether file equals original, except that some of its bytes are still zero. After a power failure, those
-// need not be at the end.
-func isPartialCopy(file, original io.Reader) (hasGap bool) {
+// isPartialCopy reports whether file equals original, except that some of its bytes are still zero or missing. After a power failure,
+// the zeros need not be at the end.
+func isPartialCopy(file, original io.Reader) (hasGap bool, err error) {
 	a, b := make([]byte, 64<<10), make([]byte, 64<<10)
 	for {
-		n, err := io.ReadFull(file, a)
-		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-			return hasGap && errors.Is(err, io.EOF)
+		inFile, fileErr := readPadded(file, a)
+		inOriginal, originalErr := readPadded(original, b)
+		if err := errors.Join(fileErr, originalErr); err != nil {
+			return false, err
 		}
-		if _, err := io.ReadFull(original, b[:n]); err != nil {
-			return false
+		if inFile == 0 && inOriginal == 0 {
+			return hasGap, nil
 		}
-		if bytes.Equal(a[:n], b[:n]) {
+		if bytes.Equal(a, b) {
 			continue
 		}
 		hasGap = true
-		for i, x := range a[:n] {
+		for i, x := range a {
 			if x != 0 && x != b[i] {
-				return false
+				return false, nil
 			}
 		}
 	}
+}
+
+// readPadded fills buf from r, and with zeros after the end of r. It returns the number of bytes that it has read.
+func readPadded(r io.Reader, buf []byte) (int, error) {
+	n, err := io.ReadFull(r, buf)
+	clear(buf[n:])
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return n, nil
+	}
+	return n, err
 }

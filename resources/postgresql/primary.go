@@ -157,7 +157,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	lowered := d.loweredLimits(ctx, v)
 	if lowered != nil && d.startWithLoweredLimits(ctx, lowered) == nil {
 		d.node.Log.Info("restarting the database with lower limits", "code", reason.DatabaseRestarted, "resource", d.id, "settings", lowered)
-	} else if lowered == nil && st.isResponsive() && len(d.partialSegments()) == 0 {
+	} else if lowered == nil && st.isResponsive() && !d.mayHavePartialSegments() {
 		err = d.awaitSyncStandbyConfig(ctx, names)
 		// The slots retain the WAL from before the promotion. tendPrimary creates any that are missing.
 		_, _ = d.reconcileSlots(ctx, otherNodes(v))

@@ -137,8 +137,8 @@ func (d *Database) needsRestart(ctx context.Context, v resources.View, st server
 		why = "an operator has requested it"
 	case d.hasInsufficientLimits(ctx, st):
 		why = "the primary has raised max_connections or a similar limit"
-	case v.Owner != "" && v.Owner != v.Self && d.rec.Epoch != v.Epoch && !st.streaming && len(d.partialSegments()) > 0:
-		why = "it has received only part of the first WAL segment of a timeline"
+	case v.Owner != "" && v.Owner != v.Self && d.rec.Epoch != v.Epoch && !st.streaming && d.mayHavePartialSegments():
+		why = "it may have received only part of the first WAL segment of a timeline"
 	case checkSettings:
 		rows, _ := d.query(ctx, "select min(name) from pg_settings where pending_restart and name in ('listen_addresses', 'port')")
 		if len(rows) > 0 && rows[0][0] != "" {

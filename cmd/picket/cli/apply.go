@@ -51,6 +51,9 @@ A resource that is already running outside the cluster is adopted on the node wh
 If it runs on more than one node, or on a node where its group is not allowed, the
 configuration is refused unless you use --force.
 
+Renaming a group restarts its resources. If the group is unmanaged, or its node is in
+maintenance mode, the configuration is therefore refused unless you use --force.
+
 With --confirm, the cluster restores the previous configuration automatically unless you run
 "picket config confirm" in time (docs/how-to/change-configuration.md). Until then, another
 configuration can be applied only with --confirm.`,
@@ -74,7 +77,8 @@ configuration can be applied only with --confirm.`,
 }
 
 func addForceFlag(c *cobra.Command, v *bool) {
-	c.Flags().BoolVar(v, "force", false, "apply even if no node can run one of the groups, or a resource is running where it is not allowed")
+	c.Flags().BoolVar(v, "force", false, "apply even if no node can run one of the groups, a resource is running where it is not allowed, "+
+		"or a group is renamed while it is unmanaged or in maintenance mode")
 }
 
 // applyFile applies a cluster configuration file with the options in op (DryRun, Force and Revision, and

@@ -45,18 +45,34 @@ type electionClock struct {
 	favorite   ids.Node                      // node that this one last supported, which may be itself
 	favoriteAt time.Time
 	polling    bool
+	restarted  bool // the process began with a log, and has seen no leader since
 }
 
 func (e *electionClock) recordLeader(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.leaderAt, e.polling = now, false
+	e.leaderAt, e.polling, e.restarted = now, false, false
 }
 
 func (e *electionClock) sinceLeader(now time.Time) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return now.Sub(e.leaderAt)
+}
+
+// untilPoll returns how long this node must still go without a leader before it polls. A restarted process does not
+// wait, because it cannot know for how long the leader has been missing.
+func (e *electionClock) untilPoll(now time.Time, t *state.Timing) time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.untilPollLocked(now, t)
+}
+
+func (e *electionClock) untilPollLocked(now time.Time, t *state.Timing) time.Duration {
+	if e.restarted {
+		return 0
+	}
+	return leaderlessTimeout(t) - now.Sub(e.leaderAt)
 }
 
 // recordElection records that this node or another is requesting votes in term.
@@ -94,7 +110,7 @@ func (e *electionClock) isFavorite(now time.Time, t *state.Timing, name ids.Node
 func (e *electionClock) updatePolling(now time.Time, t *state.Timing, eligible bool) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.polling = eligible && now.Sub(e.leaderAt) >= leaderlessTimeout(t) && e.isOpenLocked(now, t) && e.favoriteLocked(now, t) == ""
+	e.polling = eligible && e.untilPollLocked(now, t) <= 0 && e.isOpenLocked(now, t) && e.favoriteLocked(now, t) == ""
 	return e.polling
 }
 

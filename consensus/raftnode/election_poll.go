@@ -52,26 +52,31 @@ func (n *Node) pollWhileLeaderless() {
 			clock.recordLeader(now)
 		}
 		silence := clock.sinceLeader(now)
-		if left := leaderlessTimeout(t) - silence; left > 0 {
+		if left := clock.untilPoll(now, t); left > 0 {
 			timer.Reset(left)
 			continue
 		}
 		if due {
-			timer.Reset(min(silence/pollBackoff, t.RaftElection))
+			timer.Reset(min(max(silence, leaderlessTimeout(t))/pollBackoff, t.RaftElection))
 		}
 		if !clock.updatePolling(now, t, n.isBetweenElections() && n.canCampaign()) {
 			continue
 		}
-		voters, support := n.voters(), 0
+		voters, support, unanimous := n.voters(), 0, true
 		for _, v := range voters {
 			switch isWitness := raft.ServerID(v) == witnessVoteID; {
 			case v == n.opts.Name, isWitness && n.Holds(), now.Sub(supportAt[v]) < electionGrace(t):
 				support++
-			case due && !isWitness && !inFlight[v]:
-				inFlight[v] = n.trans.spawn(func() { n.poll(v, replies) })
+			case !isWitness:
+				unanimous = false
+				if due && !inFlight[v] {
+					inFlight[v] = n.trans.spawn(func() { n.poll(v, replies) })
+				}
 			}
 		}
-		if support > len(voters)/2 && clock.tryCampaign(now, t, n.opts.Name) {
+		// Before the timeout, any voter that withholds its support may be a leader that has yet to reach this process.
+		leaderless := unanimous || silence >= leaderlessTimeout(t)
+		if leaderless && support > len(voters)/2 && clock.tryCampaign(now, t, n.opts.Name) {
 			n.log.Info("starting an election, because a quorum has no leader", "for", silence.Round(time.Millisecond))
 			n.campaign()
 		}

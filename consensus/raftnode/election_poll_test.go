@@ -164,6 +164,58 @@ func TestPollSparesWorkingLeader(t *testing.T) {
 	})
 }
 
+// TestElectionAfterRestartOfAll checks that restarted voters elect a leader before Raft's timers can expire, but not
+// while their votes are held.
+func TestElectionAfterRestartOfAll(t *testing.T) {
+	for _, nodes := range []int{2, 3} {
+		inBubble(t, func(t *testing.T) {
+			c, _ := newProfileCluster(t, "default", nodes)
+			term := c.members[0].node.Term()
+			for _, m := range c.members {
+				c.stop(m)
+			}
+			c.tuneOptions = func(o *Options) { o.HoldVotes = true }
+			start := time.Now()
+			for _, m := range c.members {
+				c.start(m)
+			}
+			time.Sleep(c.timing.RaftHeartbeat / 8)
+			for _, m := range c.members {
+				if m.node.Term() != term {
+					t.Errorf("%s began an election while its votes were held", m.name)
+				}
+				m.node.ReleaseVotes()
+			}
+			c.awaitLeaderAfter(term)
+			if gap := time.Since(start); gap >= c.timing.RaftHeartbeat {
+				t.Errorf("%d nodes had no leader for %v", nodes, gap)
+			}
+		})
+	}
+}
+
+// TestEarlyPollSparesLeader checks that even a quorum of restarted voters gives a leader time to reach them.
+func TestEarlyPollSparesLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c, _ := newProfileCluster(t, "default", 3)
+		term, followers := c.members[0].node.Term(), c.members[1:]
+		for _, m := range followers {
+			c.stop(m)
+		}
+		c.cut(c.members[0])
+		for _, m := range followers {
+			c.start(m)
+		}
+		time.Sleep(c.timing.RaftHeartbeat * 9 / 10)
+		for _, m := range followers {
+			if got := m.node.Term(); got != term {
+				t.Errorf("the term of %s went from %d to %d", m.name, term, got)
+			}
+		}
+		c.awaitLeaderAfter(term)
+	})
+}
+
 // TestElectionAfterVoterRestart checks that a connection to a voter's former process does not cost an election.
 func TestElectionAfterVoterRestart(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -133,7 +133,7 @@ func (n *Node) startRaft() error {
 		isCompacted:      n.isCompacted,
 		refusesCandidate: n.refusesCandidate,
 		supports:         n.supports,
-		elections:        electionClock{leaderAt: time.Now()},
+		elections:        electionClock{leaderAt: time.Now(), restarted: n.lastIndexAtOpen > 0},
 		storeCalls:       &n.store.calls,
 		commits:          n.commits,
 		isLoopStalled:    n.opts.StandsStill,

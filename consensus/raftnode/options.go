@@ -54,7 +54,7 @@ type Options struct {
 	// is included in errors that have no other remedy.
 	Anew string
 	// SnapshotThreshold is the number of entries between snapshots, and TrailingLogs is the number of entries
-	// that are retained behind a snapshot. Zero selects the defaults, 8192 and 10240.
+	// that are retained behind a snapshot. Zero selects the defaults, 1024 and 10240.
 	SnapshotThreshold, TrailingLogs uint64
 
 	wrapBackend func(storeBackend) storeBackend // lets tests inject faults
@@ -119,7 +119,7 @@ func (o *Options) validateAndSetDefaults() error {
 		o.StandsStill = func(state.Timing) bool { return false }
 	}
 	if o.SnapshotThreshold == 0 {
-		o.SnapshotThreshold = 8192
+		o.SnapshotThreshold = defaultSnapshotThreshold
 	}
 	if o.TrailingLogs == 0 {
 		o.TrailingLogs = 10240

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -36,6 +37,31 @@ func TestReplayed(t *testing.T) {
 		for _, m := range c.members {
 			// The FSM applies an entry a moment before the applied index is updated.
 			wait.Until(t, 10*time.Second, "the replay of "+string(m.name), m.node.Replayed)
+		}
+	})
+}
+
+// TestReplayIsShort checks that, with the default options, a restarted node does not have to replay a long log.
+func TestReplayIsShort(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		c.bootstrap()
+		const writers, each = 32, 32
+		var wg sync.WaitGroup
+		for range writers { // Concurrent entries share their disk writes.
+			wg.Go(func() {
+				for range each {
+					c.propose("entry")
+				}
+			})
+		}
+		wg.Wait()
+		time.Sleep(2 * snapshotCheckInterval)
+		m := c.members[0]
+		c.stop(m)
+		c.start(m)
+		if got := m.node.snaps.latestIndex(); got < writers*each {
+			t.Errorf("the replay of %d entries begins after entry %d", m.node.OpenedAt(), got)
 		}
 	})
 }

@@ -12,6 +12,10 @@ import (
 // stream wakes the leader (Node.wakeReplication).
 const commitTimeout = time.Second
 
+// defaultSnapshotThreshold limits the entries that a restarted daemon replays before it can renew its lease. On a slow
+// machine, Raft's default of 8192 takes longer than an expiring address lasts.
+const defaultSnapshotThreshold = 1024
+
 // snapshotCheckInterval is the minimum time between two checks whether a snapshot is due; the maximum is twice
 // as long (runSnapshots in snapshot.go of hashicorp/raft). With Raft's default of two minutes, a daemon that is
 // restarted more often than that would never take a snapshot, and each start would have more to replay.

@@ -64,7 +64,7 @@ func TestUpgradeOfSnapshots(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, old release) {
 		tc := newReleaseCluster(t, old.program)
 		tc.runScenario("a long log", func(s *scenario) {
-			const entries = 8192                                             // raftnode.Options.SnapshotThreshold
+			const entries = 8192                                             // the largest SnapshotThreshold of any release
 			for st := s.before; st.Index <= entries; st = s.awaitHealthy() { // A busy daemon refuses some of the requests.
 				s.runOn(st.Leader, "curl", "-sSZ", "--parallel-max", "8", "--unix-socket", controlSocket,
 					"-d", `{"kind":"group-cleanup","group":"idle"}`, "http://picket/v1/operate?n=[1-1024]")

@@ -52,11 +52,10 @@ var metrics = []metric{
 }
 
 const (
-	// warmUpSnapshots is the number of the first snapshot that truncates the Raft log. A snapshot is taken 8192
-	// entries after the previous one and retains 10240 entries, so the log is close to its maximum length
-	// before the second. By then the ring buffer and the files of events are also full. The history of 64
-	// fences fills in 25 minutes.
-	warmUpSnapshots = 2
+	// warmUpEntries is an index by which the Raft log has reached its maximum length, because a snapshot retains
+	// 10240 entries. By then the ring buffer and the files of events are also full. The history of 64 fences
+	// fills in 25 minutes.
+	warmUpEntries = 16384
 	// minSamples is the number of samples required in each of the two periods that are compared.
 	minSamples = 20
 	// minSuccessRate is the fraction of steps that must succeed. Commands that collide with a fault are
@@ -85,15 +84,12 @@ type sample struct {
 // warmUpTime returns the time that the daemons' bounded structures took to fill: the time until every measured
 // Raft log was full, but at least a third of the run. It also reports whether the logs became full.
 func warmUpTime(samples []sample, length time.Duration) (time.Duration, bool) {
-	entries, snapshots, full := map[string]float64{}, map[string]int{}, 0
+	full := map[string]bool{}
 	for _, s := range samples {
-		if s.entries < entries[s.node]/2 {
-			if snapshots[s.node]++; snapshots[s.node] == warmUpSnapshots {
-				full++
-			}
+		if s.index >= warmUpEntries && s.entries < warmUpEntries/2 { // Without snapshots, the log would still be growing.
+			full[s.node] = true
 		}
-		entries[s.node] = s.entries
-		if full == len(measuredNodes) {
+		if len(full) == len(measuredNodes) {
 			return max(s.at, length/3), true
 		}
 	}

@@ -15,9 +15,9 @@ func twoHourResult(name string, shape func(minute float64) float64) result {
 	r := result{opt: options{duration: 2 * time.Hour}, steps: map[string]stepCount{"move": {100, 90}, "fence": {10, 10}},
 		observed: check.Report{MaxOwners: 1, Observations: 1}}
 	for at := time.Duration(0); at < r.opt.duration; at += 20 * time.Second {
-		entries := 400 * math.Mod(at.Minutes(), 21)
-		r.samples = append(r.samples, sample{at: at, node: "node1", role: leader, entries: entries},
-			sample{at: at, node: "node2", role: follower, entries: entries, values: map[string]float64{name: shape(at.Minutes())}})
+		index, entries := 400*at.Minutes(), 400*math.Mod(at.Minutes(), 21)
+		r.samples = append(r.samples, sample{at: at, node: "node1", role: leader, index: index, entries: entries},
+			sample{at: at, node: "node2", role: follower, index: index, entries: entries, values: map[string]float64{name: shape(at.Minutes())}})
 	}
 	return r
 }
@@ -74,7 +74,7 @@ func TestRolesAreComparedSeparately(t *testing.T) {
 // TestWarmUp checks that the warm-up lasts until the logs are full, and for at least a third of the run.
 func TestWarmUp(t *testing.T) {
 	samples := twoHourResult(heap, math.Sqrt).samples
-	for length, want := range map[time.Duration]time.Duration{2 * time.Hour: 42 * time.Minute, 3 * time.Hour: time.Hour} {
+	for length, want := range map[time.Duration]time.Duration{2 * time.Hour: 41 * time.Minute, 3 * time.Hour: time.Hour} {
 		if got, full := warmUpTime(samples, length); got != want || !full {
 			t.Errorf("of %s: %s, %t", length, got, full)
 		}

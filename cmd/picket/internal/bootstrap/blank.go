@@ -238,6 +238,9 @@ func (b *blank) joinOrWait(ctx context.Context, via netip.AddrPort, ca pki.Finge
 		b.Report(fmt.Sprintf("%s has joined cluster %s through %s", b.Name, b.Cluster, via.Addr()))
 		return nil
 	}
+	if hasEnded(ctx) && !errors.As(err, new(*mesh.RemoteError)) {
+		return b.wait(ctx, 0, fmt.Sprintf("%s has found cluster %s, but has not had the time to join it", b.Name, b.Cluster))
+	}
 	b.refusals++
 	pause, why := backoff(b.refusals), err.Error()
 	var re *mesh.RemoteError

@@ -66,7 +66,7 @@ func (r *run) execute(ctx context.Context) error {
 // wait reports the reasons that have lasted for reportDelay, and then sleeps for d. It returns an error if ctx
 // ends.
 func (r *run) wait(ctx context.Context, d time.Duration, reasons ...string) error {
-	if ctx.Err() != nil && r.result.Pending != nil { // The latest attempt was cut short, so its reasons are misleading.
+	if hasEnded(ctx) && r.result.Pending != nil { // The latest attempt was cut short, so its reasons are misleading.
 		return ctx.Err()
 	}
 	now, since := time.Now(), map[string]time.Time{}
@@ -85,6 +85,14 @@ func (r *run) wait(ctx context.Context, d time.Duration, reasons ...string) erro
 	case <-time.After(d):
 		return nil
 	}
+}
+
+// hasEnded reports whether ctx has ended. A connection notices the deadline a moment before ctx itself does.
+func hasEnded(ctx context.Context) bool {
+	if end, ok := ctx.Deadline(); ok && !time.Now().Before(end) {
+		<-ctx.Done()
+	}
+	return ctx.Err() != nil
 }
 
 // reportOccasionally reports text unless it was reported within reportInterval.

@@ -116,3 +116,20 @@ func TestFounderResumes(t *testing.T) {
 		t.Errorf("another cluster name returned %v", err)
 	}
 }
+
+// overdueContext has passed its deadline, but has not noticed yet.
+type overdueContext struct{ context.Context }
+
+func (overdueContext) Deadline() (time.Time, bool) { return time.Now(), true }
+
+func TestTimeoutKeepsTheLastCompleteReason(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		r := &run{result: config.BootstrapResult{Pending: []string{"refused"}}}
+		err := r.wait(overdueContext{ctx}, time.Second, "the seed does not answer")
+		if err == nil || r.result.Pending[0] != "refused" {
+			t.Errorf("got %q, %v", r.result.Pending, err)
+		}
+	})
+}

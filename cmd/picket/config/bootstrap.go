@@ -224,9 +224,9 @@ func adviceForMisplacedBootstrapKey(key string) string {
 	case slices.Contains(linkKeys.known, key):
 		return "it belongs to an entry of 'links:'"
 	case slices.Contains(nodeFileKeys.known, key):
-		return "remove it; it belongs in " + DefaultConfigPath + ", which picket bootstrap creates"
+		return "move it to " + DefaultConfigPath + ", which picket bootstrap creates"
 	case misplacedKeyAdvice[key] != "":
-		return "remove it; it belongs in the cluster configuration, which 'configuration' names"
+		return "move it to the cluster configuration, which 'configuration' names"
 	}
 	return ""
 }

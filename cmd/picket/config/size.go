@@ -121,7 +121,7 @@ func (d *document) checkSize(tokens token.Tokens) bool {
 		case m.emptyValues > maxEmptyValues:
 			d.failOversized(p.Line, p.Column, "remove them", "more than %d keys and list entries have no value", maxEmptyValues)
 		case m.documentMarkers > maxDocumentMarkers:
-			d.failOversized(p.Line, p.Column, "keep only one YAML document", "the file has more than %d document markers", maxDocumentMarkers)
+			d.failOversized(p.Line, p.Column, "join the documents into one", "the file has more than %d document markers", maxDocumentMarkers)
 		case m.pathBytes > maxPathBytes:
 			d.failOversized(p.Line, p.Column, "shorten the keys", "too many values are nested under keys of more than %d bytes in total", freePathBytes)
 		default:

@@ -42,9 +42,9 @@ func (d *document) adviceForMisplacedKey(key string) string {
 	case d.isNodeFile && slices.Contains(linkKeys.known, key):
 		return "it belongs to an entry of 'links:'"
 	case d.isNodeFile && misplacedKeyAdvice[key] != "":
-		return "remove it; it belongs in the cluster configuration (picket config show)"
+		return "move it to the cluster configuration (picket config show)"
 	case inNodeFile && misplacedKeyAdvice[key] == "":
-		return "remove it; it belongs in " + DefaultConfigPath + " on each node"
+		return "move it to " + DefaultConfigPath + " on each node"
 	}
 	return misplacedKeyAdvice[key]
 }

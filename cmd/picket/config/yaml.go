@@ -110,7 +110,7 @@ func (d *document) parseTree(text string) (root ast.Node) {
 	case len(bodies) == 0:
 		return nil
 	case len(bodies) > 1:
-		d.fail(bodies[1].Body, "remove the '---' line and everything after it", "the file contains more than one YAML document")
+		d.fail(bodies[1].Body, "join the documents: remove only the '---' or '...' lines between them, and merge any repeated keys", "the file contains more than one YAML document")
 		return nil
 	}
 	return bodies[0].Body

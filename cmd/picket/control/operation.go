@@ -5,6 +5,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -179,6 +180,9 @@ type Wait struct {
 	Node string `json:"node,omitempty"`
 	// Reason is the cause of the delay.
 	Reason ReasonText `json:"reason"`
+	// Problem has the causes and the remedy, which are those of the status if the group is already blocked. Older daemons
+	// omit it.
+	Problem *reason.Problem `json:"problem,omitempty"`
 }
 
 // Token describes a join token or a web UI login that is still valid. It does not contain the secret.

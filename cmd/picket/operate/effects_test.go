@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -366,6 +367,9 @@ func (e verbEffect) evaluate(t *testing.T, base *simCluster, n ids.Node) (outcom
 	case len(a.Waiting) == 0:
 		return "silent", fmt.Errorf("the operation has no effect, and the answer is %q %q\n%s", a.Text, a.Notes, plan.Render(c.after.plan()))
 	}
+	if promise, _, _ := strings.Cut(a.Text, "\n"); findVerb(e.kind).Object == "group" && promisePattern.MatchString(promise) {
+		return "waiting", fmt.Errorf("the operation has to wait, but the answer is %q", promise)
+	}
 	causes := c.describeCauses()
 	for _, w := range a.Waiting {
 		if w.Reason.Code == "" || !strings.Contains(causes, "["+w.Reason.Code) {
@@ -374,3 +378,5 @@ func (e verbEffect) evaluate(t *testing.T, base *simCluster, n ids.Node) (outcom
 	}
 	return "waiting", nil
 }
+
+var promisePattern = regexp.MustCompile(`will (move|stay|start|stop|be)`)

@@ -37,21 +37,34 @@ command says what it is waiting for.`,
 		Example: "  picket group move web --to node2",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best node)")
-			f.BoolVar(&op.Force, "force", false, "move even if the node appears to lack something that the group needs")
+			f.BoolVar(&op.Force, "force", false, "request the move even if the group is held, or the node appears to lack something")
 			return addExpiryFlag(f, op)
 		},
 	},
 	already: describeExistingMove,
 	waits:   moveWaits,
+	pending: func(op control.Operation) string {
+		return fmt.Sprintf("group %s is set to run on %s%s", op.Group, op.To, durationSuffix(op))
+	},
 	// The state machine does not keep a move to the node that owns the group, even if the group is about to leave it.
 	checkEffective: func(o *prediction, op control.Operation) error {
 		name, to := ids.Group(op.Group), ids.Node(op.To)
 		if o.before.Group(name).Owner.Node != to || o.runsOn(name) == to || o.forecast.State.Group(name).MoveTo == to {
-			return nil
+			return refuseIfStaysHeld(o, op)
 		}
-		return wait{group: name, effect: fmt.Sprintf("group %s cannot stay on %s", name, to), cause: o.departureReason(name)}.refusal()
+		return o.newGroupWait(name, fmt.Sprintf("group %s cannot stay on %s", name, to), o.departureReason(name)).refusal()
 	},
 	Run: runMove,
+}
+
+// refuseIfStaysHeld refuses the move of a held group that is predicted to stay held, because an operator who tries to end
+// an outage that way must not be told that it has worked. o may be nil.
+func refuseIfStaysHeld(o *prediction, op control.Operation) error {
+	name := ids.Group(op.Group)
+	if o == nil || op.Force || !findGroupView(o.plan.Groups, name).Is(state.GroupHeld) || !findGroupView(o.forecast.Groups, name).Is(state.GroupHeld) {
+		return nil
+	}
+	return o.groupWait(name, "was not moved, because it is held")[0].refusal()
 }
 
 func describeExistingMove(op control.Operation) string {
@@ -75,7 +88,7 @@ func moveWaits(o *prediction, op control.Operation) []wait {
 	}
 	waits := o.groupWait(name, fmt.Sprintf("cannot move to %s yet", to))
 	if excluded := exclusionReason(plan.Plan{Groups: o.forecast.Groups}, name, to); !excluded.IsZero() && !o.forecast.State.Group(name).Stopped {
-		waits[0].cause = excluded
+		waits[0].cause, waits[0].trouble = excluded, nil
 	}
 	return waits
 }
@@ -132,6 +145,11 @@ func (r *Operations) moveToTarget(ctx context.Context, op control.Operation, s s
 	}
 	// The checks below can fail in the middle of a switchover, for example while the target's replica is promoted.
 	if isMovingTo(g, op) {
+		if findGroupView(v.Plan.Groups, g.Name).Is(state.GroupHeld) {
+			if err := refuseIfStaysHeld(r.predictCurrent(ctx), op); err != nil {
+				return control.Answer{}, err
+			}
+		}
 		return r.answerUnchanged(ctx, op, describeExistingMove(op)), nil
 	}
 	excluded := exclusionReason(v.Plan, g.Name, to)

@@ -25,7 +25,8 @@ shows the resource IDs. Clones keep running.`,
 			return nil
 		},
 	},
-	waits: groupSettleWaits,
+	pending: func(op control.Operation) string { return "a restart is requested for group " + op.Group },
+	waits:   groupSettleWaits,
 	// A restart request is tied to the group's current epoch, and is dropped when that epoch ends.
 	checkEffective: func(o *prediction, op control.Operation) error {
 		g := o.before.Group(ids.Group(op.Group))
@@ -33,7 +34,7 @@ shows the resource IDs. Clones keep running.`,
 			return nil
 		}
 		what := fmt.Sprintf("group %s cannot be restarted on %s", g.Name, g.Owner.Node)
-		return wait{group: g.Name, effect: what, cause: o.departureReason(g.Name)}.refusal()
+		return o.newGroupWait(g.Name, what, o.departureReason(g.Name)).refusal()
 	},
 	Command: func(op control.Operation) (state.Command, string) {
 		what := "group " + op.Group

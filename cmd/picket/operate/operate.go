@@ -36,6 +36,8 @@ type Options struct {
 	View func(context.Context) (core.View, error)
 	// QuickView, if not nil, is a cheaper substitute for View whose plan may be outdated.
 	QuickView func(context.Context) (core.View, error)
+	// Render, if not nil, returns the status for a view, so that an answer describes an obstacle as the status does.
+	Render func(core.View) control.Status
 	// Founded waits briefly until the Raft log of a new cluster has its initial entries, and reports whether it
 	// has.
 	Founded func(context.Context) bool

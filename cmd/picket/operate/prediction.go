@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -23,6 +24,8 @@ type prediction struct {
 	before   state.State
 	plan     plan.Plan
 	forecast plan.Forecast
+	// status is that of the snapshot.
+	status func() control.Status
 }
 
 const (
@@ -61,6 +64,9 @@ func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state
 		return r.answerUnchanged(ctx, op, verb.already(op)), nil
 	}
 	a := control.Answer{Text: text, Index: i}
+	if verb.pending != nil && mustWait(verb, op, predict(), before.view.Plan) {
+		a.Text = verb.pending(op)
+	}
 	if !verb.excludesNode {
 		return withWaits(a, verb, op, predict()), nil
 	}
@@ -73,11 +79,21 @@ func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state
 	return withWaits(a, verb, op, o), nil
 }
 
+// mustWait reports whether an operation on a group cannot take effect yet. Without a prediction, it judges by the plan.
+func mustWait(verb Verb, op control.Operation, o *prediction, p plan.Plan) bool {
+	if o == nil {
+		return findGroupView(p.Groups, ids.Group(op.Group)).Is(state.GroupHeld, state.GroupFailed, state.GroupStopped, state.GroupUnmanaged)
+	}
+	return len(verb.waits(o, op)) > 0
+}
+
 // snapshot is the cluster at one moment, as the leader knows it.
 type snapshot struct {
 	view core.View
 	// state is at least as new as the state in view.
 	state state.State
+	// status renders view on first use. It may be nil.
+	status func() control.Status
 }
 
 // takeSnapshot returns the current snapshot. Its view is empty if the core does not respond.
@@ -86,7 +102,11 @@ func (r *Operations) takeSnapshot(ctx context.Context) snapshot {
 	if err != nil {
 		v = core.View{}
 	}
-	return snapshot{view: v, state: r.State()}
+	s := snapshot{view: v, state: r.State()}
+	if r.Render != nil && err == nil {
+		s.status = sync.OnceValue(func() control.Status { return r.Render(v) })
+	}
+	return s
 }
 
 // predictCurrent predicts what follows from the current state without a further command.
@@ -104,7 +124,7 @@ func predictFrom(ctx context.Context, from snapshot, cmd state.Command) *predict
 	ctx, cancel := context.WithTimeout(ctx, predictTimeout)
 	defer cancel()
 	s, facts := withOverdueStopsFailed(from.state, v.Plan), assumedFacts(v, cmd)
-	o := &prediction{before: from.state, plan: v.Plan}
+	o := &prediction{before: from.state, plan: v.Plan, status: from.status}
 	timeoutErr := status.RunForecastExclusively(ctx, func(keepGoing func() bool) {
 		assume := plan.Assumptions{Cannot: facts.Cannot, Goes: keepGoing}
 		if cmd == nil {
@@ -141,6 +161,15 @@ func assumedFacts(v core.View, cmd state.Command) plan.Facts {
 			f.Nodes[i].TickAge = 0
 		}
 	}
+	// A forecast trusts the latest check of a fence device, which may predate the attempts that have failed.
+	f.Devices = slices.Clone(f.Devices)
+	for i, d := range f.Devices {
+		for _, c := range v.Plan.Conditions {
+			if d.OK && c.Reason.Code == reason.FenceUnproven && c.Reason.Get("node") == string(d.Node) {
+				f.Devices[i].OK, f.Devices[i].Detail = false, c.Reason.Get("why")
+			}
+		}
+	}
 	// A move has either examined its target again or was forced, so earlier findings about the target no longer count.
 	if m, ok := cmd.(state.Move); ok {
 		f.Cannot = slices.DeleteFunc(slices.Clone(f.Cannot), func(c plan.StartBlocker) bool { return c.Group == m.Group && c.Node == m.To })
@@ -171,7 +200,7 @@ func withWaits(a control.Answer, verb Verb, op control.Operation, o *prediction)
 
 func toControlWaits(waits []wait) (out []control.Wait) {
 	for _, w := range waits[:min(len(waits), maxWaits)] {
-		out = append(out, control.Wait{Group: string(w.group), Node: string(w.node), Reason: status.ReasonText(w.cause)})
+		out = append(out, control.Wait{Group: string(w.group), Node: string(w.node), Reason: status.ReasonText(w.cause), Problem: w.problem()})
 	}
 	return out
 }
@@ -182,7 +211,7 @@ func waitLines(prefix string, waits []wait) (out []string) {
 		if i == maxWaitLines {
 			return append(out, fmt.Sprintf("%s%d more groups are affected; see: picket status", prefix, len(waits)-i))
 		}
-		out = append(out, fmt.Sprintf("%s%s: %s; %s", prefix, w.effect, w.cause.Text(), w.recommendedAction()))
+		out = append(out, prefix+w.text()+"; "+w.recommendedAction())
 	}
 	return out
 }

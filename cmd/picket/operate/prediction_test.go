@@ -1,11 +1,16 @@
 package operate
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -43,4 +48,21 @@ func TestExcludingTheLastNode(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestMoveOfHeldGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := groupStates[0].newWorld()
+		sequence(loseMachine(node1, true), applyAndSettle())(w)
+		for _, force := range []bool{false, true, false} {
+			a, err := w.operate(t.Context(), control.Operation{Kind: "group-move", Group: string(web), To: string(node2), Force: force, Operator: "ann"})
+			if (err == nil) != force || !strings.Contains(fmt.Sprint(a.Text, err), headline.LastResort) {
+				t.Errorf("force %t: got %q, %v", force, a.Text, err)
+			}
+		}
+		stale := core.View{Plan: w.plan(), Facts: plan.Facts{Devices: []plan.DeviceFact{{Node: node1, OK: true}}}}
+		if assumedFacts(stale, nil).Devices[0].OK {
+			t.Error("the prediction trusts a fence device whose attempts have failed")
+		}
+	})
 }

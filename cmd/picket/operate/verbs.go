@@ -46,6 +46,9 @@ type Verb struct {
 	// waits returns the promised effects that are not predicted to happen. Every verb that uses Command or
 	// Operations.commit must set it.
 	waits func(*prediction, control.Operation) []wait
+	// pending replaces the text of the answer if the effect has to wait. A verb whose text promises an effect
+	// must set it.
+	pending func(control.Operation) string
 	// excludesNode is true if the verb keeps groups off the operation's node, so that it can leave a group with
 	// nowhere to run.
 	excludesNode bool

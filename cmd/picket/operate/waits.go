@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -19,15 +20,44 @@ type wait struct {
 	// effect describes the missing effect, such as "group web cannot start yet".
 	effect string
 	cause  reason.Reason
+	// trouble is the problem that the status shows for the same obstacle, or nil.
+	trouble *reason.Problem
 }
 
+func (w wait) problem() *reason.Problem {
+	return cmp.Or(w.trouble, new(w.cause.Problem(string(w.node))))
+}
+
+func (w wait) text() string { return w.effect + ": " + reason.Sentence(w.problem().Causes) }
+
+// recommendedAction returns the remedy, in which the steps that can destroy data come last and have their warning.
 func (w wait) recommendedAction() string {
-	return cmp.Or(w.cause.Advice(), "see: picket why "+cmp.Or(string(w.group), string(w.node)))
+	harmless, risky := w.problem().Remedy.Split()
+	text := cmp.Or(harmless.String(), "see: picket why "+cmp.Or(string(w.group), string(w.node)))
+	for _, step := range risky {
+		text += "; " + headline.LastResort + step.String()
+	}
+	return text
 }
 
 // refusal turns a wait into an error, for a command that would not take effect later either.
 func (w wait) refusal() error {
-	return control.Refused(string(w.cause.Code), w.effect+": "+w.cause.Text(), w.recommendedAction())
+	return control.Refused(string(w.cause.Code), w.text(), w.recommendedAction())
+}
+
+// newGroupWait returns the wait of a group. If cause blocks the group already, the wait has the problem that the status shows.
+func (o *prediction) newGroupWait(g ids.Group, effect string, cause reason.Reason) wait {
+	w, current := wait{group: g, effect: effect, cause: cause}, findGroupView(o.plan.Groups, g).Reason
+	if o.status == nil || !current.Cause().SameFact(cause.Cause()) {
+		return w
+	}
+	s := o.status()
+	// The nodes that are excluded, and thus the remedy, can differ after the command.
+	isSame := cause.Code != reason.NoCandidate || slices.Equal(current.Args, cause.Args)
+	if t := s.TroubleOf(string(g)); t != nil && t.IsOutage() && isSame {
+		w.cause, w.trouble = current, t.Problem
+	}
+	return w
 }
 
 func findGroupView(views []plan.GroupView, g ids.Group) plan.GroupView {
@@ -47,7 +77,7 @@ func findNodeView(views []plan.NodeView, n ids.Node) plan.NodeView {
 
 // groupWait returns a wait whose cause is the predicted reason of the group.
 func (o *prediction) groupWait(g ids.Group, what string) []wait {
-	return []wait{{group: g, effect: fmt.Sprintf("group %s %s", g, what), cause: findGroupView(o.forecast.Groups, g).Reason}}
+	return []wait{o.newGroupWait(g, fmt.Sprintf("group %s %s", g, what), findGroupView(o.forecast.Groups, g).Reason)}
 }
 
 // runsOn returns the node on which a group is predicted to run, or "".
@@ -152,7 +182,7 @@ func (o *prediction) unmanageWaits(name ids.Group) []wait {
 		return nil
 	}
 	what := fmt.Sprintf("picket first finishes stopping group %s or fencing %s", name, before.Owner.Node)
-	return []wait{{group: name, effect: what, cause: o.departureReason(name)}}
+	return []wait{o.newGroupWait(name, what, o.departureReason(name))}
 }
 
 // departureReason returns why a group is predicted to leave its current owner, or why it is held there.

@@ -45,6 +45,9 @@ const (
 	PowerSupplyOff      Code = "POWER_SUPPLY_OFF"
 	NodeFencing         Code = "NODE_FENCING"
 	NodeLeftOff         Code = "NODE_LEFT_OFF"
+	NodeReset           Code = "NODE_RESET"
+	DaemonEnded         Code = "DAEMON_ENDED"
+	WatchdogExpired     Code = "WATCHDOG_EXPIRED"
 	NodeSlept           Code = "NODE_SLEPT"
 	NodeNotListed       Code = "NODE_NOT_LISTED"
 	NodeNotAdmitted     Code = "NODE_NOT_ADMITTED"
@@ -90,6 +93,7 @@ const (
 	WokeLate            Code = "WOKE_LATE"
 	WatchdogFailed      Code = "WATCHDOG_FAILED"
 	CleanStop           Code = "CLEAN_STOP"
+	RunningGroupRemoved Code = "RUNNING_GROUP_REMOVED"
 	ConfigChanged       Code = "CONFIG_CHANGED"
 	Adopted             Code = "ADOPTED"
 )

@@ -50,6 +50,9 @@ type Kind struct {
 	// Shared reports whether the resource may run on every node, so that a second instance is not reported as a
 	// problem. A nil function means false.
 	Shared func(c state.ResourceConfig) bool
+	// ReadLog returns the end of the log that the service itself writes, or "" if it has logged nothing since the given
+	// time. The text may contain secrets. ReadLog is nil for kinds that know of no such log.
+	ReadLog func(ctx context.Context, c state.ResourceConfig, on Node, since time.Time) string
 	// Process describes the process of an instance that Running has found, or returns "" if that is unknown. It
 	// is nil for kinds that have no process.
 	Process func(ctx context.Context, c state.ResourceConfig, on Node) string

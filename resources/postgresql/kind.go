@@ -43,6 +43,7 @@ var Kind = kind.Kind{
 	Read:     parseConfigEntry,
 	CheckAll: checkSharedDirectories,
 	Running:  isPrimaryRunning,
+	ReadLog:  readServerLog,
 	Programs: true,
 	Adjusts:  true,
 	Detaches: true,

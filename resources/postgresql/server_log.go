@@ -2,12 +2,16 @@ package postgresql
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
 	"regexp"
 	"strings"
+	"time"
 
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -30,13 +34,7 @@ func (s *diskState) logFile() string {
 // there is one.
 func (s *diskState) notRunningError() error {
 	path := s.logFile()
-	var tail []byte
-	if f, err := openServerFile(path); err == nil {
-		defer f.Close()
-		_, _ = f.Seek(-8192, io.SeekEnd) // If the file is shorter, the seek fails and the whole file is read.
-		tail, _ = io.ReadAll(io.LimitReader(f, maxFileSize))
-	}
-	cause := parseExitCause(string(tail))
+	cause := parseExitCause(readLogTail(path))
 	if cause != "" {
 		cause = ": " + process.SanitizeLine(cause)
 	}
@@ -80,3 +78,43 @@ func parseExitCause(log string) (cause string) {
 	}
 	return cause
 }
+
+// logTailSize is the number of bytes that are read from the end of a log file.
+const logTailSize = 8192
+
+// readLogTail returns the end of a log file, or "" if it cannot be read.
+func readLogTail(path string) string {
+	f, err := openServerFile(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	_, _ = f.Seek(-logTailSize, io.SeekEnd) // If the file is shorter, the seek fails and the whole file is read.
+	tail, _ := io.ReadAll(io.LimitReader(f, maxFileSize))
+	return string(tail)
+}
+
+// readServerLog implements kind.Kind.ReadLog.
+func readServerLog(_ context.Context, c state.ResourceConfig, on kind.Node, since time.Time) string {
+	p, err := newInstanceConfig(c, on)
+	if err != nil {
+		return ""
+	}
+	s := diskState{instanceConfig: p}
+	s.readSettings()
+	path := s.logFile()
+	info, err := os.Stat(path)
+	if err != nil || info.ModTime().Before(since) {
+		return ""
+	}
+	tail := readLogTail(path)
+	if len(tail) >= logTailSize {
+		_, tail, _ = strings.Cut(tail, "\n") // The first line may be the end of a statement.
+	}
+	return statementLine.ReplaceAllString(tail, "")
+}
+
+// statementLine matches the lines that quote SQL or rows, which can contain passwords and the data of users. The server
+// indents the continuation of a message with a tab.
+var statementLine = regexp.MustCompile(`(?im)^(\t|.*\b(statement|query|parameters|was running|(execute|parse|bind) \S+): |` +
+	`.*(DETAIL:  (Key|Failing row)|CONTEXT:  (SQL|COPY)) |.*\bpassword\s+E?').*\n?`)

@@ -185,6 +185,7 @@ func (sv *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
 		// which leaves nothing behind. A keeper reports its result without the launcher.
 		out, err := sv.runOnce(ctx, j)
 		if !errors.Is(err, launcher.ErrLost) || try == maxLaunchAttempts || ctx.Err() != nil {
+			transcribe(ctx, j, out, err)
 			return out, err
 		}
 		sv.log.Warn("running a program again because the connection to the launcher was lost",

@@ -26,6 +26,7 @@ var Kind = kind.Kind{
 		}
 	},
 	Running: isRunning,
+	ReadLog: readJournal,
 	Process: describeProcess,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		return New(Options{ID: c.ID, Unit: c.Systemd.Unit, Clone: c.Copies == state.Cloned, Logger: on.Log})

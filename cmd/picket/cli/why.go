@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -91,7 +92,24 @@ func renderWhy(e control.Explanation, now time.Time) string {
 		b.WriteString("\n")
 		writeTable(&b, []string{"resource on the previous node", "verdict", "reason"}, rows)
 	}
+	for _, a := range e.FailedActions {
+		renderFailedAction(&b, a, now)
+	}
 	return b.String()
+}
+
+func renderFailedAction(b *strings.Builder, a control.FailedAction, now time.Time) {
+	heading := fmt.Sprintf("%s of %s failed on %s %s ago", a.Action, a.Resource, strings.Join(a.Nodes, ", "), formatSince(a.Time, now))
+	if a.Recovered {
+		heading += ", and has worked since"
+	}
+	b.WriteString("\n" + hangingLine("", bold(sanitizeLine(heading))))
+	if len(a.Output) == 0 {
+		b.WriteString("  only root and operators can see its output\n")
+	}
+	for _, line := range a.Output {
+		b.WriteString("  | " + sanitize(line) + "\n")
+	}
 }
 
 // withoutWhy returns the remedy without the advice to run the command whose output this is.

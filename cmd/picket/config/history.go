@@ -114,3 +114,17 @@ func lacksAllAddedLines(before, current, text string) bool {
 	}
 	return true
 }
+
+// SuccessorOf returns the first group of next that has a resource of old, or "" if there is none or next still contains old.
+func SuccessorOf(old *state.GroupConfig, next *state.Config) ids.Group {
+	if next.Group(old.Name) != nil {
+		return ""
+	}
+	for i := range next.Groups {
+		g := &next.Groups[i]
+		if slices.ContainsFunc(old.Resources, func(r state.ResourceConfig) bool { return g.Resource(r.ID) != nil }) {
+			return g.Name
+		}
+	}
+	return ""
+}

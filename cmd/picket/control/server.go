@@ -137,7 +137,13 @@ func (s *Server) routes() http.Handler {
 		if subject == "" || len(subject) > MaxSubject {
 			return nil, Usage("subject must be the name of a group or a node (1 to %d bytes)", MaxSubject)
 		}
-		return s.backend.Why(ctx, subject)
+		e, err := s.backend.Why(ctx, subject)
+		if len(e.FailedActions) > 0 && !peerFromContext(ctx).MayRunAllOperations() && !s.isOperator(ctx) {
+			for i := range e.FailedActions {
+				e.FailedActions[i].Output = nil
+			}
+		}
+		return e, err
 	}))
 	mux.HandleFunc("GET /v1/fence-history", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) {
 		list, err := s.backend.FenceHistory(ctx)

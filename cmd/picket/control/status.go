@@ -161,6 +161,8 @@ type Happening struct {
 	// Planned is true if nothing failed and the group was stopped on request, as in a switchover. DownMS then
 	// counts from the stop.
 	Planned bool `json:"planned,omitempty"`
+	// Undo is the advice for the removal of a running group, which Cause then describes.
+	Undo reason.Step `json:"undo,omitzero"`
 	// Lost is the node whose failure caused the incident, if any.
 	Lost string `json:"lost,omitempty"`
 	// Told is true if one of [Status.Headlines] already covers this entry. It is set only in [Brief].
@@ -572,6 +574,8 @@ type Explanation struct {
 	Parts []WhyLine `json:"parts,omitempty"`
 	// Copies lists the replicas of the group, or the replicas on the node.
 	Copies []CopyStatus `json:"copies,omitempty"`
+	// FailedActions lists the group's recent failures on the reachable nodes, newest first. Older daemons omit it.
+	FailedActions []FailedAction `json:"failed_actions,omitempty"`
 	// Trouble is the group's entry in [Status.Troubles], or nil if it has none.
 	Trouble *Trouble `json:"trouble,omitempty"`
 	// Service is the group's [GroupStatus.Service], and Headline is the headline for Trouble. Older daemons omit both.

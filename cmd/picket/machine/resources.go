@@ -49,6 +49,8 @@ type Resources struct {
 	*Inspector
 	// Copies detects resources that run on this node although another node owns their group.
 	Copies *DuplicateDetector
+	// FailedActions keeps the output of the actions that have failed.
+	FailedActions *FailedActions
 	// Lend returns the resource through which the owner starts and stops its replica of a replicated resource.
 	// name is the resource's description. Lend must be set before such a resource is run.
 	Lend             func(c state.ResourceConfig, name string) resources.Resource
@@ -63,7 +65,7 @@ type Resources struct {
 // NewResources returns a Resources that has not created any resource yet.
 func NewResources(o ResourceOptions) *Resources {
 	e := NewInspector(o)
-	return &Resources{Inspector: e, Copies: newDuplicateDetector(o, e), instances: map[ids.Resource]*instance{}}
+	return &Resources{Inspector: e, FailedActions: newFailedActions(e), Copies: newDuplicateDetector(o, e), instances: map[ids.Resource]*instance{}}
 }
 
 // instance is a resource on this node, together with the configuration from which it was created.

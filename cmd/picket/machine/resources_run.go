@@ -25,6 +25,8 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 		return info, err
 	}
 	defer r.releaseInstance(x)
+	ctx, finish := r.FailedActions.watch(ctx, c, req.Op)
+	defer func() { finish(err != nil) }()
 	defer func() { x.mayBeRunning.Store(req.Op != resources.OpStop || err != nil) }()
 	if req.Op != resources.OpStop {
 		x.claim.Store(&claim)

@@ -81,6 +81,8 @@ type WatchdogGuard struct {
 	drill            drillResult
 	// drilling is true from the request for a drill until the drill ends.
 	drilling atomic.Bool
+	// expiry is the result of Expiry, or nil until this process has fed or disarmed the device.
+	expiry atomic.Pointer[time.Time]
 	// verifiedTimeout is the timeout that the device at path has accepted, as read back during this boot. It is
 	// zero if the device has a different timeout from the requested one.
 	verifiedTimeout time.Duration
@@ -197,6 +199,7 @@ func (g *WatchdogGuard) Hold(set bool) error {
 	if err != nil {
 		return err
 	}
+	g.noteExpiry()
 	g.storeFDInSystemd()
 	g.reportArmedChange(true)
 	return nil
@@ -255,6 +258,9 @@ func (g *WatchdogGuard) Feed() error {
 	} else {
 		err = g.watchdog.Device.Feed()
 	}
+	if err == nil {
+		g.noteExpiry()
+	}
 	g.mu.Lock()
 	first := err != nil && g.feedErr == nil
 	defer func() {
@@ -269,6 +275,24 @@ func (g *WatchdogGuard) Feed() error {
 		g.feeds++
 	}
 	return err
+}
+
+// noteExpiry updates the result of Expiry after the device was fed or disarmed.
+func (g *WatchdogGuard) noteExpiry() {
+	var at time.Time
+	if h := g.watchdog.Device.Status(); h.Open {
+		at = time.Now().Add(h.Timeout)
+	}
+	g.expiry.Store(&at)
+}
+
+// Expiry estimates, for diagnosis, when the watchdog expires unless it is fed. The time is zero if it is disarmed. known is
+// false if this process has not used it, and during a drill, which reports its own result. The receiver may be nil.
+func (g *WatchdogGuard) Expiry() (at time.Time, known bool) {
+	if g == nil || g.drilling.Load() || g.expiry.Load() == nil {
+		return time.Time{}, false
+	}
+	return *g.expiry.Load(), true
 }
 
 // needsMagicCloseFeed reports whether the device is open only because closing it might not stop its timer. Such
@@ -319,6 +343,7 @@ func (g *WatchdogGuard) Relax() (bool, error) {
 	err := g.watchdog.Device.Disarm(g.removeFDFromSystemd)
 	open := g.watchdog.Device.Status().Open
 	if !open {
+		g.noteExpiry()
 		g.updateOpenMarker(c, false)
 	}
 	g.mu.Lock()

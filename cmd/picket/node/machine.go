@@ -14,7 +14,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/replicas"
 	"github.com/picket-ha/picket/cmd/picket/shadow"
 	"github.com/picket-ha/picket/cmd/picket/status"
-	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/driver"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -64,7 +63,9 @@ type machineParts struct {
 	duplicates    *machine.DuplicateDetector // finds local duplicates of resources that other nodes own; nil in a shadow cluster
 	deadlines     *machine.AddressDeadlines  // nil in a shadow cluster
 	realResources *machine.Resources         // nil in a shadow cluster
+	failedActions *machine.FailedActions     // nil in a shadow cluster
 	inherited     []core.RunEntry            // the groups that an earlier process may have left running
+	wasKilled     bool                       // whether a deadline has killed the previous process
 	clientNetwork *machine.ClientNetwork
 	links         *machine.Links
 	fences        *machine.FenceDevices
@@ -93,12 +94,14 @@ func (n *Node) createMachineComponents() {
 		n.resources, n.inspector = shadow.NoResources{Done: inspector.Close}, shadow.Inspector{Inspector: inspector}
 		device = shadow.NewDryRunDevice
 	} else {
-		if deadline.TrackKills(o.Run) {
+		n.wasKilled = deadline.TrackKills(o.Run)
+		if n.wasKilled {
 			n.log.Warn("the previous daemon ended during an operation that its lease limits; the kernel kills a daemon that stalls there",
 				"code", reason.EventLoopStalled)
 		}
 		o.Deadlines = n.deadlines
 		r := machine.NewResources(o)
+		n.failedActions = r.FailedActions
 		r.Inherit(n.inherited)
 		r.Lend = n.resourceReplicas.OwnerResource
 		n.resources, n.inspector, n.runProgram, n.duplicates, n.realResources = r, r, r.RunProgram, r.Copies, r
@@ -162,6 +165,9 @@ func (n *Node) createReplicaManager() {
 		},
 		Make: func(c state.ResourceConfig, in resources.Cluster) (resources.Replica, error) {
 			return n.inspector.Replica(c, in)
+		},
+		Watch: func(ctx context.Context, c state.ResourceConfig) (context.Context, func(bool)) {
+			return n.failedActions.WatchReplica(ctx, c)
 		},
 		Silent:  n.unreachablePeers,
 		Clock:   BootClock,
@@ -240,14 +246,18 @@ func (n *Node) Reset(why reason.Reason) {
 		return
 	}
 	n.log.Error("this machine is reset now: "+why.Text(), "code", why.Code)
-	backlog.Flush(n.log, logFlushTimeout)
+	text := why.Text()
+	if why.Code == reason.RefusedFenced {
+		text = "the node had been marked for fencing"
+	}
+	n.recordAndFlushLog(status.Reset{At: n.opt.Now(), Cause: why.Code, Why: text})
 	n.opt.Reset(why)
 }
 
 // Fatal logs err and ends the process. It implements driver.Machine.
 func (n *Node) Fatal(err error) {
 	n.log.Error("the daemon is exiting because it cannot continue safely", "code", reason.DaemonFatal, "err", err)
-	backlog.Flush(n.log, logFlushTimeout)
+	n.recordAndFlushLog(status.Reset{At: n.opt.Now(), DaemonOnly: true, Cause: reason.DaemonFatal, Why: err.Error()})
 	n.opt.Fatal(err)
 }
 

@@ -97,6 +97,8 @@ type Node struct {
 
 	events        *control.EventLog
 	runRecord     runRecordWriter
+	resets        *resetRecord
+	resetEvents   *status.ResetEvents
 	eventsFile    *status.EventsFile
 	decisions     *decisionLog
 	meters        *status.Meters
@@ -213,6 +215,7 @@ func New(o Options) (n *Node, err error) {
 			return nil, err
 		}
 	}
+	n.resets, n.resetEvents = loadResetRecord(o.StateDir, n.host.Boot), status.NewResetEvents(n.events, n.handlers)
 	n.peers = members.NewPeers(n.self, f.peers, n.replica.State)
 	if err := members.RemovePendingJoin(o.StateDir); err != nil {
 		return nil, err
@@ -301,7 +304,9 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("founding", n.admission.BootstrapCluster)
 	if n.watchdogGuard != nil {
 		run("watchdog", func(ctx context.Context) error { return n.watchdogGuard.RunInspections(ctx, n.driver) })
+		run("watchdog expiry", func(ctx context.Context) error { return n.recordWatchdogExpiry(ctx, n.watchdogGuard.Expiry) })
 	}
+	run("reset reports", n.reportResets)
 	run("client network monitor", n.clientNetwork.MonitorConnectivity)
 	run("event log writer", func(ctx context.Context) error { return n.eventsFile.Run(ctx, events) })
 	run("missed event retrieval", func(ctx context.Context) error { return n.missedEvents.Run(ctx, n.cluster) })
@@ -324,6 +329,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("fence device checks", n.fences.RunHealthChecks)
 	run("resource replicas", n.resourceReplicas.RunReconcilers)
 	run("duplicate resource detection", n.duplicates.RunChecks)
+	run("output of failed actions", n.failedActions.Run)
 	run("address deadlines", n.deadlines.Run)
 	run("removed resources", n.realResources.RunRemovedResourceCleanup)
 	run("node prerequisite checks", n.examiner.Run)
@@ -391,7 +397,12 @@ func (n *Node) reportAndReserveDiskSpace() {
 
 // Shutdown requests a graceful stop and waits until the node has handed over all its groups or ctx is done. It
 // reports whether the node left cleanly. The caller must call Close afterward.
-func (n *Node) Shutdown(ctx context.Context) bool {
+func (n *Node) Shutdown(ctx context.Context) (isClean bool) {
+	defer func() {
+		if !isClean {
+			n.recordAbandonedWatchdog()
+		}
+	}()
 	n.fileRestorer.RestoreIfMissing(true)
 	n.driver.Post(core.Shutdown{})
 	select {

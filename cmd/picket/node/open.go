@@ -136,8 +136,16 @@ func (n *Node) openRaftLog() error {
 	n.missedEvents = status.NewMissedEvents(n.events, n.handlers)
 	n.cluster = &cluster.Member{Caller: n.caller, Name: n.self, Replica: n.replica, Now: n.opt.Now}
 	n.createReplicaManager()
-	n.replica.AppliedBatch = func(a core.AppliedBatch) { n.driver.Post(a); n.resourceReplicas.NotifyClusterChanged() }
-	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.resourceReplicas.NotifyClusterChanged() }
+	var previous state.State // Raft makes one of these calls at a time.
+	n.replica.AppliedBatch = func(a core.AppliedBatch) {
+		n.driver.Post(a)
+		n.resourceReplicas.NotifyClusterChanged()
+		for _, j := range status.RemovedRunningGroups(&previous, a) {
+			n.writeJournal(j)
+		}
+		previous = a.State
+	}
+	n.replica.Restored = func(s state.State) { previous = s; n.driver.Restored(s); n.resourceReplicas.NotifyClusterChanged() }
 	n.replica.Refused = n.driver.ReportRefusedEntry
 	n.replica.Changed = func() { cluster.Wake(n.stateChanged) }
 	n.replica.Skipped = func(after, to uint64) { n.missedEvents.RecordGap(max(after, n.eventsFile.Known), to) }
@@ -306,6 +314,8 @@ func (n *Node) createStatusComponents() error {
 		Leaderless: n.leaderless,
 		Log:        n.events,
 		Looks:      n.replicaProgress,
+
+		FailedActions: n.failedActions.List,
 	}, n.handlers)
 	n.alerts = alerts.New(alerts.Options{
 		Cluster:      n.cluster,
@@ -414,6 +424,7 @@ func (n *Node) createOperationHandlers() {
 		Shadow:       n.ca.Shadow,
 		CA:           n.trust.Authority.CA,
 		View:         n.observer.View,
+		Render:       n.status.Render,
 		QuickView:    n.driver.ViewWithCachedPlan,
 		Founded:      n.admission.WaitBootstrapped,
 		StepDown:     stepDown,

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -15,7 +15,7 @@ import (
 func checkRenamedGroups(s *state.State, next *state.Config, force bool) (warnings []string, err error) {
 	for i := range s.Config.Groups {
 		old := &s.Config.Groups[i]
-		heir := successorOf(old, next)
+		heir := config.SuccessorOf(old, next)
 		if heir == "" {
 			continue
 		}
@@ -41,18 +41,4 @@ func checkRenamedGroups(s *state.State, next *state.Config, force bool) (warning
 		}
 	}
 	return warnings, nil
-}
-
-// successorOf returns the first group of next that has a resource of old, or "" if there is none or next still contains old.
-func successorOf(old *state.GroupConfig, next *state.Config) ids.Group {
-	if next.Group(old.Name) != nil {
-		return ""
-	}
-	for i := range next.Groups {
-		g := &next.Groups[i]
-		if slices.ContainsFunc(old.Resources, func(r state.ResourceConfig) bool { return g.Resource(r.ID) != nil }) {
-			return g.Name
-		}
-	}
-	return ""
 }

@@ -229,7 +229,14 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan, stop bool) 
 		return resources.ReplicaStatus{Is: state.CopyStopped}
 	}
 	rec.update(func(m *localReplica) { m.halted, m.passive = false, v.Passive })
+	finish := func(bool) {}
+	if rec.opts.Watch != nil {
+		ctx, finish = rec.opts.Watch(ctx, conf)
+	}
 	status := x.Tend(ctx, v)
+	if status.Is != state.CopyBusy {
+		finish(status.Is == state.CopyFailed)
+	}
 	if p.MustDemote(status) {
 		if !p.IsFormerPrimary() {
 			rec.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(rec.id), "group", string(v.Group)))

@@ -34,6 +34,8 @@ type Options struct {
 	Commit func(context.Context, state.Command) error
 	// Make creates the replica for a configuration, without running anything.
 	Make func(state.ResourceConfig, resources.Cluster) (resources.Replica, error)
+	// Watch, if not nil, returns the context for one call of Tend, and a function that receives its result.
+	Watch func(context.Context, state.ResourceConfig) (context.Context, func(failed bool))
 	// Silent returns the nodes from which this node receives no heartbeats.
 	Silent func() []ids.Node
 	// Tell emits an event for a group.

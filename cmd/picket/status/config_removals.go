@@ -9,8 +9,10 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -63,7 +65,7 @@ func findRemovals(s *state.State) (out []removal) {
 
 // text returns the description of the removal followed by the action that undoes it.
 func (r removal) text(activeRevision uint64) string {
-	return r.description() + "; " + r.undoAction(activeRevision)
+	return r.description() + "; " + r.undoAction(activeRevision).String()
 }
 
 // description states what was removed and by whom.
@@ -90,22 +92,54 @@ func (r removal) description() string {
 
 // undoAction returns the command that undoes the removal. If later revisions have been applied, it returns the
 // command that shows the previous configuration instead.
-func (r removal) undoAction(activeRevision uint64) string {
-	action := fmt.Sprintf("to undo that, run: picket config rollback %d", r.previous)
+func (r removal) undoAction(activeRevision uint64) reason.Step {
 	if r.revision.Revision != activeRevision {
-		action = fmt.Sprintf("to see the previous configuration, run: picket config show %d", r.previous)
+		return reason.Run("to see the previous configuration, run", fmt.Sprintf("picket config show %d", r.previous))
 	}
-	return action
+	return reason.Run("to undo that, run", fmt.Sprintf("picket config rollback %d", r.previous))
+}
+
+// RemovedRunningGroups returns a journal entry for each running group that an operator's new configuration has removed. A
+// group whose resources continue under another name is not included. before is the state before the batch.
+func RemovedRunningGroups(before *state.State, a core.AppliedBatch) (out []core.Journal) {
+	cmd, ok := a.Entries[0].Cmd.(state.ConfigSet)
+	if !ok {
+		return nil
+	}
+	for i := range before.Config.Groups {
+		conf := &before.Config.Groups[i]
+		g := before.Group(conf.Name)
+		if a.State.Config.Group(conf.Name) != nil || g == nil || g.Epoch == 0 || g.Stopped || config.SuccessorOf(conf, &a.State.Config) != "" {
+			continue
+		}
+		why := reason.New(reason.RunningGroupRemoved, "group", string(g.Name), "operator", cmd.Operator,
+			"revision", fmt.Sprint(a.Index), "previous", fmt.Sprint(before.Revision))
+		out = append(out, core.Journal{Kind: "group", Subject: string(g.Name), Index: a.Index, At: a.Entries[0].At, Reason: why, Text: why.Text()})
+	}
+	return out
+}
+
+// endedService reports whether one of the groups that are still missing was running when it was removed.
+func (r removal) endedService(events []*control.Event) bool {
+	return slices.ContainsFunc(events, func(e *control.Event) bool {
+		return e.Index == r.revision.Revision && e.Code == string(reason.RunningGroupRemoved) && slices.Contains(r.items, config.Thing{Group: ids.Group(e.Group)})
+	})
 }
 
 // recentRemovals returns an entry for each removal within recentWindow. Removals are shown because the operator
 // who applied one may not have noticed it.
-func recentRemovals(list []removal, activeRevision uint64, now time.Time) (out []control.Happening) {
+func recentRemovals(list []removal, s *state.State, events []*control.Event, now time.Time) (out []control.Happening) {
 	for _, r := range list {
 		if !isRecent(TimeFromLogMillis(r.revision.At), now) {
 			continue
 		}
-		h := control.Happening{Time: TimeFromLogMillis(r.revision.At), Text: r.text(activeRevision), Count: 1}
+		h := control.Happening{Time: TimeFromLogMillis(r.revision.At), Text: r.text(s.Revision), Count: 1}
+		if r.endedService(events) {
+			h.Code, h.Cause, h.Undo = string(reason.RunningGroupRemoved), r.description(), r.undoAction(s.Revision)
+			if s.Confirmation != nil && r.revision.Revision == s.Revision {
+				h.Undo.Command = "picket config cancel"
+			}
+		}
 		if len(r.items) == 1 {
 			h.Group = string(r.items[0].Group)
 		}
@@ -150,7 +184,7 @@ func explainRemoved(list []removal, activeRevision uint64, group string, now tim
 		Subject: group,
 		Kind:    "group",
 		Verdict: what,
-		Action:  r.undoAction(activeRevision),
+		Action:  r.undoAction(activeRevision).String(),
 		Lines:   []control.WhyLine{},
 		AsOf:    now,
 		Source:  control.SourceLog,

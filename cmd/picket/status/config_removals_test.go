@@ -55,7 +55,7 @@ func TestRecentRemovals(t *testing.T) {
 	} {
 		s := stateWithHistory(t, now, c.files...)
 		var got []string
-		for _, h := range recentRemovals(findRemovals(s), s.Revision, now.Add(c.after)) {
+		for _, h := range recentRemovals(findRemovals(s), s, nil, now.Add(c.after)) {
 			got = append(got, h.Text)
 		}
 		if strings.Join(got, "\n") != c.want {

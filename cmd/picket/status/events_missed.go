@@ -127,11 +127,13 @@ func (m *MissedEvents) fillGaps(ctx context.Context, c cluster.Cluster, gaps []i
 	for _, s := range gaps {
 		lists, answered := m.requestEvents(ctx, c, s)
 		allAnswered = allAnswered && answered
-		for _, e := range slices.Concat(lists...) {
-			if !known[e.Index] {
+		for _, list := range lists {
+			// One entry can cause several events, which all come from the same node.
+			fresh := slices.DeleteFunc(list, func(e control.Event) bool { return known[e.Index] })
+			for _, e := range fresh {
 				known[e.Index] = true
-				got = append(got, e)
 			}
+			got = append(got, fresh...)
 		}
 	}
 	if len(got) > 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -31,7 +32,7 @@ func recentRecoveries(events []*control.Event, c *state.Config, now time.Time) [
 
 // recentFences returns the nodes that were confirmed down within recentWindow and have rejoined, newest first.
 // An incident is worth showing even if the cluster recovered from it automatically.
-func recentFences(s state.State, now time.Time) []control.Happening {
+func recentFences(s state.State, events []*control.Event, now time.Time) []control.Happening {
 	out := []control.Happening{}
 	for i := range s.Fences {
 		f := &s.Fences[i]
@@ -41,7 +42,11 @@ func recentFences(s state.State, now time.Time) []control.Happening {
 			continue
 		}
 		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
-		if f.Evidence.Kind == state.Rebooted {
+		switch cause := resetCause(events, f.Target.Boot); {
+		case f.Evidence.Kind != state.Rebooted || cause == reason.RefusedFenced:
+		case cause != "":
+			continue // recentResets reports it.
+		default:
 			text = fmt.Sprintf("%s went down unexpectedly and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
 		}
 		out = append(out, control.Happening{Time: TimeFromLogMillis(f.DoneAt), Node: string(x.Name), Text: text, Count: 1})

@@ -137,7 +137,7 @@ func TestRecentFences(t *testing.T) {
 	} {
 		s := state.State{Format: state.Format, Fences: c.fences, Nodes: []state.Node{{Name: "node1", Up: ids.Incarnation{Node: "node1", Boot: "b3"}}}}
 		var got []string
-		for _, h := range recentFences(s, now) {
+		for _, h := range recentFences(s, nil, now) {
 			got = append(got, h.Text+" x"+strconv.Itoa(h.Count))
 		}
 		if strings.Join(got, "; ") != c.want {

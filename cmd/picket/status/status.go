@@ -61,6 +61,8 @@ type Options struct {
 	// Looks requests the progress of the replicas from the nodes. It waits only briefly, and sends no requests
 	// if no resource is replicated.
 	Looks func(context.Context) ReplicaProgressByNode
+	// FailedActions returns the failed actions of this node. It may be nil.
+	FailedActions func() []control.FailedAction
 }
 
 // Status answers an operator's read-only queries about the cluster.
@@ -101,6 +103,7 @@ func New(o Options, calls cluster.CallMux) *Status {
 			return json.Marshal(out)
 		})
 	}
+	calls.Handle(callFailedActions, r.handleFailedActions)
 	handle(callStatus, func(_ context.Context, v core.View, isConfirmed bool, _ []byte) (any, error) {
 		return markStatusIfStale(r.Render(v), isConfirmed), nil
 	})
@@ -182,9 +185,9 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 // RecentIncidents returns the recoveries, completed fences and configuration removals and rollbacks of the last 24
 // hours that this node knows of, newest first.
 func (r *Status) RecentIncidents() []control.Happening {
-	now, s := time.Now(), r.node().State()
-	out := slices.Concat(recentRecoveries(r.Log.All(), &s.Config, now), recentFences(s, now), recentRollback(&s, now),
-		recentRemovals(r.removals.get(&s), s.Revision, now))
+	now, s, events := time.Now(), r.node().State(), r.Log.All()
+	out := slices.Concat(recentRecoveries(events, &s.Config, now), recentFences(s, events, now), recentRollback(&s, now),
+		recentResets(events, now), recentRemovals(r.removals.get(&s), &s, events, now))
 	slices.SortStableFunc(out, func(a, b control.Happening) int { return b.Time.Compare(a.Time) })
 	return out
 }
@@ -236,6 +239,7 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 	for deadline := time.Now().Add(nextLeaderWait); ; {
 		e, answered, err := r.tryExplain(ctx, subject)
 		if answered || err != nil && !cluster.IsNoLeader(err) || !r.Leaderless.HadLeaderRecently() || time.Now().After(deadline) {
+			r.addEvidence(ctx, &e)
 			if len(e.Copies) > 0 {
 				r.Looks(ctx).addToReplicas(e.Copies)
 			}

@@ -71,6 +71,7 @@ func AddToStatus(s *control.Status) {
 	if len(s.Headlines) == 0 {
 		s.Headlines = []control.Headline{healthyHeadline(s)}
 	}
+	addRemovals(s, outageCount)
 	var given []reason.Remedy
 	for i, h := range s.Headlines {
 		if slices.ContainsFunc(given, func(r reason.Remedy) bool { return slices.Equal(r, h.Remedy) }) {

@@ -1,0 +1,68 @@
+package status
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+func TestMergeFailedActions(t *testing.T) {
+	on := func(node, line string) control.FailedAction {
+		return control.FailedAction{Nodes: []string{node}, Output: []string{line}}
+	}
+	got := mergeFailedActions([]control.FailedAction{on("b", "(7606) cfg:12"), on("a", "(833) cfg:12"), on("c", "(833) cfg:13")})
+	if len(got) != 2 || !slices.Equal(got[0].Nodes, []string{"a", "b"}) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestResetIsReportedOnce(t *testing.T) {
+	log, now := control.NewEventLog(8), time.Now()
+	r := NewResetEvents(log, cluster.CallMux{})
+	for range 2 {
+		r.add("node1", []Reset{{Boot: "old", At: now, Cause: reason.StopTooLong}})
+	}
+	lines := resetLines(log.All(), "node1", now)
+	if len(log.All()) != 1 || len(lines) != 1 || lines[0].Code != string(reason.StopTooLong) || resetCause(log.All(), "new") != "" {
+		t.Errorf("got %d events and %+v", len(log.All()), lines)
+	}
+}
+
+func TestRemovalLeadsTheStatus(t *testing.T) {
+	named := func(name ids.Group) state.Config {
+		return state.Config{Groups: []state.GroupConfig{{Name: name, Resources: []state.ResourceConfig{{ID: "systemd:a"}}}}}
+	}
+	for name, c := range map[string]struct {
+		epoch ids.Epoch
+		next  state.Config
+		age   time.Duration
+		leads bool
+	}{
+		"running":  {epoch: 3, leads: true},
+		"long ago": {epoch: 3, age: 2 * time.Hour},
+		"stopped":  {},
+		"renamed":  {epoch: 3, next: named("shop")},
+	} {
+		before := state.State{Revision: 2, Config: named("web"), Groups: []state.Group{{Name: "web", Epoch: c.epoch}}}
+		after, now := state.State{Revision: 9, Config: c.next}, time.Now()
+		var events []*control.Event
+		for _, j := range RemovedRunningGroups(&before, core.AppliedBatch{Index: 9, Entries: []state.Entry{{Cmd: state.ConfigSet{}}}, State: after}) {
+			events = append(events, new(EventOf(j)))
+		}
+		list := []removal{{revision: state.Revision{Revision: 9, At: now.Add(-c.age).UnixMilli()}, previous: 2, items: []config.Thing{{Group: "web"}}}}
+		s := control.Status{AsOf: now, Lately: recentRemovals(list, &after, events, now)}
+		headline.AddToStatus(&s)
+		if h := s.Headlines[0]; (len(h.Remedy) == 1 && h.Remedy[0].Command == "picket config rollback 2") != c.leads {
+			t.Errorf("%s: got %+v", name, h)
+		}
+	}
+}

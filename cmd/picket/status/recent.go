@@ -23,7 +23,7 @@ func recentRecoveries(events []*control.Event, c *state.Config, now time.Time) [
 	out := []control.Happening{}
 	for _, r := range findRecoveries(events, c) {
 		if isRecent(r.Time, now) {
-			out = append(out, r.Happening)
+			out = append(out, attributeToReset(r.Happening, events))
 		}
 	}
 	slices.Reverse(out)

@@ -66,3 +66,13 @@ func TestRemovalLeadsTheStatus(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageIsAttributedToItsReset(t *testing.T) {
+	h := control.Happening{Time: time.Now(), Code: string(reason.NewBoot), Lost: "node1", Text: "web failed: x", Cause: "x", MostMS: 20000}
+	for ago, want := range map[time.Duration]string{15 * time.Second: "web failed: picket reset node1 (STOP_TOO_LONG)", time.Hour: h.Text} {
+		e := Reset{At: h.Time.Add(-ago), Cause: reason.StopTooLong}.event("node1")
+		if got := attributeToReset(h, []*control.Event{&e}).Text; got != want {
+			t.Errorf("a reset %v ago: got %q, want %q", ago, got, want)
+		}
+	}
+}

@@ -1,6 +1,6 @@
 package sim
 
-const statusDir = "../cmd/picket/status/"
+const statusDir, historyDir = "../cmd/picket/status/", "../cmd/picket/internal/history/"
 
 // statusMutants each restore a false statement that status has made in the past.
 var statusMutants = []mutant{
@@ -8,14 +8,14 @@ var statusMutants = []mutant{
 		{"plan/activity.go", "u.Age >= briefSwitchover", "u.Age >= SlowOperationThreshold"},
 		{"plan/trouble_rules.go", "outage.Age >= briefSwitchover", "outage.Age >= SlowOperationThreshold"}}, 0, caughtByStatus},
 	{"status: downtime counts from the failure of a stop", []sourceEdit{
-		{statusDir + "outages.go", "\t\tc.recordStop(e)\n", ""}}, 0, caughtByStatus},
+		{historyDir + "history.go", "\tg.recordStop(e)\n", ""}}, 0, caughtByStatus},
 	{"status: a rebooted node is called unreachable", []sourceEdit{
 		{"plan/rejoin.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
 		{"plan/trouble_owner.go", "x.Silent && owner.Node != c.f.Self", "x.Silent || true"}}, 0, caughtByStatus},
 	{"status: fence confirm is recommended for a running node", []sourceEdit{
 		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, 0, caughtByStatus},
 	{"status: a past recovery is reported as the present location", []sourceEdit{
-		{statusDir + "outages.go", "failed and recovered on %s: %s", "failed and runs on %s again: %s"}}, 0, caughtByStatus},
+		{historyDir + "incident.go", "failed and recovered on %s: %s", "failed and runs on %s again: %s"}}, 0, caughtByStatus},
 	{"status: an election is reported as a loss of quorum", []sourceEdit{
 		{statusDir + "render.go", "if !s.Quorum.OK {", `if !s.Quorum.OK || v.Leader == "" {`}}, 0, caughtByStatus},
 	{"status: an unconfirmed answer is called healthy", []sourceEdit{

@@ -17,11 +17,11 @@ func causeHash(e Event) string {
 	case e.Step == string(state.StepPowerOff):
 		text = e.Node
 	case e.Step == string(state.StepPowerFailed):
-		text = e.Node + " " + e.arg("outcome") + " " + e.arg("why")
+		text = e.Node + " " + e.Arg("outcome") + " " + e.Arg("why")
 	case e.Group == "":
 		return ""
 	case e.Code == string(reason.StartFailedHere): // The node on which the start failed does not matter.
-		text = strings.ReplaceAll(e.arg("why"), e.Group, "")
+		text = strings.ReplaceAll(e.Arg("why"), e.Group, "")
 	default:
 		text = strings.ReplaceAll(e.Text, e.Group, "")
 	}
@@ -30,8 +30,8 @@ func causeHash(e Event) string {
 	return strconv.FormatUint(h.Sum64(), 36)
 }
 
-// arg returns the value of an argument of the event's reason, or an empty string.
-func (e Event) arg(key string) string {
+// Arg returns the value of an argument of the event's reason, or an empty string.
+func (e Event) Arg(key string) string {
 	for _, a := range e.Args {
 		if a.Key == key {
 			return a.Value

@@ -25,7 +25,7 @@ type Event struct {
 	Node string `json:"node,omitempty"`
 	// Group is the resource group that the event concerns, if any.
 	Group string `json:"group,omitempty"`
-	// Kind is "node", "link", "fence", "group", "resource", "config", "operator", "raft" or "gap". A gap stands
+	// Kind is "node", "link", "fence", "group", "service", "resource", "config", "operator", "raft" or "gap". A gap stands
 	// for events that are no longer stored.
 	Kind string `json:"kind"`
 	// Code is the reason code, if the event has one.

@@ -152,13 +152,13 @@ func (s *Server) routes() http.Handler {
 		}
 		return list, err
 	}))
-	mux.HandleFunc("GET /v1/config", s.jsonHandler(func(ctx context.Context, r *http.Request) (any, error) {
-		rev, err := strconv.ParseUint(zeroIfEmpty(r.URL.Query().Get("revision")), 10, 64)
-		if err != nil {
-			return nil, Usage("revision must be a whole number")
-		}
+	mux.HandleFunc("GET /v1/config", s.jsonHandler(withRevision(func(ctx context.Context, rev uint64) (ConfigText, error) {
 		return s.backend.Config(ctx, rev)
-	}))
+	})))
+	if b, ok := s.backend.(HistoryBackend); ok {
+		mux.HandleFunc("GET /v1/config-masked", s.jsonHandler(withRevision(b.MaskedConfig)))
+		mux.HandleFunc("GET /v1/history", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) { return b.History(ctx) }))
+	}
 	mux.HandleFunc("GET /v1/config-history", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) {
 		list, err := s.backend.ConfigHistory(ctx)
 		if list == nil {
@@ -184,6 +184,17 @@ func (s *Server) routes() http.Handler {
 		s.writeError(w, http.StatusNotFound, Usage("unknown endpoint %s %s: see the control API's README", r.Method, Truncate(r.URL.Path, 80)))
 	})
 	return mux
+}
+
+// withRevision adapts f to a request that has an optional parameter "revision".
+func withRevision[T any](f func(context.Context, uint64) (T, error)) func(context.Context, *http.Request) (any, error) {
+	return func(ctx context.Context, r *http.Request) (any, error) {
+		rev, err := strconv.ParseUint(zeroIfEmpty(r.URL.Query().Get("revision")), 10, 64)
+		if err != nil {
+			return nil, Usage("revision must be a whole number")
+		}
+		return f(ctx, rev)
+	}
 }
 
 // acquireQuotaOrReject counts a request against its user's quota. It must be called after the request has been read

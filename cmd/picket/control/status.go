@@ -149,6 +149,8 @@ type Happening struct {
 	Cause string `json:"cause,omitempty"`
 	// Code is the reason code for Cause.
 	Code string `json:"code,omitempty"`
+	// Signature is an opaque value that is equal for incidents of the same kind with the same cause. Older daemons omit it.
+	Signature string `json:"signature,omitempty"`
 	// Count is the number of occurrences.
 	Count int `json:"count"`
 	// DownMS is a lower bound on the duration of the longest outage, in milliseconds.
@@ -167,6 +169,11 @@ type Happening struct {
 	Lost string `json:"lost,omitempty"`
 	// Told is true if one of [Status.Headlines] already covers this entry. It is set only in [Brief].
 	Told bool `json:"told,omitempty"`
+}
+
+// IsLike reports whether two incidents have the same cause and outcome, whichever groups they affected.
+func (h Happening) IsLike(o Happening) bool {
+	return h.Signature == o.Signature && h.Code == o.Code && h.Node == o.Node && h.Lost == o.Lost && (h.Signature != "" || h.Cause == o.Cause)
 }
 
 // Downtime is the duration of one outage. Its fields have the same meaning as in [Happening].

@@ -53,7 +53,10 @@ type backend struct {
 	shadowBackend
 }
 
-var _ control.Backend = backend{}
+var (
+	_ control.Backend        = backend{}
+	_ control.HistoryBackend = backend{}
+)
 
 func (n *Node) backend() backend {
 	local := &status.Local{LocalOptions: status.LocalOptions{

@@ -14,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/history"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -25,7 +26,7 @@ const (
 	eventBatchInterval = 50 * time.Millisecond
 	// touchInterval is how often the modification time of the current file is updated. The next daemon uses
 	// that time to estimate how long a power failure lasted.
-	touchInterval = 10 * time.Second
+	touchInterval = history.AliveInterval
 )
 
 // EventsFile saves events for the next daemon process, because the Raft log discards its entries after a few

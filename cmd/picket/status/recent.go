@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/history"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -42,26 +43,29 @@ func recentFences(s state.State, events []*control.Event, now time.Time) []contr
 			continue
 		}
 		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
-		switch cause := resetCause(events, f.Target.Boot); {
+		cause := resetCause(events, f.Target.Boot)
+		switch {
 		case f.Evidence.Kind != state.Rebooted || cause == reason.RefusedFenced:
 		case cause != "":
 			continue // recentResets reports it.
 		default:
 			text = fmt.Sprintf("%s went down unexpectedly and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
 		}
-		out = append(out, control.Happening{Time: TimeFromLogMillis(f.DoneAt), Node: string(x.Name), Text: text, Count: 1})
+		out = append(out, control.Happening{Time: TimeFromLogMillis(f.DoneAt), Node: string(x.Name), Text: text, Count: 1,
+			Signature: history.Signature(f.Reason, "", fmt.Sprint(f.Evidence.Kind == state.Rebooted), string(cause))})
 	}
 	slices.Reverse(out)
 	return mergeRepeats(out)
 }
 
-// mergeRepeats merges the entries that have the same text into the newest one, and counts them. list must be
+// mergeRepeats merges the repeats of an incident into the newest one, and counts them. list must be
 // sorted newest first, and is overwritten.
 func mergeRepeats(list []control.Happening) []control.Happening {
 	out := list[:0]
 	for _, h := range list {
-		if i := slices.IndexFunc(out, func(o control.Happening) bool { return o.Text == h.Text }); i >= 0 {
-			if out[i].Count++; out[i].Last == nil && out[i].Group != "" {
+		if i := slices.IndexFunc(out, func(o control.Happening) bool { return o.Group == h.Group && o.IsLike(h) }); i >= 0 {
+			out[i].Count++
+			if out[i].Last == nil && out[i].Group != "" {
 				out[i].Last = &control.Downtime{DownMS: out[i].DownMS, MostMS: out[i].MostMS}
 			}
 			out[i].KeepLongerOutage(h)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/history"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -100,7 +101,8 @@ func (r *ResetEvents) Publish(ctx context.Context, c cluster.Cluster, list []Res
 func recentResets(events []*control.Event, now time.Time) (out []control.Happening) {
 	for _, e := range slices.Backward(events) {
 		if (e.Code == string(reason.NodeReset) || e.Code == string(reason.DaemonEnded)) && isRecent(e.Time, now) {
-			out = append(out, control.Happening{Time: e.Time, Node: e.Node, Text: e.Text, Code: eventArg(e, "cause"), Count: 1})
+			out = append(out, control.Happening{Time: e.Time, Node: e.Node, Text: e.Text, Code: e.Arg("cause"), Count: 1,
+				Signature: history.Signature(reason.New(reason.Code(e.Code), "why", e.Arg("why")), "")})
 		}
 	}
 	return mergeRepeats(out)
@@ -109,8 +111,8 @@ func recentResets(events []*control.Event, now time.Time) (out []control.Happeni
 // resetCause returns why picket reset the given boot, or "" if it is not known to have done so.
 func resetCause(events []*control.Event, boot ids.Boot) reason.Code {
 	for _, e := range events {
-		if e.Code == string(reason.NodeReset) && eventArg(e, "boot") == string(boot) {
-			return reason.Code(eventArg(e, "cause"))
+		if e.Code == string(reason.NodeReset) && e.Arg("boot") == string(boot) {
+			return reason.Code(e.Arg("cause"))
 		}
 	}
 	return ""
@@ -138,7 +140,7 @@ func attributeToReset(h control.Happening, events []*control.Event) control.Happ
 	began := h.Time.Add(-time.Duration(max(h.DownMS, h.MostMS))*time.Millisecond - clockSlack)
 	for _, e := range events {
 		if e.Code == string(reason.NodeReset) && e.Node == h.Lost && e.Time.After(began) && e.Time.Before(h.Time) {
-			cause := fmt.Sprintf("picket reset %s (%s)", e.Node, eventArg(e, "cause"))
+			cause := fmt.Sprintf("picket reset %s (%s)", e.Node, e.Arg("cause"))
 			h.Text, h.Cause, h.Code = strings.Replace(h.Text, h.Cause, cause, 1), cause, e.Code
 			break
 		}

@@ -71,6 +71,7 @@ type Status struct {
 	*Files
 	removals removalCache
 	survival survivalCache
+	recorder *outageRecorder
 }
 
 // RPC methods that other nodes call on the leader.
@@ -83,6 +84,7 @@ const (
 // New returns a Status and registers its RPC handlers with calls.
 func New(o Options, calls cluster.CallMux) *Status {
 	r := &Status{Options: o}
+	r.recorder = newOutageRecorder(o.Log, calls)
 	r.Files = newFiles(r.node(), func(ctx context.Context) (core.View, bool) {
 		v, isConfirmed, _ := viewWithLeaderConfirmation(ctx, r.Raft, r.viewWithoutPlan)
 		return v, isConfirmed

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -21,7 +22,8 @@ func mergeSameIncidents(list []control.Happening) []control.Happening {
 	var groups [][]string
 	for _, h := range list {
 		i := slices.IndexFunc(out, func(o control.Happening) bool {
-			return h.Group != "" && o.Group != "" && o.Time.Sub(h.Time).Abs() < sameIncidentWindow && MaskNumbersAndNames(o.Text, o.Group) == MaskNumbersAndNames(h.Text, h.Group)
+			hasKnownCause := h.Signature != "" || h.Code != ""
+			return hasKnownCause && h.Group != "" && o.Group != "" && o.Time.Sub(h.Time).Abs() < sameIncidentWindow && o.IsLike(h)
 		})
 		if i < 0 {
 			out, groups = append(out, h), append(groups, []string{h.Group})
@@ -34,23 +36,28 @@ func mergeSameIncidents(list []control.Happening) []control.Happening {
 		}
 		out[i].KeepLongerOutage(h)
 	}
-	seen := SeenClauses{}
+	var seen reason.Seen
 	for i := range out {
 		h := &out[i]
 		if i > 0 && out[i-1].Time.Sub(h.Time).Abs() >= sameCauseWindow {
-			seen = SeenClauses{}
+			seen = nil
 		}
-		if slices.Sort(groups[i]); len(groups[i]) > 1 {
+		slices.Sort(groups[i])
+		if len(groups[i]) > 1 {
 			rest := strings.TrimPrefix(h.Text, h.Group)
 			h.Group, h.Text = "", List(groups[i], 3)+rest
 		}
-		h.Text, _ = seen.DropSeen(h.Text)
+		h.Text = seen.OmitDetails(h.Text)
+		seen = append(seen, reason.Remark("{why}", "why", h.Cause))
 	}
 	return out
 }
 
 // FormatDowntime formats the downtime of an incident, or returns "" if it is unknown.
 func FormatDowntime(h control.Happening) string {
+	if h.DownMS == 0 && h.MostMS > 0 {
+		return "at most " + formatDuration(time.Duration(h.MostMS)*time.Millisecond)
+	}
 	return FormatOutage(time.Duration(h.DownMS)*time.Millisecond, time.Duration(h.MostMS)*time.Millisecond)
 }
 

@@ -1,0 +1,115 @@
+package history
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// run accumulates what the events have shown about a group since it last started.
+type run struct {
+	lastNode      string    // the node that last ran the group
+	startedAt     time.Time // when the group started there
+	failure       *outage   // the first failure since then
+	releaseReason string    // why that node released the group
+	releasedAt    time.Time // when it did; no node has served the group since
+	// stopOrderedAt is when the group was ordered to stop, and stoppedAt is when its first resource had
+	// stopped. Zero means unknown.
+	stopOrderedAt, stoppedAt time.Time
+	stopCode                 reason.Code   // why the stop was ordered
+	release                  reason.Reason // the structured form of releaseReason
+	startIndex               uint64        // the log index of the start
+	requestedAt              time.Time     // the time of the newest operator's request
+	// observed is an outage that the leader has observed while the log showed the group as running.
+	observed *outage
+	// killedOn is the node on which a resource was killed. It is set only if this node did the killing.
+	killedOn string
+}
+
+// isInterrupted reports whether the log shows that the group has failed, or has begun to stop.
+func (c *run) isInterrupted() bool {
+	return c.failure != nil || !c.stopOrderedAt.IsZero() || !c.releasedAt.IsZero()
+}
+
+// requestedStops lists the reasons for which a group is meant to remain stopped.
+var requestedStops = []reason.Code{reason.GroupStopped, reason.GroupStartFalse, reason.NeedsStartFalse, reason.Removed}
+
+func (c *run) isStoppedOnRequest() bool {
+	return c.failure == nil && !c.releasedAt.IsZero() && slices.Contains(requestedStops, cmp.Or(c.stopCode, c.release.Code))
+}
+
+// recordRelease records the first release since the start. A later one is by a node on which the group never ran.
+func (c *run) recordRelease(e *control.Event) {
+	if !c.releasedAt.IsZero() {
+		return
+	}
+	if e.Step == string(state.StepRelease) {
+		c.release, c.releasedAt = eventReason(e), e.Time
+		c.releaseReason = c.release.Text()
+	} else if why, ok := legacyRelease(e, c.stopCode); ok {
+		c.release, c.releasedAt, c.releaseReason = eventReason(e), e.Time, why
+	}
+}
+
+// recordOutage records o as the group's failure, unless an earlier failure is already recorded.
+func (c *run) recordOutage(o outage) {
+	if c.failure != nil && !c.failure.moved {
+		if !c.failure.earliest.IsZero() && !o.earliest.IsZero() { // A later report can show that the outage may have begun sooner.
+			c.failure.earliest = earlier(c.failure.earliest, later(o.earliest, c.startedAt))
+		}
+		return
+	}
+	if c.failure != nil { // Clients could not reach the group even before this failure.
+		o.earliest, o.latest = c.failure.earliest, c.failure.latest
+	} else if !c.releasedAt.IsZero() && c.releasedAt.Before(o.latest) { // The outage of a failed switchover began with the stop.
+		o.earliest, o.latest = c.releasedAt, c.releasedAt
+	}
+	if !o.earliest.IsZero() && o.earliest.Before(c.startedAt) && !c.startedAt.After(o.latest) {
+		o.earliest = c.startedAt
+	}
+	c.failure = &o
+}
+
+// recordStop records the times at which a stop of the group was ordered and took effect.
+func (c *run) recordStop(e *control.Event) {
+	if c.stopOrderedAt.IsZero() && e.Arg("stop_within") != "" {
+		c.stopOrderedAt, c.stopCode = e.Time, reason.Code(e.Code)
+	}
+	if down, err := time.ParseDuration(e.Arg("down")); err == nil && c.stoppedAt.IsZero() {
+		c.stoppedAt = e.Time.Add(-down)
+	}
+}
+
+// loggedBounds is like startBounds, but ignores what the leader has observed. A stop
+// that preceded a failure is part of the outage. Zero means unknown.
+func (c *run) loggedBounds() (earliest, latest time.Time) {
+	if c.failure == nil {
+		latest = cmp.Or(c.stoppedAt, c.releasedAt)
+		return earlier(latest, c.stopOrderedAt), latest
+	}
+	latest = earlier(c.failure.latest, c.stoppedAt)
+	if c.failure.earliest.IsZero() {
+		return time.Time{}, latest
+	}
+	return earlier(c.failure.earliest, earlier(c.stopOrderedAt, latest)), latest
+}
+
+// startBounds returns the earliest and the latest time at which clients may have lost the service. Zero means unknown.
+func (c *run) startBounds() (earliest, latest time.Time) {
+	earliest, latest = c.loggedBounds()
+	if c.observed == nil {
+		return earliest, latest
+	}
+	latest = earlier(latest, c.observed.latest)
+	if c.failure != nil && c.failure.cause.Code == reason.ClientCheckFailed && isClientCheckVerdict(c.observed.cause.Code) {
+		latest = earlier(latest, c.observed.noticedAt) // The failover rests on the same evidence as the earlier doubt.
+	}
+	if c.failure != nil && earliest.IsZero() {
+		return earliest, latest
+	}
+	return earlier(earliest, c.observed.earliest), latest
+}

@@ -1,0 +1,196 @@
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/history"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+const (
+	callObservations = "observations" // Older versions do not implement it.
+	// maxSharedObservations bounds a message. The newest observations take precedence.
+	maxSharedObservations = 1024
+	// reportsGrace is the time in which the nodes repeat their reports to a new leader. Until then, every service looks healthy.
+	reportsGrace = 5 * time.Second
+)
+
+// outageRecorder records the outages for which the Raft log has no entry. The leader adds its observations to its events, and
+// exchanges them with the other nodes, so that every node and every later leader reports the same downtime.
+type outageRecorder struct {
+	log *control.EventLog
+	mu  sync.Mutex // serializes merge
+
+	// The remaining fields belong to RecordOutages.
+	term uint64
+	// isWatching is true while an observed outage may be open.
+	isWatching bool
+	// endedAt holds the ends of outages that a new leader has seen but does not trust yet.
+	endedAt map[string]time.Time
+	// informed holds the daemons that have all of this node's observations.
+	informed map[ids.Node]ids.Incarnation
+}
+
+// sharedObservation has an age instead of a time, because the clocks of the nodes may differ.
+type sharedObservation struct {
+	Age   time.Duration `json:"age"`
+	Group string        `json:"group"`
+	Text  string        `json:"text"`
+	Args  []control.Arg `json:"args"`
+}
+
+func newOutageRecorder(log *control.EventLog, calls cluster.CallMux) *outageRecorder {
+	o := &outageRecorder{log: log, informed: map[ids.Node]ids.Incarnation{}}
+	calls.Handle(callObservations, func(_ context.Context, c cluster.Call) ([]byte, error) {
+		o.merge(c.Body, time.Now())
+		return o.encode(time.Now()), nil
+	})
+	return o
+}
+
+// RecordOutages records the outages for which the Raft log has no entry, while this node is the leader. It returns when ctx is
+// done.
+func (r *Status) RecordOutages(ctx context.Context) error {
+	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
+		if !r.Shadow && r.node().Leads() {
+			r.observeServices(ctx)
+		}
+		return history.ObservationInterval
+	})
+}
+
+func (r *Status) observeServices(ctx context.Context) {
+	o := r.recorder
+	v, err := r.viewWithoutPlan(ctx)
+	if err != nil || !v.Leading {
+		return
+	}
+	if o.term != v.Term {
+		o.term, o.isWatching, o.endedAt = v.Term, true, nil
+		clear(o.informed)
+	}
+	// A healthy cluster is spared the cost of a new plan and a status.
+	isOutage := func(t plan.Trouble) bool { return t.Down || t.Silent }
+	if o.isWatching || slices.ContainsFunc(plan.Troubles(v.State, v.Facts, v.Plan, nil), isOutage) {
+		s := r.renderServices(v.WithCurrentPlan())
+		o.record(r.replayEvents(), &s, v.Facts.Settled >= reportsGrace)
+	}
+	o.exchange(ctx, r.node().CallIdempotent, o.uninformedPeers(v, r.node().Self()))
+}
+
+// renderServices returns the part of the leader's status that shows outages. Unlike Render, it needs no forecast.
+func (r *Status) renderServices(v core.View) control.Status {
+	s := control.Status{Source: control.SourceLeader, Leader: string(v.Leader), Term: v.Term, Index: v.State.Index, AsOf: time.Now()}
+	for i := range v.State.Groups {
+		s.Groups = append(s.Groups, renderGroup(v, &v.State.Groups[i], s.Source))
+	}
+	for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, nil) {
+		s.Troubles = append(s.Troubles, renderTrouble(t))
+	}
+	return s
+}
+
+// record adds the new observations to the events. Until hasReports is true, it holds back the ends of outages.
+func (o *outageRecorder) record(h *history.History, s *control.Status, hasReports bool) {
+	events, heldBack := h.Observe(s), map[string]time.Time{}
+	for _, e := range events {
+		if at, ok := o.endedAt[e.Group]; ok && history.EndsOutage(&e) {
+			e.Time = at
+		}
+		if history.EndsOutage(&e) && !hasReports {
+			heldBack[e.Group] = e.Time
+			continue
+		}
+		o.log.Append(e)
+		clear(o.informed)
+	}
+	o.endedAt, o.isWatching = heldBack, len(events) > 0 || h.AwaitsObservation()
+}
+
+func (o *outageRecorder) uninformedPeers(v core.View, self ids.Node) (peers []ids.Incarnation) {
+	for _, n := range v.Plan.Nodes {
+		if x := v.State.Node(n.Name); x != nil && n.Name != self && n.Is(state.NodeOnline) && o.informed[n.Name] != x.Up {
+			peers = append(peers, x.Up)
+		}
+	}
+	return peers
+}
+
+// exchange sends this node's observations to peers, and adds theirs.
+func (o *outageRecorder) exchange(ctx context.Context, call cluster.CallFunc, peers []ids.Incarnation) {
+	if len(peers) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, history.ObservationInterval)
+	defer cancel()
+	var nodes []ids.Node
+	for _, p := range peers {
+		nodes = append(nodes, p.Node)
+	}
+	learned := 0
+	for i, a := range cluster.CallAll(ctx, nodes, call, callObservations, o.encode(time.Now())) {
+		if a.Err == nil || cluster.IsRemoteError(a.Err) {
+			o.informed[a.From] = peers[i]
+			learned += o.merge(a.Body, a.At)
+		}
+	}
+	if learned > 0 {
+		o.isWatching = true
+		clear(o.informed)
+	}
+}
+
+func (o *outageRecorder) encode(now time.Time) []byte {
+	var list []sharedObservation
+	for _, e := range o.log.All() {
+		if e.Kind == history.ObservationKind {
+			list = append(list, sharedObservation{Age: now.Sub(e.Time), Group: e.Group, Text: e.Text, Args: e.Args})
+		}
+	}
+	b, _ := json.Marshal(list[max(0, len(list)-maxSharedObservations):]) // These types always encode.
+	return b
+}
+
+// merge adds the observations in a peer's message that this node lacks, and returns their number. It skips those that are older
+// than all of this node's events, because they may have been discarded here.
+func (o *outageRecorder) merge(message []byte, now time.Time) (added int) {
+	var list []sharedObservation
+	if json.Unmarshal(message, &list) != nil || len(list) == 0 {
+		return 0
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	own, known := o.log.All(), map[string]bool{}
+	for _, e := range own {
+		if e.Kind == history.ObservationKind {
+			known[history.ObservationID(e)] = true
+		}
+	}
+	var missed []control.Event
+	for _, x := range list {
+		e := control.Event{Time: now.Add(-max(x.Age, 0)), Kind: history.ObservationKind, Group: x.Group, Text: x.Text, Args: x.Args}
+		if known[history.ObservationID(&e)] || len(own) > 0 && e.Time.Before(own[0].Time) {
+			continue
+		}
+		known[history.ObservationID(&e)] = true
+		added++
+		if x.Age < 2*reportsGrace { // Clients that follow the events receive only appended ones.
+			o.log.Append(e)
+		} else {
+			missed = append(missed, e)
+		}
+	}
+	if len(missed) > 0 {
+		o.log.MergeIntoHistory(missed...)
+	}
+	return added
+}

@@ -17,8 +17,8 @@ const (
 	MaxBusy = 2
 )
 
-// CacheAndLimit wraps the control API so that many browsers cost the daemon about as much as one. The status
-// and the fencing history, which every page polls, are computed at most once per second. At most MaxBusy other
+// CacheAndLimit wraps the control API so that many browsers cost the daemon about as much as one. The
+// responses that every page polls are computed at most once per second. At most MaxBusy other
 // requests run concurrently. Event streams are not limited, because they are idle most of the time.
 func CacheAndLimit(api http.Handler) http.Handler {
 	var mu sync.Mutex
@@ -28,7 +28,7 @@ func CacheAndLimit(api http.Handler) http.Handler {
 		switch r.URL.Path {
 		case "/v1/events":
 			api.ServeHTTP(w, r)
-		case "/v1/status", "/v1/fence-history":
+		case "/v1/status", "/v1/fence-history", "/v1/history", "/v1/alerts":
 			mu.Lock() // Concurrent requests wait for the lock and then share the response.
 			a := cache[r.URL.Path]
 			if a == nil || time.Since(a.created) > cacheTTL {

@@ -1,15 +1,19 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/history"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // fakeCluster is a control.Backend whose state a test sets directly. It implements only the methods that the
@@ -26,8 +30,35 @@ func (s *fakeCluster) Status(context.Context) (control.Status, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := s.status
-	out.AsOf = time.Now()
+	out.AsOf, out.Groups = time.Now(), slices.Clone(out.Groups)
+	for i, g := range out.Groups {
+		out.Groups[i].Service = out.ServiceOf(g)
+	}
 	return out, nil
+}
+
+func (s *fakeCluster) History(ctx context.Context) (control.History, error) {
+	status, err := s.Status(ctx)
+	return history.Replay(s.All(), &state.Config{}).Until(&status), err
+}
+
+func (s *fakeCluster) MaskedConfig(_ context.Context, revision uint64) (control.MaskedConfig, error) {
+	revision, applied := cmp.Or(revision, 7), time.Now().Add(-50*time.Hour)
+	source := fmt.Sprintf("groups:\n  web:\n    resources:\n      - script: /etc/picket/scripts/shop-%d --listen-address 192.168.60.100 <b>\n", revision)
+	return control.MaskedConfig{ConfigText: control.ConfigText{Revision: revision, Source: source}, Revisions: []control.ConfigRevision{
+		{Revision: 5, Applied: applied, By: "root(uid 0)", Summary: []string{"group web is new"}},
+		{Revision: 7, Applied: applied, By: "alice as root(uid 0)", Summary: []string{"group db is new"}, InForce: true},
+	}}, nil
+}
+
+func (s *fakeCluster) Alerts(context.Context) (control.Alerts, error) {
+	const mail, hook, why = "mail:on-call@example.org", "webhook:hooks.example.org", "connection refused"
+	at := time.Now().Add(-3 * time.Hour)
+	return control.Alerts{
+		Targets: []control.AlertTarget{{Target: mail, Severity: "warning", State: "sent", At: at}, {Target: hook, Severity: "critical", State: "given-up", At: at, Text: why}},
+		Messages: []control.AlertMessage{{Number: 12, Time: at, Items: []control.AlertItem{{Severity: "critical", Text: "db failed and recovered on node1"}},
+			Deliveries: []control.AlertDelivery{{Target: mail, State: "sent"}, {Target: hook, State: "given-up", Text: why}}}},
+	}, nil
 }
 
 func (s *fakeCluster) Events(ctx context.Context, since uint64, follow bool, emit func(control.Event) error) error {
@@ -45,7 +76,7 @@ func (s *fakeCluster) Why(_ context.Context, subject string) (control.Explanatio
 		Verdict: "why " + subject + " is where it is",
 		Code:    "PREFERRED_NODE",
 		Lines: []control.WhyLine{
-			{Name: "node1", Verdict: "chosen", Text: "node1 is the highest-ranked eligible node"},
+			{Name: "node1", Verdict: "owner", Text: "node1 is the highest-ranked eligible node"},
 			{Name: "node2", Verdict: "excluded", Text: "node2 is unreachable: no heartbeat on any link for 41s"},
 			{Name: "node3", Verdict: "eligible", Text: "node3 comes next"}},
 	}, nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -32,7 +33,7 @@ func TestPageSummary(t *testing.T) {
 	p.expectTexts("h1", "node2 is unreachable and not fenced; db is DOWN")
 	p.expectTexts("h1 .clause", s.status.Headlines[0].Cause, s.status.Headlines[0].Impact)
 	p.expectTexts(".badge", "✕ Action required")
-	p.expectTexts(".head .todo", "What to do: check whether node2 has power")
+	p.expectTexts(".head .todo", "What to do check whether node2 has power")
 	p.expectTexts(".risky", "Can destroy data only if you have seen that node2 has no power: picket fence confirm node2")
 	p.expectTexts(".condition", "! voter node2 is not reachable")
 	p.waitFor("the harmless action is bolder and larger than the risky one", `(() => {
@@ -45,14 +46,14 @@ func TestPageSummary(t *testing.T) {
 		p.waitFor("the headline is told", fmt.Sprintf(`document.querySelector("h1").innerText.endsWith(%q)`, list[0].Text[1:]))
 		p.checkLayout(name)
 	}
-	waits := control.Headline{Act: control.ActWait, Text: "node2 is being fenced; db is DOWN"}
+	waits := control.Headline{Act: control.ActWait, Text: "node2 is being fenced; db is DOWN", DeadlineMS: 60_000}
 	setHeadlines("top-wait", waits)
 	p.expectTexts(".badge", "… Recovering automatically")
-	p.expectTexts(".head :is(.trouble, .risky)")
+	p.expectTexts(".head :is(.todo, .risky)")
 	soon := control.Headline{Act: control.ActSoon, Text: "node2 went down; db is running again after 3.6s", Detail: "the cluster cannot tolerate another node failure", Action: "repair node2"}
 	setHeadlines("top-soon", soon)
 	p.expectTexts(".badge", "! Repair needed soon")
-	setHeadlines("top-ordered", control.Headline{Act: control.ActNone, Text: "node2 is on standby", Action: "to use it again: picket node online node2", Codes: []string{"NODE_STANDBY"}})
+	setHeadlines("top-ordered", control.Headline{Act: control.ActNone, Text: "node2 is on standby", Remedy: reason.Remedy{reason.Run("to use it again", "picket node online node2")}, Codes: []string{"NODE_STANDBY"}})
 	p.expectTexts(".badge", "– Requested by an operator")
 	p.expectTexts(".head kbd", "picket node online node2")
 	s.update(func(x *control.Status) {
@@ -61,7 +62,7 @@ func TestPageSummary(t *testing.T) {
 			{Time: then, Text: "20 groups moved", DownMS: 78_000, MostMS: -1}, {Time: then, Text: "db failed", DownMS: 1000, MostMS: 6000}}}
 	}, "time passes")
 	setHeadlines("top-again", control.Headline{Act: control.ActNone, Text: "the cluster is healthy again", Detail: "web moved; down for 3.6s", Since: time.Now().Add(-5 * time.Hour)})
-	p.expectTexts(".head > p:first-of-type", "web moved; down for 3.6s (5 h ago)")
+	p.expectTexts(".head > .why li, .head > .codes", "web moved; down for 3.6s", "5 h ago")
 	p.expectTexts(".lately p", "20 groups moved (5 h ago, down for at least 78 s)", "db failed (5 h ago, down for 1.0 s to 6.0 s)")
 	setHeadlines("top-several", control.Headline{Act: "of a later version", Text: "shop is DOWN on all nodes", Action: "fix the cause, then: picket group start shop"},
 		waits, soon, soon, soon)
@@ -74,6 +75,36 @@ func TestPageSummary(t *testing.T) {
 	p.checkLayout("no-majority")
 }
 
+// TestPageOfHungService checks the layout of a problem, of resources with long names, and of the alerts and the configuration.
+func TestPageOfHungService(t *testing.T) {
+	const script, check = "script:/etc/picket/scripts/web-shop", "http:web:127.0.0.1:8080/health"
+	s := healthyCluster(3, 1)
+	x := &s.status
+	x.Nodes[0].Links = slices.Concat(x.Nodes[1].Links, x.Nodes[2].Links)
+	x.Groups[0].Resources = []control.ResourceStatus{{ID: script, State: "stopping"},
+		{ID: check, State: "running", Failure: &control.ResourceFailure{Node: "node1", Text: "no response within 2s"}}}
+	why := []string{"127.0.0.1 did not respond within 2s", "resource " + script + " is still stopping on node1"}
+	x.Troubles = []control.Trouble{{Groups: []string{"web"}, State: control.TroubleDown, Cause: why[1], ForMS: 31_000}}
+	x.Headlines = []control.Headline{{Act: control.ActWait, Text: "web is DOWN for 31s", Groups: []string{"web"}, Why: why, DeadlineMS: 270_000,
+		Codes: []string{"RESTART_LASTS"}, Remedy: reason.Remedy{reason.Run("to read the log, run", "journalctl --unit web-shop --no-pager --since=-10min"),
+			reason.Do("discard the data").Risky()}}}
+	p := startChromium(t, t.TempDir()).openCluster(s)
+	p.expectTexts(".badge.warn", "! Outage")
+	p.expectTexts(".why li", why...)
+	p.expectTexts(".optional kbd", x.Headlines[0].Remedy[0].Command)
+	p.expectTexts(".risky li", "discard the data")
+	p.waitFor("the deadline is shown", `/\d\d:\d\d:\d\d \(in \d/.test(document.querySelector(".deadline").innerText)`)
+	p.expectTexts("#groups .summary", "web ✕ running node1 ✕ not served 192.168.60.100 "+why[1])
+	p.expectTexts("#groups .part", script+" … stopping", check+" ✕ failed failed on node1: no response")
+	p.expectTexts("#nodes [data-label=Links]", "2 of 2 up", "2 of 2 up", "2 of 2 up")
+	p.expectTexts(".targets .row", "mail:on-call@example.org ✓ delivered", "webhook:hooks.example.org ✕ given up")
+	p.expectTexts(".revisions .row", "7 ✓ active", "5 – replaced")
+	p.mustEval(`document.querySelectorAll("#groups .toggle, .revisions .row:last-child .toggle").forEach((x) => x.click())`)
+	p.waitFor("the old revision is shown", `document.querySelector(".reasons") && document.querySelector("pre")?.innerText.includes("shop-5")`)
+	p.expectTexts(".reasons .good, pre b")
+	p.checkLayout("hung")
+}
+
 // TestPageOfOlderDaemon checks that the page builds its summary from the status's troubles if the daemon sends
 // no headlines.
 func TestPageOfOlderDaemon(t *testing.T) {
@@ -83,7 +114,7 @@ func TestPageOfOlderDaemon(t *testing.T) {
 		p := c.openCluster(s)
 		p.expectTexts("h1", want)
 		if s.status.Brief != nil {
-			p.expectTexts(".trouble .risky", "Includes a command that can destroy data "+s.status.Troubles[0].Action)
+			p.expectTexts(".trouble .unrated", "Check before use "+s.status.Troubles[0].Action)
 			p.expectTexts(".trouble .todo")
 		}
 	}
@@ -100,7 +131,7 @@ func TestPageFoldsRows(t *testing.T) {
 	p.checkLayout("groups-4")
 
 	p = c.openCluster(healthyCluster(3, 20))
-	p.expectTexts(rows, "20 groups ✓ running 7 on node1, 7 on node2, 6 on node3", "node1", "node2", "node3")
+	p.expectTexts(rows, "20 groups ✓ running ✓ served 7 on node1, 7 on node2, 6 on node3", "node1", "node2", "node3")
 	p.checkLayout("groups-20")
 
 	p = c.openCluster(degradedCluster(16, 100))
@@ -121,7 +152,8 @@ func TestPageFoldsRows(t *testing.T) {
 	p.checkLayout("groups-held-open")
 	p.mustEval(`{ const i = document.querySelector("#groups input"); i.value = "192.168.60.141"; i.dispatchEvent(new Event("input")) }`)
 	p.waitFor("the search is done", `!document.querySelector("#groups .fold")`)
-	p.expectTexts("#groups .summary", "customer-42 ✓ running node3 192.168.60.141 ip:192.168.60.141 systemd:customer-42")
+	p.expectTexts("#groups .summary", "customer-42 ✓ running node3 ✓ served 192.168.60.141")
+	p.expectTexts("#groups .part", "ip:192.168.60.141 ✓ running", "systemd:customer-42 ✓ running")
 }
 
 // TestPageReplicas checks that a group with a lagging replica is not shown as healthy, and that its row expands
@@ -233,16 +265,20 @@ func TestPageForScreenReaders(t *testing.T) {
 		"region Nodes 3", "h2 Nodes 3", "region Resource groups 60", "h2 Resource groups 60", "search groups",
 		"region Availability", "h2 Availability", "h3 Failovers, switchovers and outages",
 		"region Fault tolerance", "h2 Fault tolerance", "region Fencing history", "h2 Fencing history",
+		"region Alert delivery", "h2 Alert delivery", "h3 Recent alerts", "region Configuration", "h2 Configuration",
 		"region Events in the last 24 hours", "h2 Events in the last 24 hours", "search events", "contentinfo"}
 	if !slices.Equal(outline, want) {
 		t.Errorf("the outline is\n%q, want\n%q", outline, want)
 	}
 	wantColumns := map[string][]string{
 		"Nodes":                              {"Node", "State", "Role", "Links", "Fencing"},
-		"Resource groups":                    {"Group", "State", "Node", "Virtual IPs", "Resources", "Details"},
+		"Resource groups":                    {"Group", "State", "Node", "Clients", "Virtual IPs", "Details"},
 		"Availability of each group":         {"Group", "Availability", "Downtime", "Timeline"},
 		"Failovers, switchovers and outages": {"Group", "Event", "Nodes", "Downtime", "Running again"},
 		"Fencing history":                    {"Node", "Result", "Started", "Original cause"},
+		"Alert targets":                      {"Target", "Last alert", "Time", "Receives", "Details"},
+		"Recent alerts":                      {"Time", "Number", "Alert", "Delivery"},
+		"Configuration history":              {"Revision", "State", "Applied", "By", "Changes"},
 		"Events":                             {"Time", "Type", "Message"},
 	}
 	if !maps.EqualFunc(columns, wantColumns, slices.Equal) {

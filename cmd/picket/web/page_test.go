@@ -70,7 +70,8 @@ func hostileCluster() *fakeCluster {
 func (c *chromium) openLoaded(address string) *tab {
 	c.t.Helper()
 	p := c.openTab(address)
-	p.waitFor("the state is told", `document.querySelector(".fences") && document.querySelector(".events .row")`)
+	p.waitFor("the state is told", `[".fences", ".events .row", ".targets", ".revisions", "#timeline :is(.range, .quiet)"].every((x) => document.querySelector(x)) &&
+		!document.body.innerText.includes("Loading…")`)
 	return p
 }
 
@@ -111,10 +112,10 @@ func (p *tab) expectTexts(selector string, want ...string) {
 }
 
 // checkLayout checks the page at phone and desktop widths in both color schemes. The page must fit the window,
-// its column headings must not wrap, and its colors must follow the scheme.
+// its column headings and words must not wrap, and its colors must follow the scheme.
 func (p *tab) checkLayout(name string) {
 	p.t.Helper()
-	for _, width := range []int{360, 1200} {
+	for _, width := range []int{360, 390, 1366} {
 		for _, scheme := range []string{"light", "dark"} {
 			p.emulate(width, 800, scheme)
 			var actual int
@@ -126,6 +127,9 @@ func (p *tab) checkLayout(name string) {
 			if err := p.eval(js, &wrapped); err != nil || len(wrapped) > 0 {
 				p.t.Errorf("%s: the column headings %q wrap in a window of %d (%v)", name, wrapped, width, err)
 			}
+			if err := p.eval(brokenWordsJS, &wrapped); err != nil || len(wrapped) > 0 && name != "hostile" {
+				p.t.Errorf("%s: %q are broken across lines or overflow in a window of %d (%v)", name, wrapped, width, err)
+			}
 			var text, back string
 			_ = p.eval(`getComputedStyle(document.body).color`, &text)
 			_ = p.eval(`getComputedStyle(document.body).backgroundColor`, &back)
@@ -136,6 +140,20 @@ func (p *tab) checkLayout(name string) {
 		}
 	}
 }
+
+// brokenWordsJS lists the visible words that occupy more than one line, and the sections that are wider than the page.
+const brokenWordsJS = `(() => {
+	const out = [...document.querySelectorAll("main > section")].filter((x) => x.scrollWidth > x.clientWidth + 1).map((x) => "section " + x.id);
+	const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), range = new Range();
+	for (let n; n = walker.nextNode();) {
+		if (n.parentElement.closest(".unseen, thead, .chart")) continue;
+		for (const m of n.data.matchAll(/\S+/g)) {
+			range.setStart(n, m.index);
+			range.setEnd(n, m.index + m[0].length);
+			if (new Set([...range.getClientRects()].filter((r) => r.width > 0).map((r) => r.top)).size > 1) out.push(m[0]);
+		}
+	}
+	return out })()`
 
 // brightness returns the sum of the components of a CSS color in rgb() notation.
 func brightness(rgb string) int {
@@ -236,5 +254,6 @@ func TestPageUpdatesLive(t *testing.T) {
 		return document.querySelectorAll("#groups > table > .row").length === 1 })()`)
 	stop()
 	p.waitFor("the silence is told", `document.querySelector(".silent")?.innerText.includes("node1 is not responding")`)
+	p.waitFor("the time since the last response is unknown", `document.querySelector(".bar > .up + .unknown:last-child")`)
 	p.saveScreenshot("silent")
 }

@@ -44,7 +44,7 @@ func TestScriptsAvoidAlarmingPhrases(t *testing.T) {
 }
 
 // TestScriptsUseKnownReasonCodes checks that the scripts contain no misspelled reason code, which would make
-// the timeline silently miss an outage.
+// the page silently misjudge a state.
 func TestScriptsUseKnownReasonCodes(t *testing.T) {
 	known := map[string]bool{}
 	for _, e := range reason.All() {

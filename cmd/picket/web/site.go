@@ -23,26 +23,28 @@ var pageFS embed.FS
 // pageFiles maps the full URL path of each static file to its content type. No other path is ever looked up in
 // pageFS.
 var pageFiles = map[string]string{
-	"/":                "text/html; charset=utf-8",
-	"/style.css":       "text/css; charset=utf-8",
-	"/web.js":          "text/javascript; charset=utf-8",
-	"/page.js":         "text/javascript; charset=utf-8",
-	"/sections.js":     "text/javascript; charset=utf-8",
-	"/top.js":          "text/javascript; charset=utf-8",
-	"/folds.js":        "text/javascript; charset=utf-8",
-	"/table.js":        "text/javascript; charset=utf-8",
-	"/timeline.js":     "text/javascript; charset=utf-8",
-	"/availability.js": "text/javascript; charset=utf-8",
-	"/elsewhere.js":    "text/javascript; charset=utf-8",
-	"/worker.js":       "text/javascript; charset=utf-8",
-	"/words.js":        "text/javascript; charset=utf-8",
-	"/dom.js":          "text/javascript; charset=utf-8",
-	"/icon.svg":        "image/svg+xml",
+	"/":             "text/html; charset=utf-8",
+	"/style.css":    "text/css; charset=utf-8",
+	"/web.js":       "text/javascript; charset=utf-8",
+	"/page.js":      "text/javascript; charset=utf-8",
+	"/sections.js":  "text/javascript; charset=utf-8",
+	"/top.js":       "text/javascript; charset=utf-8",
+	"/folds.js":     "text/javascript; charset=utf-8",
+	"/table.js":     "text/javascript; charset=utf-8",
+	"/timeline.js":  "text/javascript; charset=utf-8",
+	"/advice.js":    "text/javascript; charset=utf-8",
+	"/alerts.js":    "text/javascript; charset=utf-8",
+	"/config.js":    "text/javascript; charset=utf-8",
+	"/elsewhere.js": "text/javascript; charset=utf-8",
+	"/worker.js":    "text/javascript; charset=utf-8",
+	"/words.js":     "text/javascript; charset=utf-8",
+	"/dom.js":       "text/javascript; charset=utf-8",
+	"/icon.svg":     "image/svg+xml",
 }
 
-// apiPaths lists the routes of the control API that the page uses. All other routes, such as the cluster
+// apiPaths lists the routes of the control API that the page uses. All other routes, such as the unmasked cluster
 // configuration and profiles, are not available to a browser.
-var apiPaths = []string{"/v1/status", "/v1/why", "/v1/fence-history", "/v1/simulate", "/v1/events"}
+var apiPaths = []string{"/v1/status", "/v1/why", "/v1/fence-history", "/v1/simulate", "/v1/events", "/v1/history", "/v1/alerts", "/v1/config-masked"}
 
 // contentSecurityPolicy allows the browser to run, load and connect to nothing but this site. See
 // https://www.w3.org/TR/CSP3/.

@@ -90,6 +90,8 @@ func TestGuards(t *testing.T) {
 		{"status, without a login", out, "GET", "/v1/status", nil, 401},
 		{"status", in, "GET", "/v1/status", nil, 200},
 		{"why", in, "GET", "/v1/why?subject=web", nil, 200},
+		{"the masked configuration", in, "GET", "/v1/config-masked", nil, 200},
+		{"the masked configuration, without a login", out, "GET", "/v1/config-masked", nil, 401},
 		{"a forecast", in, "GET", "/v1/simulate?lose=node1", nil, 200},
 		{"the cookie alone", &testClient{t: t, site: s, cookie: in.cookie}, "GET", "/v1/status", nil, 401},
 		{"the other half alone", &testClient{t: t, site: s, half: in.half}, "GET", "/v1/status", nil, 401},

@@ -3,12 +3,29 @@
 
 const attributes = new Set(["class", "id", "for", "type", "name", "placeholder", "role", "title", "href", "datetime",
   "autocomplete", "aria-label", "aria-labelledby", "aria-live", "aria-pressed", "aria-hidden", "aria-expanded", "disabled", "colspan",
-  "scope", "data-label"]);
+  "scope", "data-label", "tabindex"]);
 
 // h returns the description of an element. Each child is a string, a number, a description or a list of these. A child that is
 // null, undefined, false or empty is omitted.
 export function h(tag, props, ...children) {
-  return { tag, props: props || {}, children: flatten(children) };
+  const list = flatten(children);
+  return { tag, props: props || {}, children: tag === "option" || tag === "pre" ? list : list.map(keepWordsWhole) };
+}
+
+const longWord = 48; // A word with more characters may be broken, because it would make a table wider than the page.
+const canBreak = (word) => word.length > longWord || word.length > 1 && /[^\w\s.,:;'"()]/.test(word);
+
+// keepWordsWhole puts paths, flags and names into boxes of their own, because browsers break lines after a hyphen or a slash.
+function keepWordsWhole(child) {
+  const parts = typeof child === "string" ? child.split(/(\s+)/) : [];
+  if (!parts.some(canBreak)) return child;
+  const span = (props, children) => ({ tag: "span", props, children });
+  const children = [""];
+  for (const p of parts) {
+    if (canBreak(p)) children.push(span({ class: p.length > longWord ? "word overlong" : "word" }, [p]), "");
+    else children[children.length - 1] += p;
+  }
+  return span({}, children);
 }
 
 function flatten(list) {

@@ -25,7 +25,7 @@ export function fold(list, keyOf) {
 }
 
 // problemKey returns the same string for groups that are in the same state for the same reason.
-export const problemKey = (g) => [g.state, g.reason.code, g.state === "held" ? g.owner : ""].join(" ");
+export const problemKey = (g) => [g.state, g.reason.code, g.service?.state, g.service?.code, g.state === "held" ? g.owner : ""].join(" ");
 
 // groupRelatedEvents partitions events into series, each of which has a single cause and no gap longer than maxGap. Both the series
 // and the events within them are ordered newest first.

@@ -1,5 +1,7 @@
 // The core of the web UI: it holds the known state of the cluster, keeps it up to date and lays out the sections. The caller
 // supplies the transport, which is either HTTP to a node (web.js) or Cockpit's bridge (cockpit/cockpit.js).
+import { alerts } from "./alerts.js";
+import { configuration } from "./config.js";
 import { h, patch } from "./dom.js";
 import * as sections from "./sections.js";
 import { timeline } from "./timeline.js";
@@ -18,9 +20,9 @@ const maxEvents = 10000; // the most that a node stores
 //   peerLinks()                            returns the name of this node and links to the web UI of the others
 //   buttons(kind, item, status, refresh)   describes the buttons for the operations on a node or a group
 export function start(root, transport) {
-  const view = { status: null, now: 0, fences: null, events: [], open: new Set(), explanations: new Map(), lose: new Set(),
+  const view = { status: null, now: 0, fences: null, events: [], open: new Set(), details: new Map(), lose: new Set(),
     noProof: false, forecast: null, search: { groups: "", events: "" }, showAll: {}, range: 0,
-    confirmed: -Infinity, disconnected: null, announcement: null };
+    history: null, alerts: null, config: null, disconnected: null, announcement: null };
   const received = { at: 0, asOf: 0, index: -1, seen: new Set(), seq: 0 };
   let wake = () => {};
 
@@ -29,7 +31,7 @@ export function start(root, transport) {
       if (on === view.open.has(key)) return;
       if (on) view.open.add(key);
       else view.open.delete(key);
-      if (on) loadExplanation(key);
+      if (on) loadDetails(key);
       draw();
     },
     showAll(list) { view.showAll[list] = true; draw(); },
@@ -40,11 +42,24 @@ export function start(root, transport) {
     buttons: (kind, item) => transport.buttons ? transport.buttons(kind, item, view.status, () => wake()) : null,
   };
 
-  async function loadExplanation(key) {
+  const getOrError = (path, params) => transport.get(path, params).catch((e) => ({ error: e.message }));
+
+  // loadDetails requests what an expanded row shows: the explanation of a node or a group, or the text of a revision.
+  async function loadDetails(key) {
     const [kind, name] = [key.slice(0, key.indexOf(" ")), key.slice(key.indexOf(" ") + 1)];
-    if (kind !== "node" && kind !== "group") return;
-    const answer = await transport.get("/v1/why", { subject: name }).catch((e) => ({ error: e.message }));
-    view.explanations.set(name, answer);
+    if (kind === "node" || kind === "group") view.details.set(key, await getOrError("/v1/why", { subject: name }));
+    if (kind === "revision" && !view.details.get(key)?.source) view.details.set(key, await getOrError("/v1/config-masked", { revision: name }));
+    draw();
+  }
+
+  // loadSection updates view[name] without delaying the status. The history survives an error, because it shows its own age.
+  const loading = new Set();
+  async function loadSection(name, path) {
+    if (loading.has(name)) return;
+    loading.add(name);
+    const answer = await getOrError(path);
+    loading.delete(name);
+    if (!answer.error || name !== "history" || !view.history) view[name] = answer;
     draw();
   }
 
@@ -55,7 +70,7 @@ export function start(root, transport) {
     draw();
     if (!view.lose.size) return;
     const q = { lose: [...view.lose], proof: view.noProof ? "none" : "checked" };
-    const answer = await transport.get("/v1/simulate", q).catch((e) => ({ error: e.message }));
+    const answer = await getOrError("/v1/simulate", q);
     if (request === lastRequest) view.forecast = answer;
     draw();
   }
@@ -71,12 +86,15 @@ export function start(root, transport) {
     Object.assign(received, { at: performance.now(), asOf: Date.parse(s.as_of) });
     view.status = s;
     view.disconnected = null;
-    if (s.source === "leader") view.confirmed = received.asOf;
+    loadSection("history", "/v1/history");
+    loadSection("alerts", "/v1/alerts");
+    const c = view.config;
+    if (c?.revision !== s.revision || c.last_known || c.revisions.at(-1)?.pending_confirmation) loadSection("config", "/v1/config-masked");
     const changed = s.index !== received.index || s.leader !== received.leader;
     Object.assign(received, { index: s.index, leader: s.leader });
     if (changed || !view.fences) view.fences = await transport.get("/v1/fence-history").catch(() => view.fences);
     if (changed) {
-      for (const key of view.open) loadExplanation(key);
+      for (const key of view.open) loadDetails(key);
       if (view.lose.size) simulate();
     }
   }
@@ -200,6 +218,8 @@ function renderPage(view, actions, transport) {
       s.groups.length > 0 && section("timeline", "Availability", null, timeline(view, actions)),
       section("loss", "Fault tolerance", null, sections.faultTolerance(view, actions)),
       section("fences", "Fencing history", null, sections.fences(view, actions)),
+      section("alerts", "Alert delivery", null, alerts(view, actions)),
+      section("config", "Configuration", null, configuration(view, actions)),
       section("events", "Events in the last 24 hours", null, sections.events(view, actions))),
     h("footer", { key: "foot" }, "picket " + (s.version || "") + ", configuration revision " + s.revision + ", Raft term " + s.term + ", log index " + s.index),
   ];

@@ -1,38 +1,11 @@
 // The sections of the page. Each is a function from the known data (view) to descriptions of elements (dom.js). actions holds the
 // handlers for the user's input (page.js).
+import { advice, reasonCode } from "./advice.js";
 import { h } from "./dom.js";
 import { fold, groupRelatedEvents, problemKey } from "./folds.js";
-import { expander, row, showMore, table } from "./table.js";
-import { degradedReplicas, formatCount, formatDuration, formatNames, formatTime, isKnownTime, levelOfGroup, levelOfNode,
-  sign, virtualIPs, worstFirst } from "./words.js";
-
-const stateLabel = (level, word) => h("span", { class: "mark " + level },
-  h("span", { class: "sign", "aria-hidden": "true" }, sign(level)), h("span", {}, word));
-
-// advice shows the recommended action prominently, and the last resort with a warning. Only headlines have separate fields for the
-// two, so any other action that names a dangerous command gets the warning as a whole.
-export function advice(action, risky) {
-  if (!risky && /\bpicket (fence confirm|group accept-loss|witness overrule)\b/.test(action)) {
-    return [h("p", { class: "risky" }, h("span", { class: "danger" }, "Includes a command that can destroy data"), " ", highlightCommand(action))];
-  }
-  return [
-    action && h("p", { class: "todo" }, h("b", {}, "What to do: "), highlightCommand(action)),
-    risky && h("p", { class: "risky" }, h("span", { class: "danger" }, "Can destroy data"), " ", highlightCommand(risky)),
-  ].filter(Boolean);
-}
-
-// The list of subcommands distinguishes a command from a sentence about picket. An unlisted command is merely shown as plain text.
-const commandPattern = /(?<=^|: )picket (alerts|apply|ca|config|doctor|events|fence|group|key|node|reload|status|support|token|upgrade|why|witness)\b[^;:]*$/;
-
-// highlightCommand displays a command at the end of a text in a monospace font, so that one click selects it.
-function highlightCommand(text) {
-  const i = text.search(commandPattern);
-  return i < 0 ? text : [text.slice(0, i), h("kbd", {}, text.slice(i))];
-}
-
-export const reasonCode = (c) => c && h("code", { title: "picket explain " + c }, c);
-
-const lines = (list) => list.filter(Boolean).map((x) => h("span", { class: "line" }, x));
+import { expander, lines, row, showMore, stateLabel, table } from "./table.js";
+import { degradedReplicas, formatCount, formatDuration, formatNames, formatTime, hasFailed, isKnownTime, isLastKnown, levelOfGroup,
+  levelOfNode, virtualIPs, worstFirst } from "./words.js";
 
 // factList shows a list of [name, value] pairs, and omits those that have no value.
 const factList = (list) => h("dl", {}, list.filter(([, v]) => v).map(([k, v]) => h("div", {}, h("dt", {}, k), h("dd", {}, v))));
@@ -51,18 +24,23 @@ export function nodes(view, actions) {
   const levelOf = (n) => levelOfNode(n, s.node);
   const renderRow = (n, kind = "") => {
     const key = "node " + n.name;
-    const up = n.links.filter((l) => l.state === "up").length;
     const roles = [n.role, n.name === s.leader && "leader", !n.voter && "non-voting"].filter(Boolean).join(", ");
     return row({ key, kind: kind + levelOf(n), toggle: expander(view, actions, key),
-      details: () => [nodeDetails(view, n), explanation(view, n.name), actions.buttons("node", n)] },
+      details: () => [nodeDetails(view, n), explanation(view, "node", n.name), actions.buttons("node", n)] },
     n.name, stateLabel(levelOf(n), nodeState(n) + (n.mode && n.mode !== "active" ? ", " + n.mode : "")), roles,
-    lines([up + " of " + n.links.length + " up", n.ping && n.ping.reachable + " of " + n.ping.total + " ping targets"]), fencingMethods(n));
+    lines([linkCount(n), n.ping && n.ping.reachable + " of " + n.ping.total + " ping targets"]), fencingMethods(n));
   };
   return table("nodes", "Nodes", ["Node", "State", "Role", "Links", "Fencing"],
     fold(worstFirst(s.nodes, levelOf), (n) => levelOf(n) === "good" ? "" : n.name).map(({ key, members }) => !key ? renderRow(members[0]) :
       foldedRows(view, actions, "nodes " + key, "good",
         [members.length + " nodes", stateLabel("good", "online"), formatNames(members.map((n) => n.name), 6)],
         () => members.map((n) => renderRow(n, "member ")))));
+}
+
+// linkCount counts interfaces, because the serving node's own entry has a link to every peer on each of them.
+function linkCount(n) {
+  const count = (links) => new Set(links.map((l) => l.interface)).size;
+  return count(n.links.filter((l) => l.state === "up")) + " of " + count(n.links) + " up";
 }
 
 const deviceStates = { ok: "ready", unproven: "not verified" };
@@ -98,15 +76,16 @@ function nodeDetails(view, n) {
 }
 
 // explanation shows the output of picket why, which is requested when a row is expanded and again after each change.
-function explanation(view, name) {
-  const e = view.explanations.get(name);
+function explanation(view, kind, name) {
+  const e = view.details.get(kind + " " + name);
   if (!e) return h("p", { class: "quiet" }, "Loading the explanation…");
   if (e.error) return h("p", { class: "quiet" }, e.error);
-  const level = { owner: "good", chosen: "good", eligible: "off", excluded: "warn", waits: "busy", critical: "bad", warning: "warn" };
+  // Owning a group does not imply serving it, so that verdict has no sign.
+  const level = { chosen: "good", eligible: "off", excluded: "warn", waits: "busy", critical: "bad", warning: "warn" };
   // A node's links are omitted, because nodeDetails already shows them.
   const list = [...(e.parts || []), ...(e.lines || [])].filter((l) => e.kind !== "node" || !l.name.startsWith("link "));
   return h("div", { class: "explained" },
-    h("p", {}, h("b", {}, e.verdict), " ", reasonCode(e.code)), advice(e.action),
+    h("p", {}, h("b", {}, e.verdict), " ", reasonCode(e.code)), advice(e.remedy, e.action),
     table("reasons", "Explanation for " + name, ["Subject", "Result", "Reason"], list.map((l) =>
       row({}, l.name, stateLabel(level[l.verdict] || "plain", l.verdict), l.text))));
 }
@@ -117,29 +96,31 @@ const maxRows = 25; // rows that are shown until the user requests all
 export function groups(view, actions) {
   const all = view.status.groups;
   const query = view.search.groups.toLowerCase();
-  const matches = (g) => !query || [g.name, g.owner, stateOf(g), g.reason.text, ...virtualIPs(g), ...g.resources.map((r) => r.id)]
+  const matches = (g) => !query || [g.name, g.owner, stateOf(g), reasonOf(g), ...virtualIPs(g), ...g.resources.map((r) => r.id)]
     .some((t) => t.toLowerCase().includes(query));
   const found = worstFirst(all.filter(matches), levelOfGroup);
-  const renderRow = (g, kind = "", why = g.reason.text) => {
+  const renderRow = (g, kind = "", why = reasonOf(g)) => {
     const key = "group " + g.name;
-    return row({ key, kind: kind + levelOfGroup(g), toggle: expander(view, actions, key),
-      details: () => [groupDetails(view, g), replicas(g), explanation(view, g.name), actions.buttons("group", g)] },
-    g.name, stateLabel(levelOfGroup(g), stateOf(g)), activeNode(g), firstFew(virtualIPs(g)), firstFew(g.resources.map((r) => r.id)),
-    lines([g.runs_on ? "this group consists only of clones" : why, ...failureMessages(g)]));
+    return row({ key, kind: kind + levelOfGroup(g), toggle: expander(view, actions, key), parts: resourceRows(g, view.open.has(key)),
+      details: () => [groupDetails(view, g), replicas(g), explanation(view, "group", g.name), actions.buttons("group", g)] },
+    g.name, stateLabel(levelOfGroup(g), stateOf(g)), activeNode(g), serviceLabel(g), firstFew(virtualIPs(g)),
+    lines([g.runs_on ? "this group consists only of clones" : why, ...replicaProblems(g)]));
   };
   const renderFold = (key, members) => {
     const level = levelOfGroup(members[0]);
-    const shared = level !== "good" && members.every((g) => g.reason.text === members[0].reason.text);
+    const shared = level !== "good" && members.every((g) => reasonOf(g) === reasonOf(members[0]));
     const details = level === "good" ? describePlacement(members) :
-      lines([formatNames(members.map((g) => g.name)), (shared ? "" : members[0].name + ": ") + members[0].reason.text]);
-    return foldedRows(view, actions, "groups " + key, level, [members.length + " groups", stateLabel(level, stateOf(members[0])), details],
-      () => members.map((g) => renderRow(g, "member ", shared ? "" : g.reason.text)));
+      lines([formatNames(members.map((g) => g.name)), (shared ? "" : members[0].name + ": ") + reasonOf(members[0])]);
+    return foldedRows(view, actions, "groups " + key, level,
+      [members.length + " groups", stateLabel(level, stateOf(members[0])), "", serviceLabel(members[0]), details],
+      () => members.map((g) => renderRow(g, "member ", shared ? "" : reasonOf(g))));
   };
-  const foldKey = (g) => levelOfGroup(g) === "good" ? "" : failureMessages(g).length && g.state === "running" ? g.name : problemKey(g);
+  const isDegraded = (g) => g.resources.some(hasFailed) || degradedReplicas(g).length > 0;
+  const foldKey = (g) => levelOfGroup(g) === "good" ? "" : isDegraded(g) && g.state === "running" ? g.name : problemKey(g);
   const limit = view.showAll.groups ? found.length : maxRows;
   return [
     (all.length > 10 || query) && searchBox(view, actions, "groups", "Search by name, node, address or reason", found.length, all.length),
-    table("groups", "Resource groups", ["Group", "State", "Node", "Virtual IPs", "Resources", "Details"],
+    table("groups", "Resource groups", ["Group", "State", "Node", "Clients", "Virtual IPs", "Details"],
       query ? found.slice(0, limit).map((g) => renderRow(g)) :
         fold(found, foldKey).map(({ key, members }) => key ? renderFold(key, members) : renderRow(members[0]))),
     query && showMore(actions, "groups", found.length - limit),
@@ -147,11 +128,14 @@ export function groups(view, actions) {
   ];
 }
 
-const stateOf = (g) => levelOfGroup(g) === "unknown" ? "unknown" : g.runs_on ? "running" : g.state === "held" ? "blocked (held)" : g.state;
+// reasonOf explains the state of a group. If it runs without being served, that matters more than why it runs where it does.
+const reasonOf = (g) => g.state === "running" && !isLastKnown(g) && g.service && g.service.state !== "served" ? g.service.evidence : g.reason.text;
+
+const stateOf = (g) => isLastKnown(g) ? "unknown" : g.runs_on ? "running" : g.state === "held" ? "blocked (held)" : g.state;
 
 function activeNode(g) {
   if (g.runs_on) return formatNames(g.runs_on);
-  return g.owner && (g.state === "held" || levelOfGroup(g) === "unknown" ? "was on " : "") + g.owner;
+  return g.owner && (g.state === "held" || isLastKnown(g) ? "was on " : "") + g.owner;
 }
 
 // firstFew shortens a long list. The expanded row has all of it.
@@ -164,8 +148,8 @@ function describePlacement(list) {
     owners.map((o) => list.filter((g) => g.owner === o).length + " on " + o).join(", ");
 }
 
-const failureMessages = (g) => [...g.resources.filter((r) => r.state === "failed").map((r) => r.id + " failed" + (r.text ? ": " + r.text : "")),
-  ...degradedReplicas(g).map((c) => "the replica of " + c.resource + " on " + c.node + (c.cost ? " is out of sync" : " has failed"))];
+const replicaProblems = (g) => degradedReplicas(g).map((c) =>
+  "the replica of " + c.resource + " on " + c.node + (c.cost ? " is out of sync" : " has failed"));
 
 function replicas(g) {
   const level = (c) => c.state === "failed" || c.state === "lost" ? "bad" : c.cost ? "warn" : c.state === "ready" ? "good" : "off";
@@ -180,19 +164,32 @@ function searchBox(view, actions, list, label, found, total) {
     h("small", { role: "status" }, view.search[list] && found + " of " + total));
 }
 
-function groupDetails(view, g) {
-  const level = { running: "good", failed: "bad", stopped: "off", unknown: "unknown" };
-  const failure = (f) => f && "failed on " + f.node + (f.text ? ": " + f.text : "");
-  return [
-    factList([
-      ["Last change", isKnownTime(g.since) && formatTime(g.since, view.now)],
-      ["Requested state", g.wanted],
-      ["Virtual IPs", virtualIPs(g).join(", ")],
-      ["Failover", g.proof && `does not require fencing (proof: ${g.proof})`],
-    ]),
-    table("resources", "Resources of " + g.name, ["Resource", "State", "Details"], g.resources.map((r) =>
-      row({}, r.id, stateLabel(level[r.state] || "busy", r.state), r.text || failure(r.failure)))),
-  ];
+const groupDetails = (view, g) => factList([
+  ["Clients", g.service?.evidence],
+  ["Last change", isKnownTime(g.since) && formatTime(g.since, view.now)],
+  ["Requested state", g.wanted],
+  ["Virtual IPs", virtualIPs(g).join(", ")],
+  ["Failover", g.proof && `does not require fencing (proof: ${g.proof})`],
+]);
+
+const maxResources = 8;
+const resourceLevels = new Map([["running", "good"], ["failed", "bad"], ["stopped", "off"], ["unknown", "unknown"]]);
+
+// resourceRows returns a row for each resource. Unless the group is expanded, a long list is shortened, but keeps the failures.
+function resourceRows(g, isExpanded) {
+  const shown = g.resources.filter((r, i) => isExpanded || i < maxResources || hasFailed(r));
+  const rows = shown.map((r) => {
+    const state = r.state !== "running" ? r.state : hasFailed(r) ? "failed" : isLastKnown(g) || g.state === "held" ? "unknown" : r.state;
+    return [r.id, stateLabel(hasFailed(r) ? "bad" : resourceLevels.get(state) ?? "busy", state),
+      r.failure ? "failed on " + r.failure.node + (r.failure.text ? ": " + r.failure.text : "") : r.text];
+  });
+  return shown.length < g.resources.length ? [...rows, ["and " + (g.resources.length - shown.length) + " more", "", ""]] : rows;
+}
+
+// serviceLabel says whether the clients of a group are served. An older daemon does not report that.
+function serviceLabel({ service }) {
+  if (service?.state === "served") return stateLabel("good", "served");
+  return service?.state === "not-served" ? stateLabel(service.outage ? "bad" : "off", "not served") : stateLabel("unknown", "unknown");
 }
 
 // faultTolerance shows whether the cluster would tolerate the failure of each node, and a forecast for the selected nodes.

@@ -1,7 +1,7 @@
 // The availability section: a bar for each resource group, and tables that give the same information as text.
-import { during, histories, percentage } from "./availability.js";
+// The daemon computes the periods and incidents (/v1/history).
 import { h } from "./dom.js";
-import { expander, row, showMore, table } from "./table.js";
+import { expander, row, showMore, table, unavailable } from "./table.js";
 import { byName, formatDowntime, formatDuration, formatTime } from "./words.js";
 
 const minute = 60e3;
@@ -15,20 +15,23 @@ const kinds = {
   switchover: { symbol: "◆", name: "Switchover" },
   recovery: { symbol: "●", name: "Recovery after a failure" },
   restart: { symbol: "○", name: "Restart" },
+  move: { symbol: "◇", name: "Other move" },
   ongoing: { symbol: "✕", name: "Ongoing outage" },
 };
 
+const maxAge = 10e3; // A history that is older than this many milliseconds has missed an update.
 const maxGroups = 8;
 const maxIncidents = 5;
 
 export function timeline(view, actions) {
   const s = view.status;
   if (s.shadow) return h("p", { class: "quiet" }, "Availability is not recorded in shadow mode, because picket does not run the groups.");
-  const to = view.disconnected ? Date.parse(s.as_of) : view.now;
-  const all = histories(view.events, s, to, view.confirmed);
-  const range = view.range || defaultRange(all, to);
+  if (!view.history || view.history.error) return unavailable(view.history);
+  const asOf = Date.parse(view.history.as_of);
+  const to = view.disconnected || view.now - asOf > maxAge ? view.now : asOf;
+  const range = view.range || defaultRange(view.history.groups, to);
   const from = to - range;
-  const groups = s.groups.filter((g) => !g.runs_on).map((g) => ({ name: g.name, ...during(all.get(g.name), from, to) }))
+  const groups = view.history.groups.map((g) => ({ name: g.name, ...during(g, from, to) }))
     .sort((a, b) => b.total.down - a.total.down || byName(a, b));
   const shown = view.showAll.timeline ? groups : groups.slice(0, maxGroups);
   return [
@@ -43,14 +46,42 @@ export function timeline(view, actions) {
         g.total.down > 0 ? formatDuration(g.total.down) : g.total.unknown < range ? "None" : "No data", bar(view, g, from, to)))),
     showMore(actions, "timeline", groups.length - shown.length),
     legend(),
-    groups.length < s.groups.length && h("p", { class: "quiet" }, "Groups that consist only of clones are not shown."),
+    s.groups.some((g) => g.runs_on) && h("p", { class: "quiet" }, "Groups that consist only of clones are not shown."),
     incidentTable(view, actions, groups),
   ];
 }
 
+// during returns the part of a history between two times. Its periods cover that range completely, and total has the
+// milliseconds spent in each state. Time that the response does not cover is unknown.
+function during(history, from, to) {
+  const periods = [];
+  const total = { up: 0, down: 0, stopped: 0, unknown: 0 };
+  let at = from;
+  const extend = (until, state, node) => {
+    if (until <= at) return;
+    const last = periods.at(-1);
+    if (last?.state === state && last.node === node) last.to = until;
+    else periods.push({ from: at, to: until, state, node });
+    total[state] += until - at;
+    at = until;
+  };
+  for (const p of history.periods) {
+    extend(Math.min(Date.parse(p.from), to), "unknown", "");
+    extend(Math.min(Date.parse(p.to), to), p.state, p.node || "");
+  }
+  extend(to, "unknown", "");
+  return { periods, total, incidents: history.incidents.map((x) => ({ ...x, time: Date.parse(x.time) })).filter((x) => x.time >= from) };
+}
+
+// percentage formats the uptime as a share of uptime and downtime. It rounds down, so that only a group without downtime has 100%.
+function percentage({ up, down }) {
+  if (up + down === 0) return "";
+  return down === 0 ? "100%" : (Math.floor(up * 1e5 / (up + down)) / 1e3).toFixed(3) + "%";
+}
+
 // defaultRange is the shortest range that shows all known history, but at most a day.
 function defaultRange(all, now) {
-  const oldest = Math.min(...[...all.values()].map((x) => x.periods[0]?.from ?? now));
+  const oldest = Math.min(...all.map((x) => Date.parse(x.periods[0]?.from) || now));
   return Math.min(day, ranges.find(([ms]) => ms >= now - oldest)?.[0] ?? day);
 }
 
@@ -85,7 +116,8 @@ function periodTable(view, g) {
 function incidentTable(view, actions, groups) {
   const all = groups.flatMap((g) => g.incidents.map((x) => ({ ...x, group: g.name }))).sort((a, b) => b.time - a.time);
   const shown = view.showAll.incidents ? all : all.slice(0, maxIncidents);
-  const nodes = (x) => x.from && x.to && x.from !== x.to ? "from " + x.from + " to " + x.to : x.to ? "on " + x.to : x.from && "last ran on " + x.from;
+  const nodes = (x) => x.from && x.node && x.from !== x.node ? "from " + x.from + " to " + x.node :
+    x.node ? "on " + x.node : x.from && "last ran on " + x.from;
   return [
     h("h3", { key: "incidents-heading" }, "Failovers, switchovers and outages"),
     table("incidents", "Failovers, switchovers and outages", ["Group", "Event", "Nodes", "Downtime", "Running again"], shown.map((x) =>

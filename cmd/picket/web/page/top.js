@@ -1,6 +1,6 @@
 // The top of the page, which shows the daemon's headlines: what is wrong, whether an operator must act, and what to do.
+import { advice, deadline, labeled, reasonCode } from "./advice.js";
 import { h } from "./dom.js";
-import { advice, reasonCode } from "./sections.js";
 import { formatCount, formatDowntime, formatDuration, formatTime, isKnownTime, sign, urgencyOf } from "./words.js";
 
 const maxShown = 3; // entries that each list shows before the rest are collapsed
@@ -33,13 +33,12 @@ function badge(x) {
   return label && h("p", { key: "badge", class: "badge " + level }, h("span", { "aria-hidden": "true" }, sign(level) + " "), label);
 }
 
-// headlineDetails shows the parts of a headline other than its text: the detail, reason codes, age and recommended actions.
+// headlineDetails shows the parts of a headline other than its text: the causes, the deadline, the remedy, the codes and the age.
 function headlineDetails(view, x) {
-  const since = isKnownTime(x.since) && h("small", {}, " (" + formatDuration(Math.max(0, view.now - Date.parse(x.since))) + " ago)");
-  const codes = (x.codes || []).map((c) => [" ", reasonCode(c)]);
-  // Advice to wait requires nothing of the operator, so it is not highlighted as an action.
-  const action = x.act === "wait" ? [x.action && h("p", {}, x.action), ...advice("", x.risky)] : advice(x.action, x.risky);
-  return [(x.detail || since) && h("p", {}, x.detail, codes, since), ...action].filter(Boolean);
+  const since = isKnownTime(x.since) && h("small", {}, formatDuration(Math.max(0, view.now - Date.parse(x.since))) + " ago");
+  const codes = (x.codes || []).map((c) => [reasonCode(c), " "]);
+  return [labeled("why", x.act === "none" ? "Details" : "Why", x.why || []), deadline(view, x), ...advice(x.remedy, x.action, x.act === "wait"),
+    (since || codes.length > 0) && h("p", { class: "codes" }, codes, since)].filter(Boolean);
 }
 
 // clauses lets a headline wrap between its cause and its impact rather than within either.
@@ -60,7 +59,8 @@ function conditions(view) {
   const renderItem = (c, i) => h("div", { key: c.code + c.subject + i, class: "condition" },
     h("span", { class: "sign " + level(c), "aria-hidden": "true" }, c.severity === "info" ? "i" : "!"),
     h("div", {}, h("p", {}, c.text, " ", reasonCode(c.code),
-      isKnownTime(c.since) && h("small", {}, " for " + formatDuration(view.now - Date.parse(c.since)))), advice(c.action)));
+      isKnownTime(c.since) && h("small", {}, " for " + formatDuration(view.now - Date.parse(c.since)))),
+    c.action && advice(c.problem?.remedy, c.action)));
   return list.length > 0 && h("div", { key: "also", class: "conditions" }, h("h2", { class: "unseen" }, "Other warnings"),
     collapseAfter("conditions", list.map(renderItem), maxShown, (n) => n + " more"));
 }
@@ -68,7 +68,8 @@ function conditions(view) {
 // recentIncidents shows the incidents that have ended and that no headline covers.
 function recentIncidents(view) {
   const renderItem = (x, i) => h("p", { key: i }, x.text, h("small", {}, " (" + formatDuration(view.now - Date.parse(x.time)) + " ago",
-    (x.last ?? x).down_ms > 0 && ", down for " + formatDowntime(x.last ?? x), x.count > 1 && ", " + x.count + " times in the last 24 hours",
+    ((x.last ?? x).down_ms > 0 || (x.last ?? x).most_ms > 0) && ", down for " + formatDowntime(x.last ?? x),
+    x.count > 1 && ", " + x.count + " times in the last 24 hours",
     x.last?.down_ms < x.down_ms && ", the longest for " + formatDowntime(x), ")"));
   const list = (view.status.brief?.lately || view.status.lately).filter((x) => !x.told);
   return list.length > 0 && h("div", { key: "lately", class: "lately" }, h("h2", { class: "unseen" }, "Recent incidents"),

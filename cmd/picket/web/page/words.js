@@ -14,6 +14,7 @@ export function formatDuration(ms) {
 
 // formatDowntime formats the duration of an outage, as a bound or a range if it is not known exactly.
 export function formatDowntime(x) {
+  if (!x.down_ms && !x.most_ms) return "unknown";
   if (x.most_ms < 0) return "at least " + formatDuration(x.down_ms);
   if (x.down_ms === 0 && x.most_ms > 0) return "at most " + formatDuration(x.most_ms);
   return formatDuration(x.down_ms) + (x.most_ms >= x.down_ms + 1000 ? " to " + formatDuration(x.most_ms) : "");
@@ -53,7 +54,13 @@ export function normalizeStatus(s) {
   for (const g of s.groups) g.resources ||= [];
   if (s.brief) for (const k of ["troubles", "conditions"]) s.brief[k] ||= [];
   if (s.survives) s.survives.nodes ||= [];
+  for (const x of s.headlines || []) { // An older daemon sends sentences, but it keeps the risky one apart.
+    x.why ||= x.detail ? [x.detail] : [];
+    x.remedy ||= [{ text: x.action }, { text: x.risky, destroys_data: true }].filter((step) => step.text);
+  }
   s.headlines ||= fallbackHeadlines(s);
+  const interrupted = new Set(s.groups.filter((g) => g.service?.outage).map((g) => g.name));
+  for (const x of s.headlines) x.outage = (x.groups || []).some((name) => interrupted.has(name));
   return s;
 }
 
@@ -65,19 +72,26 @@ export const sign = (level) => signs[level] ?? signs.off;
 // degradedReplicas returns the replicas of a group that should be able to take over but cannot.
 export const degradedReplicas = (g) => (g.copies || []).filter((c) => c.cost || c.state === "failed" || c.state === "lost");
 
+export const hasFailed = (r) => r.state === "failed" || Boolean(r.failure);
+
+// isLastKnown reports whether a group is shown as running although its node may have failed unnoticed.
+export const isLastKnown = (g) => g.reason.code === "LAST_KNOWN" && g.state === "running" && g.service?.state !== "served";
+
 export function levelOfGroup(g) {
+  if (g.service?.outage && g.service.state === "not-served") return "bad";
+  if (g.service?.state === "unknown" && g.state === "running") return "unknown";
   if (g.runs_on) return degradedReplicas(g).length ? "warn" : "good";
   if (g.reason.code === "NOBODY_LEADS") return "busy"; // A headline reports this if it persists.
-  if (g.reason.code === "LAST_KNOWN" && g.state === "running") return "unknown"; // Its node may have failed unnoticed.
+  if (isLastKnown(g)) return "unknown";
   switch (g.state) {
     case "held":
     case "failed":
       return "bad";
     case "running":
-      return g.resources.some((r) => r.state === "failed") || degradedReplicas(g).length ? "warn" : "good";
+      return g.resources.some(hasFailed) || degradedReplicas(g).length ? "warn" : "good";
     case "starting":
     case "stopping":
-      return "busy";
+      return g.service?.outage ? "warn" : "busy";
     case "unmanaged":
       return "warn";
   }
@@ -121,6 +135,8 @@ const urgencies = {
 // treated as the most urgent.
 export function urgencyOf(headline) {
   if (headline.act === "none" && headline.codes) return { level: "off", label: "Requested by an operator" };
+  if (headline.act === "wait" && headline.outage) return { level: "warn", label: "Outage: picket is trying to recover" };
+  if (headline.act === "wait" && !headline.deadline_ms) return { ...urgencies.wait, level: "warn" };
   return Object.hasOwn(urgencies, headline.act) ? urgencies[headline.act] : urgencies.now;
 }
 

@@ -2,7 +2,7 @@
 // nodes. Each page load tries the node first, and no cluster data is cached.
 
 const files = ["/", "/style.css", "/icon.svg", "/web.js", "/elsewhere.js", "/page.js", "/top.js", "/sections.js", "/folds.js",
-  "/words.js", "/dom.js", "/table.js", "/timeline.js", "/availability.js"];
+  "/words.js", "/dom.js", "/table.js", "/timeline.js", "/advice.js", "/alerts.js", "/config.js"];
 // The timeout, in milliseconds, for a file that is cached. A machine without power does not even refuse the connection.
 const fetchTimeout = 3000;
 

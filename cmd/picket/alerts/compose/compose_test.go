@@ -374,7 +374,7 @@ func TestRecoveryResolvesOutage(t *testing.T) {
 	lost := []state.AlertItem{problemItem(reason.NodeLost, "n1", "n1 is lost"), problemItem(reason.FenceDeviceFailed, "n1", "its BMC does not answer")}
 	d.poll(30, Snapshot{Wrong: []state.AlertItem{held, lost[0]}})
 	d.poll(48, Snapshot{Wrong: append(lost, held)})
-	d.wantSent("4s ACT NOW: n1 is lost; 20 groups (including app-00 and app-01) are DOWN: no BMC")
+	d.wantSent("4s ACT NOW: n1 is lost; 20 groups (including app-00) are DOWN: no BMC")
 	first := d.s.Alerts.Messages[0].ID
 	var recoveries []Recovery
 	for _, g := range all {

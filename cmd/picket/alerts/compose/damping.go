@@ -88,7 +88,9 @@ func (x *topicState) isNews(reported state.AlertItem, now time.Duration) bool {
 	case isUrgent && partsOf(reported).Unconfirmed && !partsOf(i).Unconfirmed && now-x.causeSince >= newCauseDelay:
 		return true
 	}
-	isNewCause := i.Severity == reason.Critical && now-x.causeSince >= newCauseDelay && !slices.Contains(reportedCauses(reported), x.cause)
+	// A new outage that needs an operator does not wait, so that it is in one message with the loss of its node.
+	isSettled := now-x.causeSince >= newCauseDelay || x.hasRecurred && isUrgent
+	isNewCause := i.Severity == reason.Critical && isSettled && !slices.Contains(reportedCauses(reported), x.cause)
 	if !x.hasRecurred {
 		return isNewCause && isUrgent
 	}

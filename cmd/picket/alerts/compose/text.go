@@ -38,7 +38,7 @@ func (l Notification) Title() string {
 }
 
 // nameCountedGroups adds names to a text that only counts the affected groups: those to which the target has subscribed, or
-// else the first ones of an outage.
+// else the first one of an outage.
 func (l Notification) nameCountedGroups(text string) string {
 	var sets [][]ids.Group
 	var recovered, down []ids.Group
@@ -51,7 +51,7 @@ func (l Notification) nameCountedGroups(text string) string {
 			down = append(down, i.Groups...)
 		}
 	}
-	wanted := down[:min(len(down), 2)]
+	wanted := down[:min(len(down), 1)]
 	if l.target != nil && len(l.target.Groups) > 0 {
 		wanted = l.target.Groups
 	}

@@ -57,6 +57,8 @@ type Options struct {
 	Known        func() state.State
 	LeaderStatus func(context.Context) (control.Status, error)
 	RaftTerm     func() uint64
+	// Events returns the stored events, oldest first. It may be nil.
+	Events func() []*control.Event
 	// Event records an event for an alert that is not in the Raft log. It may be nil.
 	Event func(control.Event)
 	// Clock returns the time on a monotonic clock.
@@ -199,6 +201,9 @@ func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 	st := r.Render(v)
 	snap := NewSnapshot(v, st, recoveries, upTo)
 	snap.Now = r.Clock()
+	if told := v.State.Alerts.Told; r.Events != nil && upTo > told {
+		snap.Happened = append(snap.Happened, removalItems(r.Events(), told, upTo)...)
+	}
 	if cmd, ok := r.composer.NextAlert(&v.State, snap); ok {
 		r.proposeAlert(ctx, cmd)
 	}

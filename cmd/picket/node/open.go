@@ -327,6 +327,7 @@ func (n *Node) createStatusComponents() error {
 		Known:        n.lastKnown.State,
 		LeaderStatus: n.status.Status,
 		RaftTerm:     n.raft.Term,
+		Events:       n.events.All,
 		Event:        func(e control.Event) { n.events.Append(e) },
 		Clock:        BootClock,
 		Sender:       sender,

@@ -127,6 +127,7 @@ func specimens() []specimen {
 			"    user: picket", "    password_file: /etc/picket/mail", "  severity: critical", "  groups: [db]", "  link: https://example.org/"),
 		alertSpecimen("- webhook:", "    url: https://example.org/v2/enqueue", "    format: pagerduty", "    routing_key_file: /etc/picket/key"),
 		alertSpecimen("- webhook:", "    url_file: /etc/picket/url", "    header_file: /etc/picket/header", "    format: slack"),
+		alertSpecimen("- webhook:", "    url_file: /etc/picket/url", "  keepalive: 1m"),
 		alertSpecimen("- program: /usr/bin/notify", "  to: [ann]", "  timeout: 10s", "  params:", "    version: 2c"),
 		alertSpecimen("- mail:", "    to: ann@example.org", "    tls: none"),
 		alertSpecimen("- rcd: /etc/ha.d/rc.d"),

@@ -142,6 +142,9 @@ var reviewedRemedies = map[string][]reason.Code{
 
 // warningsWithoutRemedy maps the warnings that have no remedy to the reason why none is needed.
 var warningsWithoutRemedy = map[reason.Code]string{
+	reason.NodeReset:         "it describes a past restart, and names the code of its cause",
+	reason.DaemonEnded:       "it describes a past restart, and names the code of its cause",
+	reason.WatchdogExpired:   "the cause of a past reset; what kept the node from renewing has its own condition",
 	reason.ResourcePutBack:   "its text names the remedy, which depends on who removes the address",
 	reason.CopyAnew:          "it announces what is under way",
 	reason.LossAccepted:      "an operator has decided it",

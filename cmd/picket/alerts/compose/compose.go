@@ -105,6 +105,9 @@ func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) 
 	cmd.Items = slices.Clone(happened[:min(len(happened), state.MaxAlertItems)])
 	cmd.More = len(happened) - len(cmd.Items)
 	deferred := c.addNewProblems(s, snap, problems, &cmd)
+	if slices.ContainsFunc(cmd.Items, func(i state.AlertItem) bool { return isUrgentItem(i) && snap.durationOf(i) >= maxBatchDelay }) {
+		snap.Moving = false // Otherwise, each new leader would wait for the same fence again.
+	}
 	if !c.trackBatchAndCheckDue(snap, len(cmd.Items)+deferred) && len(cmd.Items) > 0 {
 		return state.Alert{}, false
 	}

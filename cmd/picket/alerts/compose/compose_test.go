@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/property"
 
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -492,4 +493,13 @@ func TestStoppedWhileDown(t *testing.T) {
 	if len(d.sent) != 2 || strings.Contains(d.sent[1], " again") {
 		t.Errorf("%q", d.sent)
 	}
+}
+
+// TestOldOutageDoesNotWait checks that a change of leader does not restart the wait for a fence.
+func TestOldOutageDoesNotWait(t *testing.T) {
+	d := newHarness(t)
+	web := downItem("web")
+	web.Parts = &state.AlertParts{Act: control.ActNow, DownMS: maxBatchDelay.Milliseconds()}
+	d.poll(30, Snapshot{Wrong: []state.AlertItem{web}, Moving: true})
+	d.wantSent("4s ACT NOW: web DOWN")
 }

@@ -81,7 +81,11 @@ func (l Notification) leadSentence() (text string, covers func(state.AlertItem) 
 	covers = func(i state.AlertItem) bool {
 		return i.Kind == first.Kind && i.Code == first.Code && (i.Kind == state.AlertProblem || i.Subject == first.Subject && slices.Equal(i.Groups, first.Groups)) || isAboutOutageNode(i, first)
 	}
-	switch text = first.Text; urgency(first) {
+	text = first.Text
+	if p := partsOf(first); first.Kind == state.AlertDown && first.Node != "" && p.Cause != "" && len(text) > maxTitleLen {
+		text = p.Heading // It names the cause, and the rest would be cut off after a few words.
+	}
+	switch urgency(first) {
 	case control.ActNow:
 		text = "ACT NOW: " + text
 	case control.ActWait:

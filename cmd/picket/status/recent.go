@@ -24,7 +24,7 @@ func recentRecoveries(events []*control.Event, c *state.Config, now time.Time) [
 	out := []control.Happening{}
 	for _, r := range findRecoveries(events, c) {
 		if isRecent(r.Time, now) {
-			out = append(out, attributeToReset(r.Happening, events))
+			out = append(out, r.Happening)
 		}
 	}
 	slices.Reverse(out)

@@ -3,9 +3,7 @@ package status
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -128,22 +126,4 @@ func resetLines(events []*control.Event, node string, now time.Time) []control.W
 		}
 	}
 	return out
-}
-
-// attributeToReset corrects the cause of an outage that ended with a reboot of its node, if picket reset the node during that
-// outage. The Raft log shows only that the node has rebooted.
-func attributeToReset(h control.Happening, events []*control.Event) control.Happening {
-	if h.Code != string(reason.NewBoot) || h.Cause == "" {
-		return h
-	}
-	const clockSlack = 2 * time.Second
-	began := h.Time.Add(-time.Duration(max(h.DownMS, h.MostMS))*time.Millisecond - clockSlack)
-	for _, e := range events {
-		if e.Code == string(reason.NodeReset) && e.Node == h.Lost && e.Time.After(began) && e.Time.Before(h.Time) {
-			cause := fmt.Sprintf("picket reset %s (%s)", e.Node, e.Arg("cause"))
-			h.Text, h.Cause, h.Code = strings.Replace(h.Text, h.Cause, cause, 1), cause, e.Code
-			break
-		}
-	}
-	return h
 }

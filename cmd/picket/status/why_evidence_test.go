@@ -68,11 +68,22 @@ func TestRemovalLeadsTheStatus(t *testing.T) {
 }
 
 func TestOutageIsAttributedToItsReset(t *testing.T) {
-	h := control.Happening{Time: time.Now(), Code: string(reason.NewBoot), Lost: "node1", Text: "web failed: x", Cause: "x", MostMS: 20000}
-	for ago, want := range map[time.Duration]string{15 * time.Second: "web failed: picket reset node1 (STOP_TOO_LONG)", time.Hour: h.Text} {
-		e := Reset{At: h.Time.Add(-ago), Cause: reason.StopTooLong}.event("node1")
-		if got := attributeToReset(h, []*control.Event{&e}).Text; got != want {
-			t.Errorf("a reset %v ago: got %q, want %q", ago, got, want)
+	now := time.Now()
+	logged := func(index uint64, ago time.Duration, node, group string, why reason.Reason) *control.Event {
+		e := control.NewEvent("group", why)
+		e.Index, e.Time, e.Node, e.Group = index, now.Add(-ago), node, group
+		return &e
+	}
+	runs := reason.New(reason.GroupRuns, "group", "web", "node", "node1")
+	for ago, want := range map[time.Duration]reason.Code{15 * time.Second: reason.NodeReset, time.Hour: reason.NewBoot} {
+		got := findRecoveries([]*control.Event{
+			logged(1, time.Minute, "", "web", runs),
+			logged(2, time.Second, "node1", "", reason.New(reason.NewBoot, "node", "node1", "away", "19s")),
+			logged(3, 0, "", "web", runs),
+			new(Reset{At: now.Add(-ago), Cause: reason.StopTooLong}.event("node1")),
+		}, &state.Config{})
+		if len(got) != 1 || got[0].Code != string(want) {
+			t.Errorf("a reset %v ago: got %+v, want one recovery from %s", ago, got, want)
 		}
 	}
 }

@@ -29,6 +29,7 @@ type History struct {
 	conf     *state.Config
 	groups   map[string]*group
 	blackout blackout
+	resets   []*control.Event // the resets that picket has caused, in any order
 	// lastEntryAt is the time of the newest log entry, and leaderLostAt is the beginning of the newest time without a leader.
 	lastEntryAt, leaderLostAt time.Time
 }
@@ -44,6 +45,11 @@ type group struct {
 // Replay computes the history from events that are sorted by time.
 func Replay(events []*control.Event, conf *state.Config) *History {
 	h := &History{conf: conf, groups: map[string]*group{}}
+	for _, e := range events { // A node reports its reset later, with a time from its own clock.
+		if e.Code == string(reason.NodeReset) {
+			h.resets = append(h.resets, e)
+		}
+	}
 	afterGap := firstAfterGap(events)
 	for i, e := range events {
 		if e == afterGap && i > 0 {
@@ -163,6 +169,7 @@ func (h *History) endRun(g *group, e *control.Event) {
 			g.mark(g.startedAt, control.PeriodUnknown, "")
 		}
 	}
+	g.attributeToReset(h.resets, e.Time)
 	if x, ok := g.incident(e); ok {
 		h.Incidents = append(h.Incidents, x)
 	}

@@ -113,3 +113,17 @@ func (c *run) startBounds() (earliest, latest time.Time) {
 	}
 	return earlier(earliest, c.observed.earliest), latest
 }
+
+// attributeToReset corrects the cause of an outage that ended at the given time after a reboot of its node, if picket reset the
+// node during that outage. The Raft log shows only that the node has rebooted.
+func (c *run) attributeToReset(resets []*control.Event, end time.Time) {
+	if c.failure == nil || c.failure.cause.Code != reason.NewBoot {
+		return
+	}
+	for _, e := range resets {
+		if e.Node == c.failure.lostNode && e.Time.After(c.startedAt) && e.Time.After(c.failure.earliest.Add(-clockTolerance)) && e.Time.Before(end) {
+			c.failure.why = "picket reset " + e.Node + " (" + e.Arg("cause") + ")"
+			c.failure.cause = reason.New(reason.NodeReset, "node", e.Node, "cause", e.Arg("cause"))
+		}
+	}
+}

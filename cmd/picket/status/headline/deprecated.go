@@ -1,6 +1,8 @@
 package headline
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -91,3 +93,62 @@ func SplitAction(action string) (string, string) { return SplitHarmlessAndRisky(
 //
 // Deprecated: Use [CutFirstClause] instead.
 func FirstClause(text string) (string, string) { return CutFirstClause(text) }
+
+// SplitHarmlessAndRisky splits a remedy into its harmless part and a final part that can destroy data. Either may be
+// empty.
+//
+// Deprecated: Use [reason.Remedy.Split] instead.
+func SplitHarmlessAndRisky(action string) (harmless, risky string) {
+	safeSteps, riskySteps := reason.ParseRemedy(action).Split()
+	return safeSteps.String(), riskySteps.String()
+}
+
+// SeenClauses is the set of clauses that a reader has already seen. It is used to state a cause only once,
+// however many groups, nodes and devices it affects.
+//
+// Deprecated: Use [reason.Seen] instead.
+type SeenClauses map[string]bool
+
+// DropSeen returns text without the clauses that were seen before, and adds its clauses to the set. The first
+// clause is always kept, because it names the subject of the sentence. hasNewClause reports whether any other
+// clause remains.
+//
+// Deprecated: Use [reason.Seen.Shorten] instead.
+func (seen SeenClauses) DropSeen(text string) (rest string, hasNewClause bool) {
+	skipped := false
+	for i, c := range clausePattern.FindAllString(text, -1) {
+		k := MaskNumbersAndNames(c)
+		if k == "" {
+			continue
+		}
+		if i == 0 || !seen[k] {
+			if skipped { // Use a semicolon: this clause is not the cause of the one before the gap.
+				rest = strings.TrimRight(rest, ":; ") + "; "
+			}
+			rest += c
+			hasNewClause = hasNewClause || i > 0
+		}
+		skipped = i > 0 && seen[k]
+		seen[k] = true
+	}
+	return strings.TrimRight(rest, ":; "), hasNewClause
+}
+
+// TextNamesCause reports whether the text of a headline names both the node at fault and the impact, so that the action
+// can be shown before the detail.
+//
+// Deprecated: The causes are now always shown before the action.
+func TextNamesCause(h control.Headline) bool {
+	if h.Cause == "" && h.Impact == "" {
+		return legacyTextNamesCause(h)
+	}
+	return h.Node != "" && h.Cause != "" && h.Impact != ""
+}
+
+// legacyTextNamesCause is TextNamesCause for a headline from an older daemon.
+func legacyTextNamesCause(h control.Headline) bool {
+	if slices.Contains(h.Codes, string(reason.WaitsForNewer)) {
+		return true
+	}
+	return h.Node != "" && strings.HasPrefix(h.Text, h.Node+" ") && strings.Contains(h.Text, "; ") && !strings.HasSuffix(h.Text, "in danger")
+}

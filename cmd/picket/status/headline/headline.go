@@ -208,15 +208,6 @@ func nodeState(s *control.Status, node string) string {
 	return ""
 }
 
-// TextNamesCause reports whether the text of a headline names both the node at fault and the impact, so that the action
-// can be shown before the detail.
-func TextNamesCause(h control.Headline) bool {
-	if h.Cause == "" && h.Impact == "" {
-		return legacyTextNamesCause(h)
-	}
-	return h.Node != "" && h.Cause != "" && h.Impact != ""
-}
-
 // rewriteAfterFailover rewrites the headline about an absent node if the node's groups are running again
 // elsewhere, and reports whether it did. The previous cause becomes part of the detail.
 func rewriteAfterFailover(s *control.Status, h *control.Headline) bool {

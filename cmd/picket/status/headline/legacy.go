@@ -91,11 +91,3 @@ func splitLegacyText(t control.Trouble, nodes []control.NodeStatus) control.Trou
 	}
 	return t
 }
-
-// legacyTextNamesCause is TextNamesCause for a headline from an older daemon.
-func legacyTextNamesCause(h control.Headline) bool {
-	if slices.Contains(h.Codes, string(reason.WaitsForNewer)) {
-		return true
-	}
-	return h.Node != "" && strings.HasPrefix(h.Text, h.Node+" ") && strings.Contains(h.Text, "; ") && !strings.HasSuffix(h.Text, "in danger")
-}

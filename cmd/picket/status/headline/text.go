@@ -99,17 +99,6 @@ func formatDuration(d time.Duration) string {
 // LastResort is the warning that precedes the risky part of a remedy wherever it is shown.
 const LastResort = "last resort (a mistake can destroy data): "
 
-// SplitHarmlessAndRisky splits a remedy into its harmless part and a final part that can destroy data. Either may be
-// empty.
-func SplitHarmlessAndRisky(action string) (harmless, risky string) {
-	safeSteps, riskySteps := reason.ParseRemedy(action).Split()
-	return safeSteps.String(), riskySteps.String()
-}
-
-// SeenClauses is the set of clauses that a reader has already seen. It is used to state a cause only once,
-// however many groups, nodes and devices it affects.
-type SeenClauses map[string]bool
-
 // clausePattern matches one clause of a sentence, including its separator.
 var clausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
 
@@ -117,29 +106,6 @@ var clausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
 // differ only in those compare equal.
 func MaskNumbersAndNames(text string, names ...string) string {
 	return reason.MaskNumbers(strings.TrimRight(reason.MaskNames(text, names...), ":;) "))
-}
-
-// DropSeen returns text without the clauses that were seen before, and adds its clauses to the set. The first
-// clause is always kept, because it names the subject of the sentence. hasNewClause reports whether any other
-// clause remains.
-func (seen SeenClauses) DropSeen(text string) (rest string, hasNewClause bool) {
-	skipped := false
-	for i, c := range clausePattern.FindAllString(text, -1) {
-		k := MaskNumbersAndNames(c)
-		if k == "" {
-			continue
-		}
-		if i == 0 || !seen[k] {
-			if skipped { // Use a semicolon: this clause is not the cause of the one before the gap.
-				rest = strings.TrimRight(rest, ":; ") + "; "
-			}
-			rest += c
-			hasNewClause = hasNewClause || i > 0
-		}
-		skipped = i > 0 && seen[k]
-		seen[k] = true
-	}
-	return strings.TrimRight(rest, ":; "), hasNewClause
 }
 
 // CutFirstClause splits a sentence after its first clause, dropping the separator.

@@ -4,8 +4,11 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -15,6 +18,8 @@ func FuzzCalls(f *testing.F) {
 	f.Add([]byte(`{"message":5,"target":"ann","why":"refused"}`))
 	f.Add([]byte(`{"by":"n2","targets":["a\nb","c"],"whys":["x\u001b[2J\ny"]}`))
 	f.Add([]byte(`[{"message":5,"target":"ann","why":"x\u001b[2J\ny"}]`))
+	f.Add([]byte(`{"ann":{"why":"x\u001b[2J\ny"}}`))
+	f.Add([]byte(`{"ann":["db"]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		d := newHarness(t)
 		calls := cluster.CallMux{}
@@ -27,6 +32,18 @@ func FuzzCalls(f *testing.F) {
 		for _, x := range decodeFailures(body) {
 			if strings.ContainsAny(x.Why, "\x1b\r\n") {
 				t.Fatalf("%q", x.Why)
+			}
+		}
+		if wasPaged([][]byte{body}, "ann", []ids.Group{"\xff"}) { // JSON cannot encode this name.
+			t.Fatal("a response that does not name the group suppresses its page")
+		}
+		var keepalives map[string]keepalive
+		_ = json.Unmarshal(body, &keepalives)
+		for _, k := range keepalives {
+			var shown control.AlertTarget
+			k.describe(&shown, time.Minute)
+			if strings.ContainsAny(shown.Text, "\x1b\r\n") {
+				t.Fatalf("%q", shown.Text)
 			}
 		}
 		var x testResult

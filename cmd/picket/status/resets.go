@@ -67,7 +67,7 @@ func (r *ResetEvents) add(node ids.Node, list []Reset) {
 	known := r.log.All()
 	for _, x := range list {
 		e := x.event(node)
-		if !slices.ContainsFunc(known, func(o *control.Event) bool { return o.Code == e.Code && o.Node == e.Node && o.Time.Equal(e.Time) }) {
+		if !x.At.IsZero() && !slices.ContainsFunc(known, func(o *control.Event) bool { return o.Code == e.Code && o.Node == e.Node && o.Time.Equal(e.Time) }) {
 			r.log.Append(e)
 		}
 	}

@@ -100,7 +100,11 @@ func (c *situation) postponeBlockedRelease() {
 }
 
 func (p *placement) dependentWaitReason(dependent ids.Group) reason.Reason {
-	return reason.New(reason.WaitsForAfterStop, "group", string(dependent), "why", p.releaseReason.Text())
+	wait := reason.New(reason.WaitsForAfterStop, "group", string(dependent), "why", p.releaseReason.Text())
+	if LeavesForClients(p.releaseReason) {
+		return wait.With("failure", string(p.releaseReason.Code))
+	}
+	return wait
 }
 
 // delayReleasesForDependents delays the release of each group until the groups that are ordered after it have stopped. The order

@@ -1,10 +1,12 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -32,6 +34,10 @@ func (c *troubleCase) lacksCarrier() *Trouble {
 	case c.isAboutToMove():
 		p.Causes = append(p.Causes, reason.Remark("the group is moving to another node"))
 		p.SetDeadline(timingOf(c.s).Lease)
+	case c.failoverAwaitsDependent() != nil:
+		t := c.failoverAwaitsDependent()
+		t.Down, t.Silent, t.For = x.downNICs == len(nics), x.downNICs < len(nics), x.fact.Since
+		return t
 	default:
 		c.explainWhyItStays(&p)
 	}
@@ -91,7 +97,33 @@ func (c *troubleCase) isCutOffFromClients() *Trouble {
 	return nil
 }
 
+// failoverAwaitsDependent applies if the group is of no use where it is, but cannot leave before another group has stopped.
+func (c *troubleCase) failoverAwaitsDependent() *Trouble {
+	if c.code() != reason.WaitsForAfterStop || c.view.Reason.Get("failure") == "" {
+		return nil
+	}
+	p, dependent := c.problem(), c.view
+	for range c.p.Groups { // Cycles cannot occur, but the loop is bounded anyway.
+		if dependent.Reason.Code == reason.WaitsForAfterStop {
+			dependent = cmp.Or(RootCauseGroup(c.p, ids.Group(dependent.Reason.Get("group"))), dependent)
+		}
+	}
+	p.Remedy = nil
+	p.SetDeadline(dependent.TimeoutIn)
+	if dependent.Is(state.GroupUnmanaged, state.GroupHeld) {
+		p.Causes, p.Remedy = append(p.Causes, dependent.Reason.Cause()), dependent.Reason.Remedy()
+	}
+	return &Trouble{Silent: true, Problem: p}
+}
+
 func (c *troubleCase) isUnreachableForClients() *Trouble {
+	if c.view.Is(state.GroupUnmanaged) { // Its reason is its mode, so only a condition has the result of the client check.
+		for _, x := range c.p.Conditions {
+			if x.Subject == string(c.group.Name) && x.Reason.Code == reason.ClientCheckBlocked {
+				return &Trouble{Silent: true, Problem: x.Reason.Problem("")}
+			}
+		}
+	}
 	if !c.isRunning() {
 		return nil
 	}

@@ -40,6 +40,7 @@ var troubleRules = []func(*troubleCase) *Trouble{
 	(*troubleCase).isHeldOrFailed,
 	(*troubleCase).hasUnheardOwner,
 	(*troubleCase).hasExpiredLease,
+	(*troubleCase).failoverAwaitsDependent,
 	(*troubleCase).isUnreachableForClients,
 	(*troubleCase).isCutOffFromClients,
 	(*troubleCase).failsRepeatedly,

@@ -125,12 +125,15 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 	case reason.Leaderless:
 		problem.Causes[0] = why.CauseAs("{why}; {node} has had no leader for {age}")
 	}
-	var here, kept, unknown []ids.Group
+	var here, kept, unplugged, unknown []ids.Group
+	lacksCarrier := func(r state.ResourceConfig) bool { return r.IP != nil && slices.Contains(v.Reach.Down, r.IP.Interface) }
 	for _, g := range wanted {
 		serves := func(l core.LocalGroup) bool { return l.Name == g && l.Phase == resources.PhaseRunning && !l.Expired }
 		switch i := slices.IndexFunc(v.Local, serves); {
 		case i < 0:
 			unknown = append(unknown, g)
+		case slices.ContainsFunc(v.State.Group(g).Held, lacksCarrier):
+			unplugged = append(unplugged, g)
 		case v.Local[i].Kept:
 			kept = append(kept, g)
 		default:
@@ -159,6 +162,7 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 		})
 	}
 	add(unknown, control.TroubleUnknown, "not running on "+self, reason.Remark("{node} cannot tell what is running on other nodes", "node", self))
+	add(unplugged, control.TroubleUnknown, "unreachable on "+self, reason.Remark("the interface of a virtual IP has no carrier on {node}", "node", self))
 	add(here, control.TroubleDanger, "running on "+self+" only until its lease expires")
 	add(kept, control.TroubleDanger, "running on "+self+", but cannot fail over")
 	return out

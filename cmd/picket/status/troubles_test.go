@@ -45,6 +45,11 @@ func TestTroublesWithoutQuorum(t *testing.T) {
 	if d := cmp.Diff(want, got, cmpopts.IgnoreFields(control.Trouble{}, "Problem")); d != "" {
 		t.Error(d)
 	}
+	v.State.Groups[2].Held, v.Reach.Down = []state.ResourceConfig{{IP: &state.IPResource{Interface: "eth0"}}}, []string{"eth0"}
+	got = r.listTroubles(v, control.Quorum{}, []timedCondition{{Condition: plan.Condition{Reason: why}}})
+	if len(got) != 2 || !got[1].IsOutage() {
+		t.Errorf("without a carrier, the troubles are %+v, want an outage of web", got)
+	}
 }
 
 // TestFencingThatAwaitsDeviceNeedsNoOperator checks that the headlines recognize the wording of the fence drivers.

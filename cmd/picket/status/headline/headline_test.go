@@ -163,7 +163,7 @@ func TestSplitAction(t *testing.T) {
 		harmless, risky := SplitHarmlessAndRisky(r.Advice())
 		for _, step := range r.Remedy() {
 			part := harmless
-			if step.DestroysData && step.Command != "" {
+			if step.DestroysData {
 				part = risky
 			}
 			if !strings.Contains(part, step.String()) {

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kind"
 )
 
 // TestLoweredSynchronousCommit checks that no synchronous_commit makes picket release commits or drop its standbys for good.
@@ -101,4 +102,18 @@ func TestMistakesStayOnTheirNode(t *testing.T) {
 	a.tend()
 	p.sh("sed -i /^typo/d " + a.db.configDir + "/postgresql.conf")
 	p.tendUntil("the reload", func() bool { return a.sql("show synchronous_standby_names") == "" })
+}
+
+func TestLogOfAFailedStart(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	p.must(p.b.db.Halt(p.ctx()))
+	p.b.appendToConf("shared_preload_libraries = typo")
+	p.tendUntil("b fails", func() bool { return p.b.tend().Is == state.CopyFailed })
+	c := state.ResourceConfig{ID: p.b.db.id, Other: state.NewOther(kindName, options{Version: p.version, Name: "b"})}
+	if got := readServerLog(p.ctx(), c, kind.Node{}, time.Time{}); !strings.Contains(got, `could not access file "typo"`) {
+		t.Errorf("the log lacks the cause: %q", got)
+	}
 }

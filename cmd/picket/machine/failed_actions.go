@@ -17,6 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -39,6 +40,9 @@ const (
 type FailedActions struct {
 	inspector *Inspector
 	queue     chan actionResult
+	kindOf    func(state.ResourceConfig) kind.Kind
+	// reading holds the IDs of the resources whose logs are being read.
+	reading sync.Map
 
 	mu      sync.Mutex
 	records []failureRecord // oldest first
@@ -58,7 +62,11 @@ type actionResult struct {
 }
 
 func newFailedActions(inspector *Inspector) *FailedActions {
-	return &FailedActions{inspector: inspector, queue: make(chan actionResult, maxFailedActions)}
+	kindOf := func(c state.ResourceConfig) kind.Kind {
+		k, _ := kinds.Lookup(c.Kind())
+		return k
+	}
+	return &FailedActions{inspector: inspector, kindOf: kindOf, queue: make(chan actionResult, maxFailedActions)}
 }
 
 // watch returns the context for an action, and a function that must receive its result.
@@ -108,7 +116,7 @@ func (f *FailedActions) List() (out []control.FailedAction) {
 	return out
 }
 
-// Run records the results of actions until ctx ends. It ignores errors of its file, because the log has the output too.
+// Run records the results of actions until ctx ends. It ignores errors of its file, because the failures themselves are reported elsewhere.
 func (f *FailedActions) Run(ctx context.Context) error {
 	if f == nil {
 		return nil
@@ -157,8 +165,9 @@ func (f *FailedActions) record(ctx context.Context, a actionResult) bool {
 		next.loggedAt = a.ended
 	}
 	if isDue && len(next.Output) > 0 {
+		// More users can read the daemon's log than a service's own.
 		f.inspector.opts.Log.Warn("output of a failed action", "code", reason.ResourceTrouble, "resource", next.Resource, "action", next.Action,
-			"output", strings.Join(next.Output, "\n"))
+			"output", strings.Join(lastScreen(a.config, a.output), "\n"), "see", "picket why GROUP")
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -173,18 +182,46 @@ func (f *FailedActions) record(ctx context.Context, a actionResult) bool {
 
 // readOutput returns the last lines that a failed action has printed, followed by those that its service has logged.
 func (f *FailedActions) readOutput(ctx context.Context, a actionResult) []string {
-	if k, _ := kinds.Lookup(a.config.Kind()); k.ReadLog != nil {
-		ctx, cancel := context.WithTimeout(ctx, readLogTimeout)
-		defer cancel()
+	k := f.kindOf(a.config)
+	if k.ReadLog != nil {
 		since := a.began
 		if a.op == resources.OpMonitor || a.op == opReplica {
 			since = since.Add(-a.config.Monitor - logLookback)
 		}
-		a.output += "\n" + k.ReadLog(ctx, a.config, f.inspector.nodeEnv(), since)
+		a.output += "\n" + f.readLog(ctx, a.config.ID, func(ctx context.Context) string {
+			return k.ReadLog(ctx, a.config, f.inspector.nodeEnv(), since)
+		})
 	}
+	return lastScreen(a.config, a.output)
+}
+
+// readLog returns the result of read, or "" if it takes too long. A read from a hung disk cannot be interrupted, so it is
+// left behind, and the resource's log is skipped until it returns.
+func (f *FailedActions) readLog(ctx context.Context, id ids.Resource, read func(context.Context) string) string {
+	_, isHung := f.reading.LoadOrStore(id, true)
+	if isHung {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, readLogTimeout)
+	defer cancel()
+	result := make(chan string, 1)
+	go func() {
+		text := read(ctx)
+		f.reading.Delete(id)
+		result <- text
+	}()
+	select {
+	case text := <-result:
+		return text
+	case <-ctx.Done():
+		return ""
+	}
+}
+
+func lastScreen(c state.ResourceConfig, output string) []string {
 	var params []state.Param
-	if a.config.OCF != nil {
-		params = a.config.OCF.Params
+	if c.OCF != nil {
+		params = c.OCF.Params
 	}
-	return process.LastScreen(a.output, params)
+	return process.LastScreen(output, params)
 }

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"context"
 	"log/slog"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kind"
 )
 
 func TestFailedActionsSurviveARestart(t *testing.T) {
@@ -30,5 +32,35 @@ func TestFailedActionsSurviveARestart(t *testing.T) {
 	}
 	if strings.Count(log.String(), "bad ***") != 1 {
 		t.Errorf("the output must be logged once: %s", &log)
+	}
+}
+
+func TestHungLogIsReadOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f FailedActions
+		disk := make(chan string)
+		read := func(context.Context) string { return <-disk }
+		for range 3 {
+			f.readLog(t.Context(), "db", read)
+		}
+		disk <- "late" // A second reader would remain blocked, which fails the test.
+		synctest.Wait()
+		if got := f.readLog(t.Context(), "db", func(context.Context) string { return "new" }); got != "new" {
+			t.Errorf("got %q after the disk has recovered", got)
+		}
+	})
+}
+
+func TestServiceLogStaysOutOfTheDaemonLog(t *testing.T) {
+	var log strings.Builder
+	f := newFailedActions(NewInspector(ResourceOptions{Log: slog.New(slog.NewTextHandler(&log, nil))}))
+	f.kindOf = func(state.ResourceConfig) kind.Kind {
+		return kind.Kind{ReadLog: func(context.Context, state.ResourceConfig, kind.Node, time.Time) string { return "private" }}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		f.record(t.Context(), actionResult{op: resources.OpStart, ended: time.Now(), failed: true})
+	})
+	if f.List()[0].Output[0] != "private" || strings.Contains(log.String(), "private") || !strings.Contains(log.String(), "picket why") {
+		t.Errorf("recorded %+v and logged %s", f.List(), &log)
 	}
 }

@@ -18,6 +18,8 @@ type Secrets struct {
 	Files []string
 	// Values are the secrets written in the configuration itself.
 	Values []SecretValue
+	// WebhookURLs are the URLs of all webhooks, because a short token cannot be recognized.
+	WebhookURLs []string
 }
 
 // SecretValue is a secret written in a configuration file.
@@ -91,6 +93,9 @@ func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
 		return
 	}
 	name := keys[len(keys)-1]
+	if keys[0] == "alerts" && slices.Contains(keys, "webhook") && (name == "webhook" || name == "url") {
+		s.WebhookURLs = append(s.WebhookURLs, text)
+	}
 	switch {
 	case name == "file" && len(keys) > 2 && (keys[len(keys)-3] == "params" || keys[len(keys)-3] == "headers"), redact.IsSecretFile(name, text):
 		s.Files = append(s.Files, text)

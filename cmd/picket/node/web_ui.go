@@ -62,7 +62,7 @@ func (n *Node) serveWebUI() {
 	site := &web.Site{
 		Keys:   n.webLoginSigningKeys,
 		Admit:  n.logins.AuthorizeGrant,
-		API:    web.CacheAndLimit(api.ReadOnlyHandler()),
+		API:    web.CacheAndLimit(web.MaskWebhooks(api.ReadOnlyHandler())),
 		Names:  []string{pki.DNSName(n.self)},
 		Secure: true,
 		Log:    n.log,

@@ -35,21 +35,47 @@ func (f *Files) MaskedConfig(ctx context.Context, revision uint64) (control.Mask
 }
 
 // maskSecrets masks the comments and secrets in a configuration. It returns "" and false if it cannot locate a secret, because
-// the secret is written with escapes or on several lines.
+// the secret is written with escapes or on several lines, or because other settings contain the same text. Masking those too
+// would reveal the secret: "/var/lib/***" is easy to complete.
 func maskSecrets(source string) (string, bool) {
-	found, _ := redact.FindByPattern(source)
+	var comments []redact.Match
 	for _, at := range commentPattern.FindAllStringSubmatchIndex(source, -1) {
-		found = append(found, redact.Match{From: at[2], To: at[3]})
+		comments = append(comments, redact.Match{From: at[2], To: at[3]})
 	}
-	for _, v := range config.FindSecrets(source).Values {
-		if !strings.Contains(source, v.Text) {
+	found, _ := redact.FindByPattern(source)
+	secrets, uses := config.FindSecrets(source), map[string]int{}
+	for _, v := range secrets.Values {
+		uses[v.Text]++
+	}
+	settings := redact.Replace(source, comments, "")
+	for _, v := range secrets.Values {
+		if !strings.Contains(source, v.Text) || !v.Address && len(findAll(settings, v.Text)) > uses[v.Text] {
 			return "", false
 		}
-		for end := 0; v.Text != "" && strings.Contains(source[end:], v.Text); {
-			from := end + strings.Index(source[end:], v.Text)
-			end = from + len(v.Text)
-			found = append(found, redact.Match{From: from, To: end})
+		found = append(found, findAll(source, v.Text)...)
+	}
+	for _, url := range secrets.WebhookURLs {
+		if !strings.Contains(source, url) {
+			return "", false
+		}
+		for _, m := range findAll(source, url) {
+			m.From += len(urlOriginPattern.FindString(url))
+			if m.From < m.To {
+				found = append(found, m)
+			}
 		}
 	}
-	return redact.Replace(source, found, secretMask), true
+	return redact.Replace(source, append(found, comments...), secretMask), true
+}
+
+// urlOriginPattern matches what precedes the path and the query of a URL.
+var urlOriginPattern = regexp.MustCompile(`^\w+://[^/?#]*/?`)
+
+func findAll(source, text string) (found []redact.Match) {
+	for end := 0; text != "" && strings.Contains(source[end:], text); {
+		from := end + strings.Index(source[end:], text)
+		end = from + len(text)
+		found = append(found, redact.Match{From: from, To: end})
+	}
+	return found
 }

@@ -21,25 +21,15 @@ const (
 // responses that every page polls are computed at most once per second. At most MaxBusy other
 // requests run concurrently. Event streams are not limited, because they are idle most of the time.
 func CacheAndLimit(api http.Handler) http.Handler {
-	var mu sync.Mutex
-	cache := map[string]*cachedResponse{}
+	cache := map[string]*cacheEntry{"/v1/status": {}, "/v1/fence-history": {}, "/v1/history": {}, "/v1/alerts": {}}
 	busy := make(chan struct{}, MaxBusy)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case "/v1/events":
+		entry := cache[r.URL.Path]
+		switch {
+		case r.URL.Path == "/v1/events":
 			api.ServeHTTP(w, r)
-		case "/v1/status", "/v1/fence-history", "/v1/history", "/v1/alerts":
-			mu.Lock() // Concurrent requests wait for the lock and then share the response.
-			a := cache[r.URL.Path]
-			if a == nil || time.Since(a.created) > cacheTTL {
-				a = &cachedResponse{header: http.Header{}, status: http.StatusOK}
-				// Other clients use the response too, so this client must not cancel it.
-				api.ServeHTTP(a, r.WithContext(context.WithoutCancel(r.Context())))
-				a.created = time.Now()
-				cache[r.URL.Path] = a
-			}
-			mu.Unlock()
-			a.writeTo(w)
+		case entry != nil:
+			entry.get(api, r).writeTo(w)
 		default:
 			select {
 			case busy <- struct{}{}:
@@ -52,6 +42,24 @@ func CacheAndLimit(api http.Handler) http.Handler {
 			}
 		}
 	})
+}
+
+// cacheEntry holds the latest response of one route.
+type cacheEntry struct {
+	mu       sync.Mutex // Concurrent requests wait for the lock and then share the response.
+	response *cachedResponse
+}
+
+func (e *cacheEntry) get(api http.Handler, r *http.Request) *cachedResponse {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.response == nil || time.Since(e.response.created) > cacheTTL {
+		e.response = &cachedResponse{header: http.Header{}, status: http.StatusOK}
+		// Other clients use the response too, so this client must not cancel it.
+		api.ServeHTTP(e.response, r.WithContext(context.WithoutCancel(r.Context())))
+		e.response.created = time.Now()
+	}
+	return e.response
 }
 
 // cachedResponse is an http.ResponseWriter that records a response so that it can be sent repeatedly.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -160,7 +161,7 @@ func (d *drainer) poll(ctx context.Context) (control.Answer, int, error) {
 			return a, 0, nil
 		case err == nil:
 			why := a.Waiting[0].Reason
-			obstacle = control.Refused(why.Code, why.Text, why.Action)
+			obstacle = control.Refused(why.Code, why.Text, headline.Advice(why.Remedy()))
 		case !errors.As(err, &obstacle):
 			return a, 0, err
 		case d.op.Drain != 0 && (obstacle.Code == string(reason.DrainSuspended) || obstacle.Code == string(reason.DrainEnded)):

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -56,12 +57,22 @@ func renderCode(e reason.Entry) string {
 	writeLabeled(&b, "code", string(e.Code))
 	writeLabeled(&b, "severity", severityText(e.Severity))
 	writeLabeled(&b, "meaning", upperPlaceholders(e.Text))
-	action := upperPlaceholders(e.Action)
+	action := headline.Advice(genericRemedy(e))
 	if action == "" {
 		action = "no action is needed"
 	}
 	writeLabeled(&b, "action", action)
 	return b.String()
+}
+
+// genericRemedy returns the remedy of a code, with each argument in capital letters.
+func genericRemedy(e reason.Entry) reason.Remedy {
+	r := reason.New(e.Code)
+	for _, rest := range strings.Split(e.Action, "{")[1:] {
+		key, _, _ := strings.Cut(rest, "}")
+		r = r.With(key, strings.ToUpper(key))
+	}
+	return r.Remedy()
 }
 
 func renderCodes(all []reason.Entry) string {

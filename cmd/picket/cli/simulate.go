@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -204,7 +205,7 @@ func renderForecast(f control.Forecast) string {
 	for _, g := range f.Groups {
 		why := sanitizeLine(g.Reason.Text) + " " + bracketReasonCode(g.Reason.Code)
 		if g.Reason.Action != "" && !g.Is(state.GroupRunning) {
-			why += " -> " + sanitizeLine(g.Reason.Action)
+			why += " -> " + sanitizeLine(headline.Advice(g.Reason.Remedy()))
 		}
 		rows = append(rows, []string{orDash(g.Name), orDash(g.Before), orDash(g.Owner), formatGroupState(state.GroupState(g.State)), why})
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/waitfor"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 )
 
 const (
@@ -180,7 +181,8 @@ func (r *runner) finishWait(w waitReport) error {
 	}
 	for i, line := range findingLines(w.Missing) {
 		r.notef("  %s", line)
-		if action := w.Missing[i].Action; action != "" && i < maxFindingLines {
+		action := headline.Advice(w.Missing[i].Remedy())
+		if action != "" && i < maxFindingLines {
 			r.notef("    -> %s", action)
 		}
 	}

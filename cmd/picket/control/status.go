@@ -531,6 +531,8 @@ type ReasonText struct {
 	Text string `json:"text"`
 	// Action suggests what the operator can do, if anything.
 	Action string `json:"action,omitempty"`
+	// Risky is the part of Action that can destroy data. Older daemons omit it.
+	Risky string `json:"risky,omitempty"`
 }
 
 // ResourceStatus is the state of one resource of a group.

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 )
@@ -75,7 +77,7 @@ func describeOpenDrill(d *control.Drill, f *state.Fence, deviceNames string, now
 	if now.Sub(TimeFromLogMillis(f.At)) > drillConfirmTimeout {
 		d.State = control.DrillFailed
 		d.Text += fmt.Sprintf("; fencing is still not confirmed after %v", drillConfirmTimeout)
-		d.Action = "check the console of " + d.Node + "; only if you have verified that it has no power, run: picket fence confirm " + d.Node
+		d.Action = headline.Advice(reason.Remedy{reason.Do("check the console of " + d.Node), confirmFenceStep(d.Node)})
 	}
 }
 

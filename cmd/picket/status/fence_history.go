@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 )
@@ -109,7 +111,7 @@ func DescribeExistingFence(s state.State, x *state.Node) string {
 	text := fmt.Sprintf("%s is already being fenced: %s", x.Name, f.Reason.Text())
 	switch last := len(f.Attempts) - 1; {
 	case last < 0 && len(f.Devices) == 0:
-		text += "; it has no fence device; only if you have verified that it has no power, run: picket fence confirm " + string(x.Name)
+		text += "; it has no fence device; " + headline.Advice(reason.Remedy{confirmFenceStep(string(x.Name))})
 	case last < 0:
 	case f.Attempts[last].End == 0:
 		text += fmt.Sprintf("; %s is trying %s now", f.Attempts[last].Executor, f.Attempts[last].Device)
@@ -118,4 +120,8 @@ func DescribeExistingFence(s state.State, x *state.Node) string {
 			f.Attempts[last].Report.Detail)
 	}
 	return text + " (see picket fence history)"
+}
+
+func confirmFenceStep(node string) reason.Step {
+	return reason.Run("only if you have verified that it has no power, run", "picket fence confirm "+node).Risky()
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/cmd/picket/status/statustest"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -71,7 +72,7 @@ func TestRenderDrill(t *testing.T) {
 		"lied": {[]drillEntry{first, off, fenceConfirmed(40*time.Second, late)}, time.Minute, "failed",
 			"controls either no machine or a different one", "do not rely on ipmi-1"},
 		"proves nothing": {[]drillEntry{first, stays}, 4 * time.Minute, "failed", "fencing is still not confirmed",
-			"picket fence confirm node1"},
+			headline.LastResort + "only if you have verified that it has no power, run: picket fence confirm node1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := statustest.LeaderView(1).State

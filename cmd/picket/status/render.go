@@ -134,7 +134,7 @@ func leaderHeartbeatAgeMS(v core.View) int64 {
 
 // ReasonText converts a reason to its control API form.
 func ReasonText(r reason.Reason) control.ReasonText {
-	return control.ReasonText{Code: string(r.Code), Text: r.Text(), Action: r.Advice()}
+	return control.ReasonText{Code: string(r.Code), Text: r.Text()}.WithRemedy(r.Remedy())
 }
 
 // TimeFromLogMillis converts a Raft log timestamp, in Unix milliseconds, to a time. It maps 0 to the zero time.

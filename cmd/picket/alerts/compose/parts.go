@@ -18,6 +18,9 @@ func partsOf(i state.AlertItem) state.AlertParts {
 	return *i.Parts
 }
 
+// Remedy returns the steps of the item's action.
+func (i ItemStatus) Remedy() reason.Remedy { return partsOf(i.AlertItem).Remedy }
+
 // urgency returns whether and how soon an operator must act on an item, as a value of control.Headline.Act.
 func urgency(i state.AlertItem) string { return cmp.Or(partsOf(i).Act, control.ActNone) }
 

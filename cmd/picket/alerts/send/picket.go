@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Hook is the JSON payload that a webhook without a format receives. It is a public contract, so fields may be
@@ -36,6 +37,8 @@ type HookItem struct {
 	Subject  string   `json:"subject,omitempty"`
 	Node     string   `json:"node,omitempty"`
 	Groups   []string `json:"groups,omitempty"`
+	// Remedy has the steps of Action, and marks those that can destroy data.
+	Remedy reason.Remedy `json:"remedy,omitempty"`
 }
 
 func newHook(l compose.Notification, link string) Hook {
@@ -63,6 +66,7 @@ func newHook(l compose.Notification, link string) Hook {
 			Severity: compose.SeverityName(i.Severity),
 			Text:     i.Text,
 			Action:   i.Action,
+			Remedy:   i.Remedy(),
 			Subject:  i.Subject,
 			Node:     string(i.Node),
 		}

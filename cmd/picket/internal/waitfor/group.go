@@ -71,7 +71,7 @@ func whyNotRunning(o Observation, g control.GroupStatus) []Finding {
 	}
 	for _, t := range o.Troubles {
 		if t.IsOutage() && slices.Contains(t.Groups, g.Name) {
-			out = append(out, Finding{g.Name, control.ReasonText{Code: t.Code, Text: t.Text, Action: t.Action}})
+			out = append(out, problemFinding(g.Name, control.ReasonText{Code: t.Code, Text: t.Text, Action: t.Action}, t.Problem))
 		}
 	}
 	if owner := findNode(o.Status, g.Owner); owner != nil {

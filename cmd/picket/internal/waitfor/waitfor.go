@@ -118,11 +118,19 @@ func metUnless(missing []Finding) Result {
 
 func newFinding(subject string, code reason.Code, args ...string) Finding {
 	r := reason.New(code, args...)
-	return Finding{subject, control.ReasonText{Code: string(code), Text: r.Text(), Action: r.Advice()}}
+	return Finding{subject, control.ReasonText{Code: string(code), Text: r.Text()}.WithRemedy(r.Remedy())}
 }
 
 func conditionFinding(c control.Condition) Finding {
-	return Finding{c.Subject, control.ReasonText{Code: c.Code, Text: c.Text, Action: c.Action}}
+	return problemFinding(c.Subject, control.ReasonText{Code: c.Code, Text: c.Text, Action: c.Action}, c.Problem)
+}
+
+// problemFinding returns a finding with the remedy of p, which an older leader omits.
+func problemFinding(subject string, why control.ReasonText, p *reason.Problem) Finding {
+	if p != nil && why.Action != "" {
+		why = why.WithRemedy(p.Remedy)
+	}
+	return Finding{subject, why}
 }
 
 // findConditions returns the conditions of s that have one of the codes and, unless subject is empty, that

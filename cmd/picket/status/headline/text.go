@@ -99,6 +99,15 @@ func formatDuration(d time.Duration) string {
 // LastResort is the warning that precedes the risky part of a remedy wherever it is shown.
 const LastResort = "last resort (a mistake can destroy data): "
 
+// Advice returns a remedy as one sentence, in which the steps that can destroy data come last and have their warning.
+func Advice(remedy reason.Remedy) string {
+	steps, risky := remedy.Split()
+	for _, step := range risky {
+		steps = append(steps, reason.Do(LastResort+step.String()))
+	}
+	return steps.String()
+}
+
 // clausePattern matches one clause of a sentence, including its separator.
 var clausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
 

@@ -310,7 +310,6 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("client network monitor", n.clientNetwork.MonitorConnectivity)
 	run("event log writer", func(ctx context.Context) error { return n.eventsFile.Run(ctx, events) })
 	run("missed event retrieval", func(ctx context.Context) error { return n.missedEvents.Run(ctx, n.cluster) })
-	run("outage recorder", n.status.RecordOutages)
 	run("saved decisions", n.decisions.Run)
 	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Run(ctx, n.queryHeartbeatKeys) })
 	run("node reports", n.reports.Run)

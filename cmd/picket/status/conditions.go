@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/history"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -299,9 +300,10 @@ func (r *Status) reportedConditions(s state.State, leading bool) []plan.Conditio
 
 // conditionPollInterval is how often the conditions are evaluated, even if nobody requests the status. Polling
 // makes a condition's "since" the time when it began rather than the time of the first request.
-const conditionPollInterval = time.Second
+const conditionPollInterval = history.ObservationInterval
 
-// Run evaluates the conditions periodically until ctx is done, to record when each of them began.
+// Run evaluates the conditions periodically until ctx is done, to record when each of them began. On the leader, it also
+// records the outages for which the Raft log has no entry.
 func (r *Status) Run(ctx context.Context) error {
 	return cluster.Every(ctx, conditionPollInterval, func() {
 		v, err := r.localView(ctx)
@@ -312,5 +314,8 @@ func (r *Status) Run(ctx context.Context) error {
 			v.Plan = plan.Plan{}
 		}
 		r.currentConditions(v, r.Quorum(v), time.Now())
+		if v.Leading && !r.Shadow {
+			r.observeServices(ctx, v)
+		}
 	})
 }

@@ -30,7 +30,7 @@ type outageRecorder struct {
 	log *control.EventLog
 	mu  sync.Mutex // serializes merge
 
-	// The remaining fields belong to RecordOutages.
+	// The remaining fields belong to Status.Run.
 	term uint64
 	// isWatching is true while an observed outage may be open.
 	isWatching bool
@@ -38,6 +38,10 @@ type outageRecorder struct {
 	endedAt map[string]time.Time
 	// informed holds the daemons that have all of this node's observations.
 	informed map[ids.Node]ids.Incarnation
+	// replayed is the history of replayedEvents under the configuration with replayedRevision.
+	replayed         *history.History
+	replayedEvents   []*control.Event
+	replayedRevision uint64
 }
 
 // sharedObservation has an age instead of a time, because the clocks of the nodes may differ.
@@ -57,43 +61,39 @@ func newOutageRecorder(log *control.EventLog, calls cluster.CallMux) *outageReco
 	return o
 }
 
-// RecordOutages records the outages for which the Raft log has no entry, while this node is the leader. It returns when ctx is
-// done.
-func (r *Status) RecordOutages(ctx context.Context) error {
-	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
-		if !r.Shadow && r.node().Leads() {
-			r.observeServices(ctx)
-		}
-		return history.ObservationInterval
-	})
-}
-
-func (r *Status) observeServices(ctx context.Context) {
+// observeServices records the outages in the leader's view for which the Raft log has no entry.
+func (r *Status) observeServices(ctx context.Context, v core.View) {
 	o := r.recorder
-	v, err := r.viewWithoutPlan(ctx)
-	if err != nil || !v.Leading {
-		return
-	}
 	if o.term != v.Term {
 		o.term, o.isWatching, o.endedAt = v.Term, true, nil
 		clear(o.informed)
 	}
-	// A healthy cluster is spared the cost of a new plan and a status.
+	// A healthy cluster is spared the cost of a status.
 	isOutage := func(t plan.Trouble) bool { return t.Down || t.Silent }
-	if o.isWatching || slices.ContainsFunc(plan.Troubles(v.State, v.Facts, v.Plan, nil), isOutage) {
-		s := r.renderServices(v.WithCurrentPlan())
-		o.record(r.replayEvents(), &s, v.Facts.Settled >= reportsGrace)
+	troubles := plan.Troubles(v.State, v.Facts, v.Plan, nil)
+	if o.isWatching || slices.ContainsFunc(troubles, isOutage) {
+		s := r.renderServices(v, troubles)
+		o.record(o.replay(&v.State), &s, v.Facts.Settled >= reportsGrace)
 	}
 	o.exchange(ctx, r.node().CallIdempotent, o.uninformedPeers(v, r.node().Self()))
 }
 
+// replay returns the history of the events, which is computed again only if they or the configuration have changed.
+func (o *outageRecorder) replay(s *state.State) *history.History {
+	events := o.log.All()
+	if o.replayed == nil || o.replayedRevision != s.Revision || !slices.Equal(o.replayedEvents, events) {
+		o.replayed, o.replayedEvents, o.replayedRevision = history.Replay(events, &s.Config), events, s.Revision
+	}
+	return o.replayed
+}
+
 // renderServices returns the part of the leader's status that shows outages. Unlike Render, it needs no forecast.
-func (r *Status) renderServices(v core.View) control.Status {
+func (r *Status) renderServices(v core.View, troubles []plan.Trouble) control.Status {
 	s := control.Status{Source: control.SourceLeader, Leader: string(v.Leader), Term: v.Term, Index: v.State.Index, AsOf: time.Now()}
 	for i := range v.State.Groups {
 		s.Groups = append(s.Groups, renderGroup(v, &v.State.Groups[i], s.Source))
 	}
-	for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, nil) {
+	for _, t := range troubles {
 		s.Troubles = append(s.Troubles, renderTrouble(t))
 	}
 	return s

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/internal/history"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -18,7 +17,7 @@ func observeCarrier(o *outageRecorder, at time.Time, hasCarrier, hasReports bool
 		p := reason.New(reason.LinkNoCarrier, "node", "node1", "interface", "eth0").Problem("node1")
 		s.Troubles = []control.Trouble{{Groups: []string{"web"}, State: control.TroubleDown, Problem: &p}}
 	}
-	o.record(history.Replay(o.log.All(), &state.Config{}), &s, hasReports)
+	o.record(o.replay(&state.State{}), &s, hasReports)
 }
 
 // TestObservedOutageSurvivesElectionAndRestart checks that all nodes report one outage of 40 s, although its end is observed
@@ -63,4 +62,17 @@ func FuzzObservations(f *testing.F) {
 			t.Errorf("a repeated message added %d observations", added)
 		}
 	})
+}
+
+func TestEventsAreReplayedOnlyAfterAChange(t *testing.T) {
+	o, s := &outageRecorder{log: control.NewEventLog(1)}, &state.State{}
+	add := func() { o.log.Append(control.Event{}) }
+	for i, change := range []func(){add, add, func() { o.log.MergeIntoHistory(control.Event{}) }, func() { s.Revision++ }} {
+		before := o.replay(s)
+		change()
+		after := o.replay(s)
+		if after == before || after != o.replay(s) {
+			t.Errorf("change %d did not cause exactly one replay", i)
+		}
+	}
 }

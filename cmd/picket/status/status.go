@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -241,6 +242,9 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 	for deadline := time.Now().Add(nextLeaderWait); ; {
 		e, answered, err := r.tryExplain(ctx, subject)
 		if answered || err != nil && !cluster.IsNoLeader(err) || !r.Leaderless.HadLeaderRecently() || time.Now().After(deadline) {
+			if len(e.Remedy) == 0 { // An older leader sends only the sentence.
+				e.Remedy = reason.ParseRemedy(e.Action)
+			}
 			r.addEvidence(ctx, &e)
 			if len(e.Copies) > 0 {
 				r.Looks(ctx).addToReplicas(e.Copies)

@@ -35,6 +35,10 @@ groups:
           max by (cluster, group) (picket_group_trouble{state=~"down|unknown"} == 1)
           or picket:service_down and on (cluster) picket:unled
 
+      # A slow requested stop looks like this, so PicketServiceDown waits four minutes longer.
+      - record: picket:service_briefly_unknown
+        expr: max by (cluster, group) (picket_group_trouble{state="unknown"} == 1) unless picket:service_down offset 4m
+
       - record: picket:service_in_danger
         expr: >-
           max by (cluster, group) (picket_group_trouble{state="danger"} == 1)
@@ -125,7 +129,7 @@ groups:
 
       - alert: PicketServiceDown
         expr: >-
-          picket:service_down unless on (cluster) picket:blind unless on (cluster, group) picket:cause
+          picket:service_down unless on (cluster) picket:blind unless on (cluster, group) (picket:cause or picket:service_briefly_unknown)
           or max_over_time(picket:service_down[1m]) and on (cluster, group) ALERTS{alertname="PicketServiceDown", alertstate="firing"}
         for: 1m
         labels: {severity: critical}

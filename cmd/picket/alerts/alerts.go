@@ -109,6 +109,7 @@ type deliveryState struct {
 	lastError  string // the error of the latest failed attempt
 	delaysPage bool   // the message pages a current outage, or such a message is queued behind it
 	refused    bool   // that error concerned this message rather than the target
+	takesTurns bool   // every node has tried, and one may have succeeded
 }
 
 // callAlerted is the RPC method with which a former leader passes the outcome of its delivery to the current

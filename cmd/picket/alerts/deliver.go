@@ -182,10 +182,10 @@ func retryDelay(attempts int) time.Duration {
 	return d
 }
 
-// pageRetryDelay is like retryDelay for the page of an outage, whose last attempt ended with err. A mail or a program run
-// that may have succeeded keeps the usual delay, because a person would receive every duplicate.
+// pageRetryDelay is like retryDelay for the page of an outage, whose last attempt ended with err. An attempt
+// that may have succeeded keeps the usual delay if a person would receive every duplicate.
 func pageRetryDelay(t *state.AlertTarget, attempts int, err error) time.Duration {
-	if t.Webhook == nil && asFailure(err).Maybe {
+	if mayHaveDuplicated(t, err) {
 		return retryDelay(attempts)
 	}
 	return min(retryDelay(attempts), maxPageRetryDelay)

@@ -164,3 +164,14 @@ func TestKeepalive(t *testing.T) {
 		expect(0, "an outage cannot be reported to dead")
 	})
 }
+
+func TestConnectionDrainDelaysOnlyRequestedOutages(t *testing.T) {
+	var v core.View
+	v.State.Config.Groups = []state.GroupConfig{{Name: "web", ConnectionDrain: 5 * time.Minute}}
+	for ordered, want := range map[bool]time.Duration{true: 7 * time.Minute, false: 0} {
+		trouble := control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Code: string(reason.StopLasts), Ordered: ordered}
+		if got := NewSnapshot(v, control.Status{Troubles: []control.Trouble{trouble}}, nil, 0).PageAfter["web"]; got != want {
+			t.Errorf("ordered %t: paged after %v, want %v", ordered, got, want)
+		}
+	}
+}

@@ -37,22 +37,54 @@ const relaySent, relayUnsent, relayUnknown = "sent", "unsent", "unknown"
 
 // sendOrRelay sends a notification from this node. If a mail or webhook has certainly not arrived, and the
 // target has neither refused it nor requested a delay, sendOrRelay asks the other nodes in turn to send it. From its
-// second attempt, the page of an outage is relayed after any failure except a requested delay.
-// by is the node that succeeded, and err describes this node's own failure.
+// second attempt, the page of an outage is relayed after any failure except a requested delay. Once such a round may have
+// delivered it, the nodes take turns, so that each further attempt causes at most one duplicate.
+// by is the node that succeeded, and err describes this node's own latest failure.
 func (r *Notifier) sendOrRelay(ctx context.Context, t *state.AlertTarget, l compose.Notification, w *deliveryState,
 	others []ids.Node) (by ids.Node, err error) {
+	r.mu.Lock()
+	before := *w
+	r.mu.Unlock()
+	turn := before.attempts % (len(others) + 1)
+	if before.takesTurns && turn < len(others) {
+		by, err = r.relay(ctx, t, l, others[turn:turn+1], &send.Failure{Why: before.lastError, Refused: before.refused}, false)
+		if err == nil || asFailure(err).Maybe {
+			return by, err
+		}
+	}
 	if err = r.sendOnce(ctx, t, l); err == nil {
 		return r.Self(), nil
 	}
 	own := asFailure(err)
 	r.mu.Lock()
 	// For an outage, a duplicate is better than nothing. A firewall that drops packets looks like a lost response.
-	insists := w.delaysPage && w.attempts > 0
+	insists := w.delaysPage && w.attempts > 0 && !w.takesTurns
 	w.lastError = err.Error() // Let the status show the error without waiting for the other nodes.
 	r.mu.Unlock()
 	if own.Wait > 0 || !insists && (t.Program != nil || own.Maybe || own.Refused) {
 		return "", err
 	}
+	by, err = r.relay(ctx, t, l, others, err, insists)
+	if insists && err != nil && mayHaveDuplicated(t, err) {
+		r.mu.Lock()
+		w.takesTurns = true
+		r.mu.Unlock()
+	}
+	return by, err
+}
+
+// mayHaveDuplicated reports whether an attempt that ended with err may have shown a person one more copy of a message.
+// Targets that keep incidents discard duplicates.
+func mayHaveDuplicated(t *state.AlertTarget, err error) bool {
+	f := asFailure(err)
+	return f.Maybe && !f.Unavailable && !t.TracksOpenIncidents()
+}
+
+// relay asks the other nodes in turn to send a notification that this node has failed to send with err. Unless it insists,
+// it stops at the first node that may have succeeded.
+func (r *Notifier) relay(ctx context.Context, t *state.AlertTarget, l compose.Notification, others []ids.Node, err error,
+	insists bool) (ids.Node, error) {
+	own := asFailure(err)
 	q := relayRequest{Message: l.Number, Target: t.ID, Again: l.Again || own.Maybe, Late: l.Late}
 	for n, i := range l.Items {
 		if i.Kind == state.AlertResolved {
@@ -67,7 +99,7 @@ func (r *Notifier) sendOrRelay(ctx context.Context, t *state.AlertTarget, l comp
 				"code", reason.AlertsFail, "target", state.RedactTargets(t.ID), "by", to, "err", err)
 			return to, nil
 		case relayUnknown:
-			q.Again, err = true, &send.Failure{Why: own.Why, Maybe: true, Refused: own.Refused}
+			q.Again, err = true, &send.Failure{Why: own.Why, Maybe: true, Unavailable: own.Unavailable, Refused: own.Refused}
 			if !insists {
 				return "", err
 			}

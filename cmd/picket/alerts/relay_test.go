@@ -9,10 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
+	"github.com/picket-ha/picket/cmd/picket/alerts/send"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // unreachableTransport simulates the network of a leader whose cable is unplugged.
@@ -51,4 +54,37 @@ func TestRelay(t *testing.T) {
 			t.Errorf("%+v", s.Alerts.Messages)
 		}
 	})
+}
+
+type unansweredTransport struct{ requests *int }
+
+func (u unansweredTransport) RoundTrip(*http.Request) (*http.Response, error) {
+	*u.requests++
+	return nil, context.DeadlineExceeded
+}
+
+// TestNodesTakeTurns checks that a page that may have arrived is sent by all nodes once, and then by one node at a time.
+func TestNodesTakeTurns(t *testing.T) {
+	h := newHarness(t)
+	n, own, relayed := h.newNotifier(), 0, map[ids.Node]int{}
+	n.Sender.Transport = unansweredTransport{&own}
+	h.c.Answer = func(to ids.Node, _ string, _ []byte) ([]byte, error) {
+		relayed[to]++
+		return []byte(relayUnknown), nil
+	}
+	s, target := h.c.State(), &state.AlertTarget{Webhook: &state.AlertWebhook{URL: "http://127.0.0.1/hook"}}
+	m := state.AlertMessage{Items: []state.AlertItem{{Kind: state.AlertDown, Severity: reason.Critical, Groups: []ids.Group{"web"}}}}
+	l := compose.NewNotification(&s, &m, target, "n1", "u")
+	for w := (&deliveryState{delaysPage: true}); w.attempts < 8; w.attempts++ {
+		_, err := n.sendOrRelay(t.Context(), target, l, w, []ids.Node{"n2", "n3"})
+		if err == nil || pageRetryDelay(target, w.attempts, err) != retryDelay(w.attempts) {
+			t.Errorf("attempt %d does not back off: %v", w.attempts, err)
+		}
+	}
+	if got := pageRetryDelay(target, 8, &send.Failure{Maybe: true, Unavailable: true}); got != maxPageRetryDelay {
+		t.Errorf("an unavailable target is retried after %v", got)
+	}
+	if own != 4 || relayed["n2"] != 3 || relayed["n3"] != 3 {
+		t.Errorf("the leader sent %d times and the others %v, want 4 and 3 each", own, relayed)
+	}
 }

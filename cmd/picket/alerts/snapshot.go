@@ -56,6 +56,10 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 		}
 		for _, g := range t.Groups {
 			down[g], snap.PageAfter[ids.Group(g)] = i.Severity > reason.Info, delay
+			conf := v.State.Config.Group(ids.Group(g))
+			if conf != nil && t.Ordered && !reason.Code(t.Code).Has(reason.Requested) {
+				snap.PageAfter[conf.Name] += conf.ConnectionDrain // The duration of a switchover includes its drain.
+			}
 		}
 		snap.Wrong = append(snap.Wrong, i)
 	}

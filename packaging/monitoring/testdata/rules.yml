@@ -209,3 +209,19 @@ tests:
               summary: Prometheus is not scraping any picket node
               description: >-
                 The scrape job "picket" is missing or has no targets. See prometheus.yml, which is shipped with these rules.
+
+  - name: a service in an unknown state pages only after five minutes
+    interval: 15s
+    input_series:
+      - {series: 'up{job="picket",cluster="prod",instance="node1"}', values: 1x40}
+      - {series: 'picket_leader{job="picket",cluster="prod",instance="node1"}', values: 1x40}
+      - {series: 'picket_group_trouble{job="picket",cluster="prod",instance="node1",group="web",state="unknown"}', values: 0x3 1x36}
+    alert_rule_test:
+      - {eval_time: 5m45s, alertname: PicketServiceDown}
+      - eval_time: 6m15s
+        alertname: PicketServiceDown
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: prod, group: web}
+            exp_annotations:
+              summary: web is down or not responding in cluster prod
+              description: 'Run "picket status" on any node. Its first lines show the cause and the next step.'

@@ -84,6 +84,8 @@ type topicState struct {
 	wasUrgent   bool   // it has needed an operator since then, perhaps only between two attempts to start
 	cause       string // see causeOf
 	causeSince  time.Duration
+	// reportedRecurrences counts the recurrences that this leader has reported while the topic was open.
+	reportedRecurrences int
 	// resolvedEarly is set if a late message has reported the problem as resolved, although the log has no such
 	// resolution.
 	resolvedEarly bool
@@ -174,6 +176,9 @@ func (c *Composer) MarkCommitted(cmd state.Alert) {
 			reported := x.item
 			if x.reportedItem != nil {
 				reported = withEarlierCauses(reported, *x.reportedItem)
+				if x.hasRecurred {
+					x.reportedRecurrences++
+				}
 			}
 			x.occurrences, x.reportedItem, x.resolvedEarly, x.hasRecurred = 1, &reported, false, false
 		}

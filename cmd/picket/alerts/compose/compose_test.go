@@ -503,3 +503,18 @@ func TestOldOutageDoesNotWait(t *testing.T) {
 	d.poll(30, Snapshot{Wrong: []state.AlertItem{web}, Moving: true})
 	d.wantSent("4s ACT NOW: web DOWN")
 }
+
+// TestLastingRecurrences checks how often a problem is reported that keeps returning for six minutes.
+func TestLastingRecurrences(t *testing.T) {
+	for severity, want := range map[reason.Severity]int{reason.Warning: 1, reason.Critical: 3} {
+		d, i := newHarness(t), problemItem(reason.LinkNoCarrier, "n1", "eth0 is down")
+		i.Severity, i.Parts = severity, &state.AlertParts{Act: control.ActNow}
+		for range 8 {
+			d.poll(360, Snapshot{Wrong: []state.AlertItem{i}})
+			d.poll(10, Snapshot{})
+		}
+		if len(d.sent) != want {
+			t.Errorf("severity %v: got %q, want %d messages", severity, d.sent, want)
+		}
+	}
+}

@@ -14,7 +14,7 @@ const (
 	// newCauseDelay is how long a reported outage must have another cause before it is reported again. It skips the stages
 	// through which a recovery passes.
 	newCauseDelay = 10 * time.Second
-	// A problem that returns before its resolution was sent is reported again once it has lasted for urgentRecurrenceDelay
+	// An outage that returns before its resolution was sent is reported again once it has lasted for urgentRecurrenceDelay
 	// if it needs an operator now, and otherwise for recurrenceDelay. Shorter recurrences are only counted.
 	urgentRecurrenceDelay, recurrenceDelay = time.Minute, 5 * time.Minute
 )
@@ -95,7 +95,23 @@ func (x *topicState) isNews(reported state.AlertItem, now time.Duration) bool {
 		return isNewCause && isUrgent
 	}
 	lasted := now - x.activeSince
+	if i.Kind != state.AlertDown {
+		return isNewCause || i.Severity == reason.Critical && lasted >= x.criticalRecurrenceDelay()
+	}
 	return isNewCause || lasted >= recurrenceDelay || x.wasUrgent && lasted >= urgentRecurrenceDelay
+}
+
+// criticalRecurrenceDelay returns how long the recurrence of a critical problem other than an outage must last to be
+// reported. It grows with each such report.
+func (x *topicState) criticalRecurrenceDelay() time.Duration {
+	delay := recurrenceDelay
+	if x.wasUrgent {
+		delay = urgentRecurrenceDelay
+	}
+	for range x.reportedRecurrences {
+		delay = min(repeatFactor*delay, maxResolveDelay)
+	}
+	return delay
 }
 
 func isUrgentItem(i state.AlertItem) bool {

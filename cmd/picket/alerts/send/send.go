@@ -42,6 +42,8 @@ type Failure struct {
 	// Maybe is set if the alert may have arrived nevertheless, for example because there was no response or a
 	// program did not exit.
 	Maybe bool
+	// Unavailable is set for HTTP status 503, after which the alert is unlikely to have arrived.
+	Unavailable bool
 	// Refused is set if the receiver rejected this particular alert, and so may still accept the next one.
 	Refused bool
 	// Wait is the delay that the receiver has requested before the next attempt, or 0 if it has requested none.

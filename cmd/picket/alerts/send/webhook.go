@@ -209,7 +209,8 @@ func (r receiver) checkResponse(res *http.Response, body string, now time.Time) 
 		}
 		return &Failure{Why: "the server returned " + res.Status + ", and picket does not follow redirects: configure the new URL" + to}
 	}
-	f := &Failure{Why: "the server returned " + res.Status, Maybe: code >= 500, Wait: parseRetryAfter(res.Header, now), remedy: r.formatMismatchHint()}
+	f := &Failure{Why: "the server returned " + res.Status, Maybe: code >= 500, Unavailable: code == http.StatusServiceUnavailable,
+		Wait: parseRetryAfter(res.Header, now), remedy: r.formatMismatchHint()}
 	f.Refused = f.Wait == 0 && !slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests,
 		http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, code)
 	if strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {

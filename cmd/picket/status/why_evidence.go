@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -44,10 +45,31 @@ func (r *Status) addEvidence(ctx context.Context, e *control.Explanation) {
 			all = append(all, list...)
 		}
 	}
+	if e.Service.Outage {
+		all = dropSettledActions(all, g, r.Log.All())
+	}
 	e.FailedActions = mergeFailedActions(slices.DeleteFunc(all, func(a control.FailedAction) bool {
 		matters := e.Service.Outage || slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return slices.Contains(a.Nodes, string(f.Node)) })
 		return time.Since(a.Time) > outputWindow && (a.Recovered || !matters)
 	}))
+}
+
+// dropSettledActions removes the actions that cannot explain a current outage, because the group has started since and they no
+// longer count against their node. Recovered is not enough to tell, because a node may never have tried again.
+func dropSettledActions(all []control.FailedAction, g *state.Group, events []*control.Event) []control.FailedAction {
+	var startedAt time.Time
+	for _, e := range events {
+		if e.Group == string(g.Name) && e.Code == string(reason.GroupRuns) {
+			startedAt = e.Time
+		}
+	}
+	return slices.DeleteFunc(all, func(a control.FailedAction) bool {
+		counts := slices.ContainsFunc(g.Failures, func(f state.Failure) bool {
+			return slices.Contains(a.Nodes, string(f.Node)) && (f.Start || a.Action != "start" && f.RecentCount() > 0)
+		})
+		isReplicaFailing := a.Action == "replica" && !a.Recovered
+		return a.Time.Before(startedAt) && !counts && !isReplicaFailing
+	})
 }
 
 func (r *Status) handleFailedActions(_ context.Context, c cluster.Call) ([]byte, error) {

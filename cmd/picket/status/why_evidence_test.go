@@ -87,3 +87,27 @@ func TestOutageIsAttributedToItsReset(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageOmitsSettledActions(t *testing.T) {
+	started := control.NewEvent("group", reason.New(reason.GroupRuns))
+	started.Group, started.Time = "web", time.Unix(100, 0)
+	g := &state.Group{Name: "web", Failures: []state.Failure{{Node: "excluded", Start: true}, {Node: "crashed", Recent: []uint64{1}}}}
+	for _, c := range []struct {
+		node, action string
+		at           int64
+		shown        bool
+	}{
+		{"clean", "start", 90, false},
+		{"clean", "monitor", 90, false},
+		{"clean", "start", 110, true},
+		{"clean", "replica", 90, true},
+		{"excluded", "start", 90, true},
+		{"crashed", "start", 90, false},
+		{"crashed", "monitor", 90, true},
+	} {
+		all := []control.FailedAction{{Nodes: []string{c.node}, Action: c.action, Time: time.Unix(c.at, 0)}}
+		if got := dropSettledActions(all, g, []*control.Event{&started}); (len(got) == 1) != c.shown {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}

@@ -87,6 +87,8 @@ type Notifier struct {
 	retryAfter, remindAt map[string]time.Duration
 
 	keepalives map[string]keepalive // by target
+	// testedAfter holds, by target, the ID of the newest message that was abandoned before a successful test.
+	testedAfter map[string]uint64
 
 	leadership     leadership
 	leaderless     leaderlessAlert
@@ -152,6 +154,7 @@ func (r *Notifier) resetLeaderState() {
 	r.proposedInTerm, r.deliveries = map[uint64]uint64{}, map[deliveryKey]*deliveryState{}
 	r.keepalives = map[string]keepalive{}
 	if r.busy == nil { // Keep the per-target state across terms, because sends may still be in progress.
+		r.testedAfter = map[string]uint64{}
 		r.busy, r.retryAfter, r.remindAt = map[string]bool{}, map[string]time.Duration{}, map[string]time.Duration{}
 	}
 	r.composer, r.term, r.lastIndex, r.pollsLeft = compose.Composer{}, 0, 0, 0

@@ -64,6 +64,7 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 				l.Late = max(age, time.Second)
 				r.composer.ResolveStaleItems(&s, &l)
 			}
+			l.ApplyHealth(r.composer.Health())
 			if t.TracksOpenIncidents() && w.outcome == nil && l.ShouldDefer() {
 				continue
 			}
@@ -234,14 +235,15 @@ func (r *Notifier) Conditions() []plan.Condition {
 		return nil
 	}
 	failing := map[string]string{}
+	r.mu.Lock()
 	for _, m := range s.Alerts.Messages { // The newest outcome takes precedence.
 		for _, d := range m.Deliveries {
-			if delete(failing, d.Target); d.State == state.DeliveryGivenUp && s.Config.AlertTarget(d.Target) != nil {
+			delete(failing, d.Target)
+			if d.State == state.DeliveryGivenUp && m.ID > r.testedAfter[d.Target] && s.Config.AlertTarget(d.Target) != nil {
 				failing[d.Target] = d.Why
 			}
 		}
 	}
-	r.mu.Lock()
 	for k, w := range r.deliveries {
 		if w.lastError != "" && w.outcome == nil && (w.attempts > 1 || r.Clock()-w.startedAt >= reportFailureAfter) {
 			failing[k.target] = w.lastError

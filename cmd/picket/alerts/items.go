@@ -39,6 +39,23 @@ func outageItem(st *control.Status, t control.Trouble) state.AlertItem {
 	}
 }
 
+// repeatedFailureItems returns a critical item for each group that is running but keeps failing. Its outages may each be too
+// short for a page.
+func repeatedFailureItems(st *control.Status) (out []state.AlertItem) {
+	for _, t := range st.Troubles {
+		if t.IsOutage() || reason.Code(t.Code) != reason.FailedOften {
+			continue
+		}
+		for _, g := range t.Groups {
+			t.Groups = []string{g}
+			i := outageItem(st, t)
+			i.Kind, i.Subject, i.Parts.DownMS, i.Parts.Unconfirmed = state.AlertProblem, g, 0, false
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
 // conditionItem returns the item for a condition.
 func conditionItem(s *state.State, st *control.Status, c control.Condition) state.AlertItem {
 	identity := c.Subject

@@ -175,3 +175,44 @@ func TestConnectionDrainDelaysOnlyRequestedOutages(t *testing.T) {
 		}
 	}
 }
+
+// TestRepeatedFailuresPageOnce uses outages, and intervals between them, that are each too short to be reported.
+func TestRepeatedFailuresPageOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWebhookHarness(t)
+		for range 10 {
+			w.setTrouble(control.Trouble{State: control.TroubleDanger}, reason.FailedOften, 2*time.Second)
+			w.setTrouble(control.Trouble{State: control.TroubleUnknown}, reason.MonitorUnsure, 25*time.Second)
+		}
+		w.setTrouble(control.Trouble{State: control.TroubleDanger}, reason.FailedOften, 10*time.Minute)
+		w.wantFiringKeys("prod/FAILED_OFTEN/web")
+		if !w.isPaged() {
+			t.Error("the alert is not critical")
+		}
+		w.setDown()
+		time.Sleep(time.Minute)
+		w.wantIncidents(1, 0)
+	})
+}
+
+func TestSuccessfulTestRetriesDeliveries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWebhookHarness(t)
+		w.setUnavailable(true)
+		w.setConditions(reason.DiskFull)
+		time.Sleep(6 * time.Minute)
+		abandoned := state.Alerted{Message: w.c.State().Alerts.Messages[0].ID, Target: hooksim.PagerDuty, By: "n1", Why: "back soon"}
+		if _, err := w.c.Propose(t.Context(), abandoned); err != nil {
+			t.Fatal(err)
+		}
+		for _, failing := range []int{len(receiverPaths), 0} {
+			w.setUnavailable(failing > 0)
+			w.sendLocalTestAlerts(t.Context())
+			time.Sleep(2 * time.Second)
+			if got := w.Conditions(); len(got) != failing {
+				t.Errorf("got %v, want %d failing targets", got, failing)
+			}
+		}
+		w.wantFiringKeys("prod/DISK_FULL/n1")
+	})
+}

@@ -30,6 +30,8 @@ type relayRequest struct {
 	Late    time.Duration `json:"late,omitempty"`
 	// Over lists the indexes of the notification's items that have been resolved by now.
 	Over []int `json:"over,omitempty"`
+	// Health is what the leader currently observes.
+	Health compose.Health `json:"health,omitzero"`
 }
 
 // Responses to callRelay: the message was sent, was certainly not sent, or may have been sent.
@@ -85,7 +87,7 @@ func mayHaveDuplicated(t *state.AlertTarget, err error) bool {
 func (r *Notifier) relay(ctx context.Context, t *state.AlertTarget, l compose.Notification, others []ids.Node, err error,
 	insists bool) (ids.Node, error) {
 	own := asFailure(err)
-	q := relayRequest{Message: l.Number, Target: t.ID, Again: l.Again || own.Maybe, Late: l.Late}
+	q := relayRequest{Message: l.Number, Target: t.ID, Again: l.Again || own.Maybe, Late: l.Late, Health: l.Health()}
 	for n, i := range l.Items {
 		if i.Kind == state.AlertResolved {
 			q.Over = append(q.Over, n)
@@ -137,6 +139,7 @@ func (r *Notifier) handleRelay(ctx context.Context, body []byte) string {
 	if l.Again, l.Late = q.Again, q.Late; len(q.Over) > 0 {
 		l.ResolveItems(&s, func(n int, _ state.AlertItem) bool { return slices.Contains(q.Over, n) })
 	}
+	l.ApplyHealth(q.Health)
 	switch err := r.Sender.Send(ctx, t, l); {
 	case err == nil:
 		return relaySent

@@ -63,6 +63,7 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 		}
 		snap.Wrong = append(snap.Wrong, i)
 	}
+	snap.Wrong = append(snap.Wrong, repeatedFailureItems(&st)...)
 	for _, c := range st.Conditions {
 		i := conditionItem(&v.State, &st, c)
 		if deservesReplicaGracePeriod(&st, c) && !compose.HasOpenTopic(&v.State, i) {

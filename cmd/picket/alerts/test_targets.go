@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
+	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -123,10 +124,33 @@ func (r *Notifier) sendLocalTestAlerts(ctx context.Context) testResult {
 			}
 			if err != nil {
 				out.Errors[i] = compose.OneLine(err.Error())
+				return
 			}
+			r.markTargetWorking(&s, t.ID)
 		})
 	}
 	out.Doubts = r.Sender.CheckTargets(ctx, s.Config.Alerts)
 	wg.Wait()
 	return out
+}
+
+// markTargetWorking ends the backoff of a target that has accepted a test alert, and stops reporting its abandoned deliveries.
+func (r *Notifier) markTargetWorking(s *state.State, target string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.retryAfter, target)
+	if r.keepalives[target].failures > 0 {
+		delete(r.keepalives, target)
+	}
+	for k, w := range r.deliveries {
+		if k.target == target && w.attempts > 0 {
+			w.nextAttempt = 0
+		}
+	}
+	for _, m := range s.Alerts.Messages {
+		if d := m.Delivery(target); d != nil && d.State == state.DeliveryGivenUp {
+			r.testedAfter[target] = m.ID
+		}
+	}
+	cluster.Wake(r.wake)
 }

@@ -8,7 +8,6 @@
 package compose
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -96,7 +95,8 @@ type topicState struct {
 // NextAlert processes a snapshot and returns an alert if one is due. s is the current replicated state. The caller
 // must call MarkCommitted once the alert is in the Raft log.
 func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) {
-	problems := c.dropLostNodeDeviceFailures(s, snap.Now, assignTopicKeys(s, c.promoteLastingOutages(snap)))
+	items := c.keepRepeatedFailures(s, c.promoteLastingOutages(snap))
+	problems := c.dropLostNodeDeviceFailures(s, snap.Now, assignTopicKeys(s, items))
 	c.updateTopicStates(s, snap, problems)
 	if len(s.Config.Alerts) == 0 || s.Alerts.IsFullOfPending() {
 		c.batchSize = 0
@@ -120,7 +120,7 @@ func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) 
 	if c.deferred = deferred; len(cmd.Begun) == 0 {
 		c.addResolutions(s, snap, &cmd)
 	}
-	cmd.Well = len(problems) == 0 && !slices.ContainsFunc(s.Alerts.Topics, func(t state.AlertTopic) bool {
+	cmd.Well = !c.Health().HasProblems && !slices.ContainsFunc(s.Alerts.Topics, func(t state.AlertTopic) bool {
 		return t.Thread != 0 && !slices.Contains(cmd.Over, t.Key)
 	})
 	fitToFormat(s, &cmd)
@@ -149,7 +149,7 @@ func (c *Composer) addNewProblems(s *state.State, snap Snapshot, problems []keye
 		i, stored := k.item, k.topicItem()
 		i.Text = reason.WithDuration(i.Text, snap.legacyDuration(i))
 		if !open && t != nil {
-			i = withNote(i, fmt.Sprintf("%d times within a day", t.Times+1))
+			i = withNote(i, k.describeCount(s, t.Times+1))
 		}
 		items := mergeItem(slices.Clone(cmd.Items), i)
 		if len(items) > state.MaxAlertItems {

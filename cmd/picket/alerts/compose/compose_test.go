@@ -179,7 +179,7 @@ func TestTopicExpiresAfterDay(t *testing.T) {
 	times("link n2:eth0 is dead")
 	d.poll(3600, Snapshot{})
 	d.poll(10, link)
-	times("link n2:eth0 is dead (2 times within a day)")
+	times("link n2:eth0 is dead (2 link problems of n2:eth0 reported within a day)")
 	d.poll(25*3600, Snapshot{})
 	d.poll(10, link)
 	times("link n2:eth0 is dead")

@@ -41,6 +41,18 @@ func (c *Composer) promoteLastingOutages(snap Snapshot) []state.AlertItem {
 	return items
 }
 
+// keepRepeatedFailures adds to items the repeated failures of the groups that have an outage. The status shows that problem only
+// between two outages, which may be too brief for a report, and each return would count as a recurrence.
+func (c *Composer) keepRepeatedFailures(s *state.State, items []state.AlertItem) []state.AlertItem {
+	for _, g := range c.Health().Down {
+		x := c.topics[topicKeys(s, state.AlertItem{Code: reason.FailedOften, Subject: string(g)})[0]]
+		if x != nil && x.active {
+			items = append(items, x.item)
+		}
+	}
+	return items
+}
+
 // durationOf returns how long an outage has lasted according to the status, or 0 if that is unknown.
 func (snap Snapshot) durationOf(i state.AlertItem) time.Duration {
 	if i.Parts == nil {

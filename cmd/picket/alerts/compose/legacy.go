@@ -26,7 +26,7 @@ func legacyParts(i state.AlertItem) state.AlertParts {
 	case state.AlertFence:
 		p.Cause, _ = headline.CutFirstClause(strings.Join(p.Why, ""))
 	case state.AlertService:
-		_, downtime, _ := strings.Cut(i.Text, "; down for ")
+		_, downtime, _ := strings.Cut(strings.Replace(i.Text, "; longest outage ", "; down for ", 1), "; down for ")
 		p.DownMS, p.MostMS = parseDowntime(downtime)
 	case state.AlertResolved:
 		heading, rest := headline.CutFirstClause(i.Text)

@@ -43,6 +43,8 @@ type Notification struct {
 	// Keepalive is the interval of a notification for a dead man's switch, and 0 for other notifications.
 	Keepalive time.Duration
 
+	current Health // see ApplyHealth
+
 	// The inputs of NewNotification, from which keys and incidents are derived.
 	clusterID string
 	state     *state.State

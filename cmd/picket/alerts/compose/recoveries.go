@@ -76,8 +76,12 @@ func describeRecovery(i *state.AlertItem, x Recovery, downtime control.Happening
 	}
 	p.Heading, p.Why = splitForLayout(i.Text)
 	if down := headline.FormatDowntime(downtime); down != "" {
-		i.Text += "; down for " + down
-		p.Why = append(p.Why, "down for "+down)
+		label := "down for "
+		if len(i.Groups) > 1 {
+			label = "longest outage "
+		}
+		i.Text += "; " + label + down
+		p.Why = append(p.Why, label+down)
 	}
 	i.Action, i.Parts = p.Remedy.String(), p
 }

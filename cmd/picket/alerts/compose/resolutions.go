@@ -42,12 +42,9 @@ func isRepeatedRestart(s *state.State, i state.AlertItem, failedOver []ids.Group
 }
 
 // isResolved reports whether a topic has been absent for long enough to report its resolution. The wait is
-// shorter for a group that is running again. While a group is down, none of its other topics is resolved.
+// shorter for a group that is running again. While a group is down, none of its topics is resolved.
 func (c *Composer) isResolved(s *state.State, t state.AlertTopic, now time.Duration) bool {
-	if t.Item.Kind != state.AlertDown && slices.ContainsFunc(t.Item.Groups, func(g ids.Group) bool {
-		x := c.topics[downKeyPrefix+string(g)]
-		return x != nil && x.active
-	}) {
+	if slices.ContainsFunc(t.Item.Groups, c.hasOutage) {
 		return false
 	}
 	wait, at := resolveDelay, c.startedAt // A topic that this leader has never seen counts as absent since its first snapshot.

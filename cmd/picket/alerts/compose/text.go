@@ -57,7 +57,7 @@ func (l Notification) nameCountedGroups(text string) string {
 	}
 	for _, groups := range append(sets, recovered) {
 		count := headline.Names(groups)
-		named := slices.DeleteFunc(slices.Clone(wanted), func(g ids.Group) bool { return !slices.Contains(groups, g) })
+		named := commonGroups(wanted, groups)
 		if len(named) > 0 && count != headline.List(groups, len(groups)) && strings.Contains(text, count) {
 			return strings.Replace(text, count, count+" (including "+OneLine(headline.List(named, 2))+")", 1)
 		}
@@ -99,10 +99,18 @@ func isAboutOutageNode(i, outage state.AlertItem) bool {
 	return outage.Kind == state.AlertDown && i.Kind == state.AlertProblem && i.Subject != "" && i.Subject == string(outage.Node) && hasNodeLossCode(i)
 }
 
-// isResolution reports whether the notification contains resolutions and no ongoing problem.
+// isResolution reports whether the notification contains resolutions and nothing new, which would have to lead the title.
 func (l Notification) isResolution() bool {
 	return slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved }) &&
-		!slices.ContainsFunc(l.Items, isOngoing)
+		!slices.ContainsFunc(l.Items, l.isNewItem)
+}
+
+// isNewItem reports whether an item is neither a resolution nor the fence that ended a resolved outage.
+func (l Notification) isNewItem(i state.AlertItem) bool {
+	if i.Kind == state.AlertFence {
+		return !slices.ContainsFunc(l.Items, func(o state.AlertItem) bool { return endsOutage(o) && len(commonGroups(o.Groups, i.Groups)) > 0 })
+	}
+	return i.Kind != state.AlertResolved
 }
 
 // resolutionSentence returns the first sentence of a notification for which isResolution is true.
@@ -127,7 +135,7 @@ func (l Notification) failoverSentence() (text string, covers func(state.AlertIt
 	}
 	fence := l.Items[at]
 	moved := func(i state.AlertItem) bool {
-		return i.Kind == state.AlertService && slices.ContainsFunc(i.Groups, func(g ids.Group) bool { return slices.Contains(fence.Groups, g) })
+		return i.Kind == state.AlertService && len(commonGroups(i.Groups, fence.Groups)) > 0 && len(commonGroups(i.Groups, l.current.Down)) == 0
 	}
 	isNodeLoss := func(i state.AlertItem) bool {
 		return i.Kind == state.AlertProblem && i.Subject == fence.Subject && hasNodeLossCode(i)

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -23,6 +24,22 @@ func (k keyedItem) topicItem() state.AlertItem {
 		i.Groups = []ids.Group{ids.Group(g)}
 	}
 	return i
+}
+
+// describeCount says that the topic has been opened n times. Some topics cover several causes, so the count must not read as
+// that of the item's cause.
+func (k keyedItem) describeCount(s *state.State, n int) string {
+	switch i := k.topicItem(); {
+	case i.Kind == state.AlertDown:
+		return fmt.Sprintf("%d outages of %s reported within a day, from any cause", n, i.Groups[0])
+	case IsAboutLostNode(s, i):
+		return fmt.Sprintf("%d failures of %s reported within a day, from any cause", n, i.Subject)
+	case isAboutUnreadyReplica(i):
+		return fmt.Sprintf("%d replica problems of %s reported within a day", n, i.Subject)
+	case i.Code.Has(reason.AboutLink):
+		return fmt.Sprintf("%d link problems of %s reported within a day", n, i.Subject)
+	}
+	return fmt.Sprintf("this kind of problem was reported %d times within a day", n)
 }
 
 // downKeyPrefix starts the topic key of a group that is down.

@@ -109,7 +109,7 @@ func TestHeadlines(t *testing.T) {
 		"well again": {withFailover(newStatus("online"), time.Minute, "web", "mailer"),
 			"none | the cluster is healthy again | mailer and web failed over to node2: the heartbeats of node1 stopped; down for 3.6s |  | "},
 		"taken over": {failedOver,
-			"soon | node1 became unreachable; mailer and web are running again after 3.6s | node1 is off; its fence device is not responding either | " +
+			"soon | node1 became unreachable; mailer and web are running again (longest outage 3.6s) | node1 is off; its fence device is not responding either | " +
 				"repair node1: " + QuorumWarning + "; switch it on | "},
 		"a fence device that rejects the password": {rejected,
 			"soon | node1 became unreachable; web is running again after 3.6s | node1 is off | repair node1: " + QuorumWarning + "; switch it on | " +

@@ -63,13 +63,16 @@ func DescribeNodeState(node, nodeState string) string {
 }
 
 // RunAgain returns a sentence stating that groups are running again after an outage. downtime is the formatted
-// length of the outage, or "" if it is unknown.
+// length of the longest outage among them, or "" if it is unknown.
 func RunAgain[T ~string](groups []T, downtime string) string {
 	text := describeGroups(groups, "running again")
-	if downtime != "" {
-		text += " after " + downtime
+	switch {
+	case downtime == "":
+		return text
+	case len(groups) > 1:
+		return text + " (longest outage " + downtime + ")"
 	}
-	return text
+	return text + " after " + downtime
 }
 
 // FormatOutage formats the length of an outage that lasted between atLeast and atMost. A negative atMost means

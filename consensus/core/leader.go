@@ -243,7 +243,10 @@ func (d *leader) latestDecision() (uint64, Decision) { return d.decisionCount, d
 // for a while because nothing has happened, it returns the current facts instead and sets stale. See
 // View.WithCurrentPlan.
 func (d *leader) planAndFacts() (p plan.Plan, f plan.Facts, stale bool) {
-	if !d.isReady() || d.decidedAt == 0 || d.now-d.decidedAt < busyReplanInterval {
+	if !d.isReady() {
+		return p, f, false // What a former leader last knew can be arbitrarily old.
+	}
+	if d.decidedAt == 0 || d.now-d.decidedAt < busyReplanInterval {
 		return d.plan, d.planFacts, false
 	}
 	return d.plan, d.facts(), true

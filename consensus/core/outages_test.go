@@ -124,3 +124,16 @@ func TestUnansweredCheckSurvivesReload(t *testing.T) {
 		t.Errorf("the inherited health check is still listed after inheritedCheckWindow: %+v", got)
 	}
 }
+
+// TestFormerLeaderHasNoFacts checks that a view never shows what a node last knew as the leader. Such facts would count as
+// signs of life of a dead node, so that an operator could not confirm that it is off.
+func TestFormerLeaderHasNoFacts(t *testing.T) {
+	b := newOwningLeader(t)
+	if v := b.c.View(); len(v.Facts.Nodes) == 0 || len(v.Plan.Groups) == 0 {
+		t.Fatalf("the leader has the facts %+v and the plan %+v", v.Facts, v.Plan)
+	}
+	b.becomeFollower()
+	if v := b.c.View(); len(v.Facts.Nodes) > 0 || len(v.Plan.Groups) > 0 {
+		t.Errorf("the former leader still has the facts %+v and the plan %+v", v.Facts, v.Plan)
+	}
+}

@@ -41,7 +41,7 @@ type View struct {
 	stalePlan bool // Plan is older than Facts
 	Leader    ids.Node
 	Term      uint64
-	Leading   bool // this node is the leader and is ready, so Plan is its own
+	Leading   bool // this node is the leader and is ready, and otherwise Plan and Facts are empty
 	// CaughtUp is true if State is at least as new as the leader's state was when this process first received a
 	// heartbeat from the leader. Until then, State reflects only this node's own disk.
 	CaughtUp bool

@@ -144,6 +144,9 @@ func (d *GroupActivity) reason(g *state.Group) reason.Reason {
 	case d.Op == "monitor" && g.OnFail(d.Resource) == state.OnFailIgnore:
 		code = reason.FailedIgnored
 	}
-	return reason.New(code, "resource", string(d.Resource), "group", string(g.Name), "node", string(g.Owner.Node),
-		"why", why)
+	r := reason.New(code, "resource", string(d.Resource), "group", string(g.Name), "node", string(g.Owner.Node), "why", why)
+	if code == reason.MonitorUnsure && d.Unasked {
+		return r.WithRemedy(reason.Do("fix the problem on " + string(g.Owner.Node) + ", because a restart of the resource would fail"))
+	}
+	return r
 }

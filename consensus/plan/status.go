@@ -205,8 +205,12 @@ func (c *situation) staysWithoutFailback() reason.Reason {
 func (p *placement) ownershipReason(s *state.State) reason.Reason {
 	owner := p.group.Owner.Node
 	other := func(x Verdict) bool { return x.Is != VerdictExcluded && x.Node != owner }
+	isStillWorse := func(x Verdict) bool {
+		return string(x.Node) == p.group.Why.Get("instead") && !x.Reason.Code.Has(reason.AdmitsNode)
+	}
 	switch code := p.group.Why.Code; {
 	case code == reason.OnlyCandidate && slices.ContainsFunc(p.verdicts, other),
+		code == reason.ReachesMore && !slices.ContainsFunc(p.verdicts, isStillWorse),
 		code == reason.PowerOffRisked && !s.HasPendingPowerOff(owner),
 		code == reason.LastResort && s.Node(owner).Quarantined == 0:
 		return reason.New(reason.Eligible, "node", string(owner))

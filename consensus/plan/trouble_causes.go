@@ -48,7 +48,7 @@ func classifyExclusions(nodes []Verdict) (failed []failureCause, barred []Verdic
 		if isSooner(left, nextRetry) {
 			nextRetry = left
 		}
-		i := slices.IndexFunc(failed, func(c failureCause) bool { return c.text == text })
+		i := slices.IndexFunc(failed, func(c failureCause) bool { return reason.MaskRunDetails(c.text) == reason.MaskRunDetails(text) })
 		if i < 0 {
 			i, failed = len(failed), append(failed, failureCause{text: text, fix: fix})
 		}

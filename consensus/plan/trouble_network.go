@@ -120,19 +120,57 @@ func (c *troubleCase) isUnreachableForClients() *Trouble {
 	if c.view.Is(state.GroupUnmanaged) { // Its reason is its mode, so only a condition has the result of the client check.
 		for _, x := range c.p.Conditions {
 			if x.Subject == string(c.group.Name) && x.Reason.Code == reason.ClientCheckBlocked {
-				return &Trouble{Silent: true, Problem: x.Reason.Problem("")}
+				return &Trouble{Silent: true, For: c.unreachableFor(), Problem: x.Reason.Problem("")}
 			}
 		}
 	}
 	if !c.isRunning() {
 		return nil
 	}
-	switch c.code() {
-	case reason.ClientCheckExhausted, reason.ClientCheckBlocked:
-		return &Trouble{Silent: true, Problem: c.problem()}
-	case reason.ReachDamped:
-		cause := reason.Remark("clients may be unable to reach the group: {why}; the group moves if this persists", "why", c.view.Reason.Get("why"))
-		return &Trouble{Problem: reason.Problem{Code: c.code(), Causes: []reason.Cause{cause}}}
+	if c.code() == reason.ClientCheckExhausted || c.code() == reason.ClientCheckBlocked {
+		return &Trouble{Silent: true, For: c.unreachableFor(), Problem: c.problem()}
 	}
-	return nil
+	if t := c.failsProbes(); t != nil || c.code() != reason.ReachDamped {
+		return t
+	}
+	cause := reason.Remark("clients may be unable to reach the group: {why}; the group moves if this persists", "why", c.view.Reason.Get("why"))
+	return &Trouble{Problem: reason.Problem{Code: c.code(), Causes: []reason.Cause{cause}}}
+}
+
+// unreachableFor returns how long every node that counts the group as unreachable has done so.
+func (c *troubleCase) unreachableFor() (age time.Duration) {
+	for _, x := range c.f.ClientCheckResults(&c.s, c.group.Name) {
+		if x.Outcome == ProbeUnreachable && (age == 0 || x.For < age) {
+			age = x.For
+		}
+	}
+	return age
+}
+
+// failsProbes applies while the client check has yet to act, if no node reaches the group and more than one has failed to. After a
+// move for that reason, one failure is enough, because the move may not have helped.
+func (c *troubleCase) failsProbes() *Trouble {
+	var failing []ClientCheckFact
+	results := c.f.ClientCheckResults(&c.s, c.group.Name)
+	for _, x := range results {
+		switch {
+		case x.Discounted || x.Outcome == ProbeUnavailable:
+		case x.LatestFailed:
+			failing = append(failing, x)
+		case x.Outcome != ProbePending:
+			return nil
+		}
+	}
+	left := slices.DeleteFunc(slices.Clone(c.group.ClientFailures.Nodes), func(x state.ClientFailure) bool { return x.Expired || x.Node == c.group.Owner.Node })
+	isPending := slices.ContainsFunc(results, func(x ClientCheckFact) bool { return x.Outcome == ProbePending })
+	if len(failing) < 2 && (len(failing) == 0 || len(left) == 0 || !isPending) {
+		return nil
+	}
+	p := (&placement{group: c.group}).clientCheckReason(reason.ClientCheckFailed, failing).Problem("")
+	if len(left) > 0 {
+		p.Causes = append(p.Causes, reason.Remark("they could not reach it on {node} either", "node", string(left[len(left)-1].Node)))
+		p.Remedy = reason.Remedy{reason.Do("check what the nodes have in common, such as firewall rules, a router or a load balancer")}
+	}
+	p.Causes = append(p.Causes, reason.Remark("picket tries to move the group if this persists"))
+	return &Trouble{Silent: true, For: c.unreachableFor(), Problem: p}
 }

@@ -137,11 +137,10 @@ func (c *troubleCase) hasInconclusiveCheck() *Trouble {
 	if c.code() != reason.MonitorUnsure {
 		return nil
 	}
-	p := c.problem()
-	if c.activity.Unasked {
-		p.Remedy = reason.Remedy{reason.Do("fix the problem on " + c.owner() + ", because a restart of the resource would fail")}
+	if t := c.failsProbes(); t != nil && c.activity.Unasked {
+		return t
 	}
-	return &Trouble{Silent: !c.activity.Unasked, Problem: p}
+	return &Trouble{Silent: !c.activity.Unasked, Problem: c.problem()}
 }
 
 func (c *troubleCase) startsAfterFailure() *Trouble {

@@ -83,8 +83,9 @@ func ParseRemedy(advice string) (steps Remedy) {
 
 var (
 	// numberPattern matches ages, counts and addresses, but not the digits at the end of a name.
-	numberPattern   = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
-	durationPattern = regexp.MustCompile(`\b([0-9.]+(ms|µs|h|m|s))+\b`)
+	numberPattern    = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
+	durationPattern  = regexp.MustCompile(`\b([0-9.]+(ms|µs|h|m|s))+\b`)
+	runDetailPattern = regexp.MustCompile(`\d\d:\d\d:\d\d([.,]\d+)?|[(\[]\d{3,}[)\]]`)
 	// namePattern matches a word that may be the name of a node or a group.
 	namePattern = regexp.MustCompile(`\w+(?:-\w+)*`)
 )
@@ -94,6 +95,9 @@ func MaskNumbers(message string) string { return numberPattern.ReplaceAllString(
 
 // MaskDurations is like MaskNumbers, but replaces only durations. A different exit code or address is a different error.
 func MaskDurations(message string) string { return durationPattern.ReplaceAllString(message, "#") }
+
+// MaskRunDetails is like MaskNumbers, but replaces only the times and process IDs in which two runs of a program differ.
+func MaskRunDetails(message string) string { return runDetailPattern.ReplaceAllString(message, "#") }
 
 // MaskNames is like MaskNumbers, but replaces the given names of nodes or groups.
 func MaskNames(message string, names ...string) string {

@@ -59,11 +59,16 @@ func (s *Status) ServiceOf(g GroupStatus) Service {
 		if g.Owner == "" {
 			break
 		}
-		if doubt := s.doubtAbout(g); doubt.Code != "" {
+		// A check that cannot run says nothing against the probes. One that gets no answer is an outage, which is handled above.
+		doubt, probers := s.doubtAbout(g), g.successfulProbers()
+		if doubt.Code != "" && (doubt.Code != string(reason.MonitorUnsure) || len(probers) == 0) {
 			return Service{State: ServiceUnknown, Code: doubt.Code, Evidence: doubt.Text}
 		}
-		if probers := g.successfulProbers(); len(probers) > 0 {
+		if len(probers) > 0 {
 			return served(strings.Join(probers, " and ") + " can reach " + g.ClientCheck.Target + " on " + g.Owner)
+		}
+		if g.ClientCheck != nil && len(g.ClientCheck.FailedOn) > 0 {
+			return Service{State: ServiceUnknown, Code: string(reason.ClientCheckFailedHere), Evidence: "its client check has not succeeded on " + g.Owner + " yet"}
 		}
 		return served("its resources are running on " + g.Owner + ", but no client check has tested them from outside")
 	}

@@ -587,7 +587,7 @@ type Explanation struct {
 	FailedActions []FailedAction `json:"failed_actions,omitempty"`
 	// Trouble is the group's entry in [Status.Troubles], or nil if it has none.
 	Trouble *Trouble `json:"trouble,omitempty"`
-	// Service is the group's [GroupStatus.Service], and Headline is the headline for Trouble. Older daemons omit both.
+	// Service is the group's [GroupStatus.Service], and Headline is its most urgent problem. Older daemons omit both.
 	Service  Service   `json:"service,omitzero"`
 	Headline *Headline `json:"headline,omitempty"`
 	// AsOf, Source and AgeMS have the same meaning as in [Status].

@@ -120,7 +120,7 @@ func (j *checker) checkQuorum() {
 	j.reportOKIfNoFindings(fmt.Sprintf("all %d voters are reachable, and quorum survives the loss of %d of them", q.Voters, (q.Voters-1)/2))
 }
 
-// checkServices reports the groups that should be running and are not known to serve their clients.
+// checkServices reports the groups that should be running and are not known to serve their clients, and other urgent problems.
 func (j *checker) checkServices() {
 	s := j.facts.Status
 	if s == nil {
@@ -134,6 +134,11 @@ func (j *checker) checkServices() {
 	for _, t := range s.Troubles {
 		if t.IsOutage() {
 			j.report(t.Groups[0], Bad, t.Text, "for the next step, run: picket why "+t.Groups[0])
+		}
+	}
+	for _, h := range s.Headlines {
+		if h.Act == control.ActNow && len(h.Groups) == 0 {
+			j.report(h.Node, Bad, h.Sentence(), "for the next step, run: picket status")
 		}
 	}
 	j.reportOKIfNoFindings("no group has an outage")

@@ -115,11 +115,15 @@ func TestKeyRotation(t *testing.T) {
 	if a := tc.waitForLeader().mustOperate(control.Operation{Kind: "key-rotate"}); !strings.Contains(a.Text, "waiting for "+slow.name) {
 		t.Errorf("the key-rotate response does not name the node that cannot store the key: %s", a.Text)
 	}
-	st, err := tc.follower().client.Status(t.Context())
-	if err != nil || !slices.ContainsFunc(st.Conditions, func(c control.Condition) bool {
+	var st control.Status
+	eventually(t, waitTimeout, "a follower relays the leader's status", func() bool {
+		st, _ = tc.follower().client.Status(t.Context())
+		return st.Source == control.SourceLeader
+	})
+	if !slices.ContainsFunc(st.Conditions, func(c control.Condition) bool {
 		return c.Code == "KEY_ROTATING" && strings.Contains(c.Text, slow.name)
 	}) {
-		t.Errorf("the status does not name the node that the rotation is waiting for: %v %v", st.Conditions, err)
+		t.Errorf("the status does not name the node that the rotation is waiting for: %v", st.Conditions)
 	}
 	if _, err := tc.waitForLeader().operate(control.Operation{Kind: "key-rotate"}); err == nil || !strings.Contains(err.Error(), "key 5 is still being rolled out") {
 		t.Errorf("second rotation while the first is in progress: got error %v, want \"key 5 is still being rolled out\"", err)

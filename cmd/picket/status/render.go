@@ -40,7 +40,6 @@ func (r *Status) Render(v core.View) control.Status {
 	if v.Leading {
 		s.Source = control.SourceLeader
 	} else {
-		// A former leader still has the facts of its last decision, but their ages no longer advance.
 		v.Plan, v.Facts = plan.Plan{Nodes: localNodeViews(v)}, plan.Facts{}
 		s.Source, s.AgeMS = r.followerStateSourceAndAge(v)
 	}
@@ -72,7 +71,8 @@ func (r *Status) Render(v core.View) control.Status {
 			s.State = control.StateDegraded
 		}
 	}
-	if s.HasServiceOutage() {
+	keepsFailing := func(t control.Trouble) bool { return t.Code == string(reason.FailedOften) }
+	if s.HasServiceOutage() || slices.ContainsFunc(s.Troubles, keepsFailing) {
 		s.State = control.StateDegraded
 	}
 	if !s.Quorum.OK {

@@ -314,5 +314,12 @@ func (r *Status) explainView(v core.View, subject string) (control.Explanation, 
 		h := headline.ForTrouble(&s, *e.Trouble)
 		e.Headline = &h
 	}
+	for _, c := range s.Conditions {
+		isAboutGroup := c.Subject == subject || c.Problem.Causes[0].Get("group") == subject
+		if isAboutGroup && reason.Code(c.Code).Has(reason.Urgent) && !e.Service.Outage {
+			e.Headline = new(headline.ForCondition(&s, c))
+			break
+		}
+	}
 	return e, nil
 }

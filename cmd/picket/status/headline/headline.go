@@ -275,6 +275,12 @@ func healthyHeadline(s *control.Status) control.Headline {
 	if slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Action != "" }) {
 		h.Text = "the outage is over" // A note below says what is left to fix.
 	}
+	for _, g := range s.Groups {
+		if g.Name == x.Group && g.Service.State == control.ServiceUnknown {
+			h.Text = "it is not known whether the outage is over"
+			h.Why = append(h.Why, g.Service.Evidence)
+		}
+	}
 	if node := runningOn(s, x.Group); node != "" && node != x.Node {
 		h.Why = append(h.Why, x.Group+" is now running on "+node)
 	}

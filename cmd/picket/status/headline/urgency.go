@@ -50,7 +50,7 @@ func TroubleUrgency(t control.Trouble) string {
 		return control.ActNow
 	case p.Code.Has(reason.Transient), IsRoutineTransition(t), awaitsRestartedBMC(p):
 		return control.ActWait
-	case p.Code == reason.MonitorUnsure: // If the health check stays inconclusive, picket treats it as failed.
+	case p.Code == reason.MonitorUnsure, p.Code == reason.ClientCheckFailed: // picket acts if the check does not recover.
 		return control.ActWait
 	case p.Code == reason.StartFailedHere && t.ForMS >= startGracePeriod.Milliseconds(), p.Code == reason.NoCandidate && t.ForMS >= maxWait.Milliseconds():
 		return control.ActNow

@@ -3,7 +3,6 @@ package status
 import (
 	"context"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -95,14 +94,11 @@ func (r *Status) localFailedActions(name ids.Group) (out []control.FailedAction)
 	return out
 }
 
-// timeOrPID matches what differs between two runs of a program that fails in the same way.
-var timeOrPID = regexp.MustCompile(`\d\d:\d\d:\d\d([.,]\d+)?|[(\[]\d{3,}[)\]]`)
-
 // mergeFailedActions sorts the actions newest first, and merges those that have the same output.
 func mergeFailedActions(all []control.FailedAction) (out []control.FailedAction) {
 	slices.SortStableFunc(all, func(a, b control.FailedAction) int { return b.Time.Compare(a.Time) })
 	text := func(a control.FailedAction) string {
-		return timeOrPID.ReplaceAllString(strings.Join(a.Output, "\n"), "")
+		return reason.MaskRunDetails(strings.Join(a.Output, "\n"))
 	}
 	for _, a := range all {
 		i := slices.IndexFunc(out, func(o control.FailedAction) bool {

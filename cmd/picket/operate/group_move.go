@@ -160,7 +160,7 @@ func (r *Operations) moveToTarget(ctx context.Context, op control.Operation, s s
 			return control.Answer{}, err
 		}
 	}
-	if nic := v.Facts.UnconfirmedNIC(&s, g, to); nic != "" && !op.Force {
+	if nic := v.Facts.UnconfirmedNIC(&s, g, to); nic != "" && !op.Force && !r.awaitConfirmedNICs(ctx, g, to) {
 		return control.Answer{}, control.Refused(string(reason.NicUnheard),
 			fmt.Sprintf("group %s was not moved because no heartbeats are known to pass on %s of %s, so clients may not reach it there", g.Name, nic, to),
 			fmt.Sprintf("check %s on %s and repeat the command, or add --force to try anyway", nic, to))
@@ -193,6 +193,15 @@ func (r *Operations) commitMove(ctx context.Context, op control.Operation) (cont
 		text += fmt.Sprintf("; these groups must not share a node with it and will move away first: %s", strings.Join(others, ", "))
 	}
 	return r.commit(ctx, op, state.Move{Group: name, To: to, Operator: operatorNameWithReason(op), For: op.For}, text)
+}
+
+// awaitConfirmedNICs reports whether heartbeats are seen on the target's interfaces within moveWaitTimeout. They pause
+// briefly whenever its daemon is reloaded.
+func (r *Operations) awaitConfirmedNICs(ctx context.Context, g *state.Group, to ids.Node) bool {
+	return r.pollState(ctx, func(s state.State) bool {
+		v, err := r.QuickView(ctx)
+		return err == nil && v.Facts.UnconfirmedNIC(&s, g, to) == ""
+	})
 }
 
 // awaitRelease reports whether the owner has released the group since old was read. It waits up to

@@ -61,7 +61,7 @@ func (d *leader) updateOutage(g *state.Group, startFailed bool) {
 		}
 	}
 	x.failed = x.failed || fenced || startFailed || g.Phase == state.PhaseStopFailed ||
-		g.Why.Code == reason.MonitorFailed || g.Why.Code == reason.LeaseLost || d.isRecovering(g)
+		g.Why.Code.Has(reason.ServiceFailure) || g.Why.Code == reason.LeaseLost || d.isRecovering(g)
 	d.times.outage[g.Name] = x.withOwnership(g, d.now)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -135,5 +136,18 @@ func TestFormerLeaderHasNoFacts(t *testing.T) {
 	b.becomeFollower()
 	if v := b.c.View(); len(v.Facts.Nodes) > 0 || len(v.Plan.Groups) > 0 {
 		t.Errorf("the former leader still has the facts %+v and the plan %+v", v.Facts, v.Plan)
+	}
+}
+
+// TestMoveForClientsIsAnOutage checks that a failover for a failed client check is not taken for a planned switchover, whose
+// first seconds are not reported.
+func TestMoveForClientsIsAnOutage(t *testing.T) {
+	b := newOwningLeader(t)
+	b.holdRuns = true
+	g := b.c.View().State.Groups[0]
+	b.commitCmd(state.Revoke{Group: g.Name, Epoch: g.Epoch, Why: reason.New(reason.ClientCheckFailed), For: 10 * secs})
+	b.advanceWithBeats(secs, nil)
+	if got := b.firstTrouble(); !got.Down || got.Ordered {
+		t.Errorf("the trouble is %+v, want an outage that nobody requested", got)
 	}
 }

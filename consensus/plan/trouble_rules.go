@@ -124,6 +124,14 @@ func (c *troubleCase) recoversSlowly() *Trouble {
 		return nil
 	}
 	p := c.problem()
+	isAwaitedCheck := func(r state.ResourceConfig) bool { return r.ID == c.activity.Resource && r.IsCheck() }
+	if c.code() == reason.RestartLasts && slices.ContainsFunc(c.group.Held, isAwaitedCheck) {
+		p.Causes[0] = c.view.Reason.CauseAs("the check {resource} does not pass on {node} yet: {why}")
+		p.Remedy = reason.Remedy{reason.Do("for the cause, read the service's own log on " + c.owner())}
+		if !areAllExcluded(c.otherNodes().Nodes) { // A stop never waits for a check.
+			p.Remedy = append(p.Remedy, reason.Run("to try another node instead of waiting, run", "picket group move "+string(c.group.Name)))
+		}
+	}
 	for _, f := range c.group.Failures { // The reason has only the latest error, and not the failure that began the outage.
 		if c.outage.Failed && f.Node == c.group.Owner.Node && !f.Start && f.Why != c.view.Reason.Get("why") {
 			failure := reason.New(reason.MonitorFailed, "resource", string(f.Resource), "node", c.owner(), "why", f.Why)

@@ -32,6 +32,12 @@ var alertScenarios = []alertScenario{
 		j.failRepeatedly()
 		j.killOwnerInMaintenance()
 	}},
+	{"a service crashes in maintenance mode while a resolution is held back", 40 * time.Second, func(j *alertJudge) {
+		j.failRepeatedly()
+		j.w.submitOperatorCommand(state.NodeMaintenance{Node: j.owner().name, Operator: "root"})
+		j.w.run(time.Second)
+		j.breakService()
+	}},
 	{"the same failure returns and lasts", 90 * time.Second, func(j *alertJudge) {
 		j.failRepeatedly()
 		j.breakService()

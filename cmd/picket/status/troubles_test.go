@@ -36,7 +36,7 @@ func TestTroublesWithoutQuorum(t *testing.T) {
 	got := r.listTroubles(v, control.Quorum{}, []timedCondition{{Condition: plan.Condition{Reason: why}}})
 	want := []control.Trouble{
 		{Groups: []string{"db", "mail"}, State: control.TroubleUnknown, Code: string(why.Code), Action: why.Advice(),
-			Impact: "not running on node1", Cause: why.Text() + "; node1 cannot tell what is running on other nodes"},
+			Impact: "not running on node1", Cause: why.Text() + "; node1 cannot tell what is running on other nodes; clients are probably not served, unless those nodes have quorum without it"},
 		{Groups: []string{"web"}, State: control.TroubleDanger, Code: string(why.Code), Action: why.Advice(),
 			Impact: "running on node1 only until its lease expires", Cause: why.Text()},
 	}

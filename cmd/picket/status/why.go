@@ -265,6 +265,9 @@ func heldResourceVerdict(v core.View, g *state.Group, r state.ResourceConfig) (v
 	case state.ProofReservation:
 		return verdictHarmless, "the disk is reserved against the previous node before the next node mounts it"
 	case state.ProofNone:
+		if r.IsCheck() {
+			return verdictHarmless, "a check runs nothing that must be stopped"
+		}
 		name := cmp.Or(proofName(groupProof.Kind), proofName(state.ProofNone))
 		return verdictHarmless, "the resource is allowed to run on two nodes at once (proof: " + name + ")"
 	case state.ProofFencing:

@@ -136,6 +136,9 @@ func (c *Composer) addNewProblems(s *state.State, snap Snapshot, problems []keye
 			t = nil
 		}
 		x, open := c.topics[k.key], t != nil && t.Thread != 0
+		if open && x.interruptsPagedOutage(t.Item) {
+			k.item.Severity, x.item.Severity = reason.Critical, reason.Critical
+		}
 		isNews := true
 		if open {
 			isNews = x.isNews(t.Item, snap.Now)

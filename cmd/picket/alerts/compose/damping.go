@@ -86,6 +86,12 @@ func mayHaveRecurred(t *state.AlertTopic, watched time.Duration) bool {
 	return watched >= resolveDelay
 }
 
+// interruptsPagedOutage reports whether a group needs an operator again before the end of its paged outage was reported. The new
+// outage is then critical at once, because a warning cannot follow a page within one topic, and would be lost.
+func (x *topicState) interruptsPagedOutage(reported state.AlertItem) bool {
+	return x.item.Kind == state.AlertDown && x.hasRecurred && reported.Severity == reason.Critical && urgency(x.item) == control.ActNow
+}
+
 // isNews reports whether the problem of an open topic is more than a repetition of the reported item.
 func (x *topicState) isNews(reported state.AlertItem, now time.Duration) bool {
 	if reported.Parts == nil && x.reportedItem != nil {

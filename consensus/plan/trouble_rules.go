@@ -229,7 +229,7 @@ func (c *troubleCase) failsRepeatedly() *Trouble {
 	var nodes []string
 	count, newest := 0, state.Failure{}
 	for _, f := range c.group.Failures {
-		if f.RecentCount() == 0 {
+		if f.RecentCount() == 0 || f.Start { // The attempts to start a broken service are one outage, which is over.
 			continue
 		}
 		count += f.RecentCount()

@@ -71,8 +71,7 @@ func (r *Status) Render(v core.View) control.Status {
 			s.State = control.StateDegraded
 		}
 	}
-	keepsFailing := func(t control.Trouble) bool { return t.Code == string(reason.FailedOften) }
-	if s.HasServiceOutage() || slices.ContainsFunc(s.Troubles, keepsFailing) {
+	if s.HasServiceOutage() {
 		s.State = control.StateDegraded
 	}
 	if !s.Quorum.OK {

@@ -3,6 +3,7 @@ package compose
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -61,5 +62,18 @@ func TestOutageCountSaysWhatIsCounted(t *testing.T) {
 	}
 	if !strings.Contains(d.sent[2], "(2 outages of web reported within a day, from any cause)") {
 		t.Errorf("got %q", d.sent)
+	}
+}
+
+func TestResolutionGivesLongestPartOfOutage(t *testing.T) {
+	d := newHarness(t)
+	groups := d.addGroups(1)
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{downItem(groups...)}})
+	d.poll(5, Snapshot{Happened: RecoveryItems([]Recovery{
+		{Group: groups[0], How: "failed over", Down: 58 * time.Second},
+		{Group: groups[0], How: "recovered", Down: 14 * time.Second},
+	})})
+	if len(d.sent) != 2 || !strings.Contains(d.sent[1], "after 58.0s") {
+		t.Errorf("got %q, want a resolution after 58 s", d.sent)
 	}
 }

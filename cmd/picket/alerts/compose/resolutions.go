@@ -21,7 +21,7 @@ func (c *Composer) eventsToReport(s *state.State, snap Snapshot) (out []state.Al
 			t, x := s.Alerts.Topic(downKeyPrefix+string(g)), c.topics[downKeyPrefix+string(g)]
 			if i.Kind != state.AlertService || t == nil || t.Thread == 0 || x == nil {
 				resolvesOutage = false
-			} else if !x.active {
+			} else if !x.active && !x.hasLongerRecovery(i) {
 				x.recovery = &i
 			}
 		}
@@ -30,6 +30,11 @@ func (c *Composer) eventsToReport(s *state.State, snap Snapshot) (out []state.Al
 		}
 	}
 	return out
+}
+
+// hasLongerRecovery reports whether an outage that this leader saw as one had an earlier, longer part than recovery i describes.
+func (x *topicState) hasLongerRecovery(i state.AlertItem) bool {
+	return x.occurrences == 1 && x.recovery != nil && downtimeOf(*x.recovery).DownMS > downtimeOf(i).DownMS
 }
 
 // isRepeatedRestart reports whether an item is merely another restart in place of groups that have already been

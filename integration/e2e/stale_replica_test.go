@@ -51,7 +51,7 @@ func TestWaitsForNewerReplica(t *testing.T) {
 		s.awaitOutput("node3", "group accept-loss db --node node2", "node1 is online and has every write of db")
 
 		s.must(s.Lab.SetPower(s.ctx, "node1", false))
-		s.awaitOutput("node3", "why db", "db is waiting for node1", "cause: node1 is lost")
+		s.awaitOutput("node3", "why db", "db is waiting for node1", "* node1 is lost")
 		output := s.awaitOutput("node3", "status", "db is waiting for node1, which may have newer writes; db is DOWN", "ACT NOW: bring node1 back")
 		typed := regexp.MustCompile(`picket (group accept-loss .*)`).FindStringSubmatch(output)
 		if !strings.HasPrefix(output, "db is waiting for node1") || typed == nil {

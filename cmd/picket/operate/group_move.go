@@ -64,6 +64,9 @@ func refuseIfStaysHeld(o *prediction, op control.Operation) error {
 	if o == nil || op.Force || !findGroupView(o.plan.Groups, name).Is(state.GroupHeld) || !findGroupView(o.forecast.Groups, name).Is(state.GroupHeld) {
 		return nil
 	}
+	if findGroupView(o.forecast.Groups, name).Reason.Code.Has(reason.Transient) { // For example, its owner's daemon is being reloaded.
+		return nil
+	}
 	return o.groupWait(name, "was not moved, because it is held")[0].refusal()
 }
 

@@ -133,7 +133,7 @@ func failureRemedy(g ids.Group, failed []failureCause, nextRetry string, runsEls
 		}
 	}
 	if len(steps) == 0 {
-		steps = append(steps, reason.Run("to see any output of the failed action, run", "picket why "+string(g)), reason.Do("fix the cause"))
+		steps = append(steps, reason.Do("fix the cause"))
 	}
 	if nextRetry == "" {
 		last := &steps[len(steps)-1]

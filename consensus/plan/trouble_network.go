@@ -171,6 +171,6 @@ func (c *troubleCase) failsProbes() *Trouble {
 		p.Causes = append(p.Causes, reason.Remark("they could not reach it on {node} either", "node", string(left[len(left)-1].Node)))
 		p.Remedy = reason.Remedy{reason.Do("check what the nodes have in common, such as firewall rules, a router or a load balancer")}
 	}
-	p.Causes = append(p.Causes, reason.Remark("picket tries to move the group if this persists"))
+	p.Causes = append(p.Causes, reason.Remark("another node is tried if this persists"))
 	return &Trouble{Silent: true, For: c.unreachableFor(), Problem: p}
 }

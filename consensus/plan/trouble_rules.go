@@ -20,7 +20,7 @@ type troubleCase struct {
 	group     *state.Group
 	view      *GroupView
 	activity  *GroupActivity
-	// outage is that of the root cause group, and ownOutage is that of the group whose trouble is wanted.
+	// outage belongs to the root cause group, and ownOutage belongs to the group whose trouble is wanted.
 	outage, ownOutage Outage
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 // checkServices compares each definite answer to "are clients served?" with the ground truth. Unlike checkGroups, it makes
-// no allowance for a node that cannot be told from a crashed one, because the answer must then be "unknown".
+// no allowance for a node that cannot be distinguished from a crashed one, because the answer must then be "unknown".
 func (a *statusAnswer) checkServices() {
 	if a.Source != control.SourceLeader {
 		return

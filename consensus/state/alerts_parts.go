@@ -19,7 +19,7 @@ type AlertParts struct {
 	Remedy  reason.Remedy `json:"remedy,omitempty"`
 	// Cause is the root cause in a few words, if it is known.
 	Cause string `json:"cause,omitempty"`
-	// Act and DeadlineMS are those of the problem's headline in the status, at the time of the message.
+	// Act and DeadlineMS are copied from the problem's headline in the status, at the time of the message.
 	Act        string `json:"act,omitempty"`
 	DeadlineMS int64  `json:"deadline_ms,omitempty"`
 	// DownMS and MostMS are the lower and upper bounds of the downtime. MostMS is negative if there is no upper bound.

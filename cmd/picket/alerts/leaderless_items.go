@@ -66,7 +66,7 @@ func leaderlessItems(s *state.State, st *control.Status) (items []state.AlertIte
 }
 
 // leaderRestoredItem returns the resolution of the given items, of which there are none if another process sent the alert.
-// It says nothing about the groups, because the leader reports those that are still down.
+// It omits the groups, because the leader reports those that are still down.
 func leaderRestoredItem(self ids.Node, reported []state.AlertItem) state.AlertItem {
 	i := state.AlertItem{Code: reason.NoQuorum, Severity: reason.Critical, Parts: &state.AlertParts{}}
 	if len(reported) > 0 {

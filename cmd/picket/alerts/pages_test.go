@@ -99,7 +99,7 @@ func TestFullTables(t *testing.T) {
 
 func TestPageIsNeverAbandoned(t *testing.T) {
 	if !tier.Slow {
-		t.Skip("simulates more than six hours")
+		t.Skip("runs only with -tags slow: it simulates more than six hours")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)

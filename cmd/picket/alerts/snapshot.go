@@ -111,7 +111,7 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 
 // catchUpGracePeriod is how long a replica may be out of sync before an alert is sent, and
 // initialSyncGracePeriod is how long its initial synchronization may take.
-const catchUpGracePeriod, initialSyncGracePeriod = 30 * time.Second, 12 * time.Hour
+const catchUpGracePeriod, initialSyncGracePeriod = 30 * time.Second, headline.MaxInitialSync
 
 // deservesReplicaGracePeriod reports whether c is a replica condition that routine work causes for a while, such as a
 // switchover, a reboot or a new replica. There is no grace period for an out-of-sync replica while a node is

@@ -180,7 +180,7 @@ type Wait struct {
 	Node string `json:"node,omitempty"`
 	// Reason is the cause of the delay.
 	Reason ReasonText `json:"reason"`
-	// Problem has the causes and the remedy, which are those of the status if the group is already blocked. Older daemons
+	// Problem has the causes and the remedy, which match the status if the group is already blocked. Older daemons
 	// omit it.
 	Problem *reason.Problem `json:"problem,omitempty"`
 }

@@ -59,7 +59,7 @@ func (s *Status) ServiceOf(g GroupStatus) Service {
 		if g.Owner == "" {
 			break
 		}
-		// A check that cannot run says nothing against the probes. One that gets no answer is an outage, which is handled above.
+		// Successful probes outweigh a check that cannot run. A check that gets no answer is an outage, which is handled above.
 		doubt, probers := s.doubtAbout(g), g.successfulProbers()
 		if doubt.Code != "" && (doubt.Code != string(reason.MonitorUnsure) || len(probers) == 0) {
 			return Service{State: ServiceUnknown, Code: doubt.Code, Evidence: doubt.Text}

@@ -58,7 +58,7 @@ command says what it is waiting for.`,
 }
 
 // refuseIfStaysHeld refuses the move of a held group that is predicted to stay held, because an operator who tries to end
-// an outage that way must not be told that it has worked. o may be nil.
+// an outage that way would take a successful command for a recovery. o may be nil.
 func refuseIfStaysHeld(o *prediction, op control.Operation) error {
 	name := ids.Group(op.Group)
 	if o == nil || op.Force || !findGroupView(o.plan.Groups, name).Is(state.GroupHeld) || !findGroupView(o.forecast.Groups, name).Is(state.GroupHeld) {

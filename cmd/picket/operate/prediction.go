@@ -24,7 +24,7 @@ type prediction struct {
 	before   state.State
 	plan     plan.Plan
 	forecast plan.Forecast
-	// status is that of the snapshot.
+	// status is the snapshot's status.
 	status func() control.Status
 }
 

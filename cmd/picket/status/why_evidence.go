@@ -54,7 +54,7 @@ func (r *Status) addEvidence(ctx context.Context, e *control.Explanation) {
 }
 
 // dropSettledActions removes the actions that cannot explain a current outage, because the group has started since and they no
-// longer count against their node. Recovered is not enough to tell, because a node may never have tried again.
+// longer count against their node. Recovered does not show this, because a node may never have retried the action.
 func dropSettledActions(all []control.FailedAction, g *state.Group, events []*control.Event) []control.FailedAction {
 	var startedAt time.Time
 	for _, e := range events {

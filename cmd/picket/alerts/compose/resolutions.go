@@ -162,7 +162,7 @@ func (e resolution) toItem(s *state.State) state.AlertItem {
 	return i
 }
 
-// ResolvedAs returns the resolution of outage i, which describes the current state with the sentence now and then quotes the cause.
+// ResolvedAs returns the resolution of outage i. Its text is the sentence in now, followed by the reported cause.
 func ResolvedAs(i state.AlertItem, now string) state.AlertItem {
 	if i.Parts == nil {
 		return asResolution(i, legacyResolutionText(i, now, 0), nil)

@@ -65,6 +65,7 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 		return nil, errStalled
 	}
 	p.sendMu.Lock()
+	defer p.sendWantedNotification() // The response can arrive before this goroutine runs again and releases the lock.
 	defer p.sendMu.Unlock()
 	p.mu.Lock()
 	p.recordSentLocked(req)
@@ -87,10 +88,17 @@ func (p *pipeline) recordSentLocked(req *raft.AppendEntriesRequest) {
 // arrives. It never waits for another sender or for a response. DESIGN.md explains why the follower learns no
 // more than Raft would tell it.
 func (p *pipeline) notifyCommit() {
-	// If another goroutine holds the lock, leave the notification to that goroutine.
-	for p.notifyWanted.Store(true); p.notifyWanted.Load() && p.sendMu.TryLock(); p.sendMu.Unlock() {
+	p.notifyWanted.Store(true)
+	p.sendWantedNotification()
+}
+
+// sendWantedNotification serves the calls of notifyCommit. If another goroutine holds p.sendMu, it leaves them to that
+// goroutine, so every holder must call it after releasing the lock.
+func (p *pipeline) sendWantedNotification() {
+	for p.notifyWanted.Load() && p.sendMu.TryLock() {
 		p.notifyWanted.Store(false)
 		p.sendCommitNotification()
+		p.sendMu.Unlock()
 	}
 }
 

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -110,5 +111,53 @@ func TestRestartedFollowerLearnsCommitIndex(t *testing.T) {
 		c.start(lagging)
 		took := wait.Until(t, 10*time.Second, "it has applied everything", func() bool { return lagging.fsm.digest() == lead.fsm.digest() })
 		t.Logf("after %v", took)
+	})
+}
+
+// promptStream is a stream whose first response has been processed by the time that AppendEntries returns.
+type promptStream struct {
+	responses chan raft.AppendFuture
+	sent      []*raft.AppendEntriesRequest
+}
+
+func (s *promptStream) Consumer() <-chan raft.AppendFuture { return s.responses }
+func (s *promptStream) Close() error                       { return nil }
+
+func (s *promptStream) AppendEntries(q *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	s.sent = append(s.sent, q)
+	if len(s.sent) == 1 {
+		s.responses <- answeredRequest{request: q}
+		synctest.Wait()
+	}
+	return answeredRequest{request: q}, nil
+}
+
+type answeredRequest struct {
+	raft.AppendFuture
+	request *raft.AppendEntriesRequest
+}
+
+func (a answeredRequest) Request() *raft.AppendEntriesRequest { return a.request }
+
+// TestCommitNotificationSurvivesSlowSender checks that a follower is notified of a commit even if it responds before the
+// goroutine that sent the entry runs again.
+func TestCommitNotificationSurvivesSlowSender(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		c.bootstrap()
+		n := c.waitForLeader().node
+		c.propose("one")
+		synctest.Wait()
+		stream := &promptStream{responses: make(chan raft.AppendFuture)}
+		p := n.trans.newPipeline("follower", stream)
+		defer p.Close()
+		go func() { <-p.Consumer() }()
+		entry := &raft.Log{Index: n.Committed(), Term: n.Term()}
+		if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: entry.Term, Entries: []*raft.Log{entry}}, nil); err != nil {
+			t.Fatal(err)
+		}
+		if len(stream.sent) != 2 || stream.sent[1].LeaderCommitIndex != entry.Index {
+			t.Errorf("got %d requests, want the entry and a notification of commit index %d", len(stream.sent), entry.Index)
+		}
 	})
 }

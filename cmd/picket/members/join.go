@@ -202,7 +202,7 @@ func (j *joiner) requestAdmission(ctx context.Context, tok pki.Token, key []byte
 	}
 	d := pathDiagnosis{links: j.Links, port: j.Port, senders: responder.Senders(), source: rep.Source, lacksRoute: netif.LacksRouteThrough}
 	if !rep.NoPath {
-		return rep, d.notes(rep.Tested), nil
+		return rep, append(d.notes(rep.Tested), untestedNotes(rep, routed)...), nil
 	}
 	nics, _ := readNICs() // The addresses only refine the message.
 	for _, n := range nics {

@@ -66,6 +66,16 @@ func (d pathDiagnosis) notes(tested []testedNode) (out []string) {
 	return out
 }
 
+// untestedNotes returns a note for each node that needs a routed path to this machine, but did not test one.
+func untestedNotes(rep joinReply, isRouted func(Peer) bool) (out []string) {
+	for _, p := range rep.Peers {
+		if isRouted(p) && !slices.ContainsFunc(rep.Tested, func(t testedNode) bool { return t.Node == p.Name }) {
+			out = append(out, fmt.Sprintf("could not test whether heartbeats pass to %s: check picket status once both nodes are running", p.Name))
+		}
+	}
+	return out
+}
+
 // explain returns the most likely reason why none of the pairs works, and how to fix it. The pairs are ordered by how likely
 // they are to be the intended ones.
 func (d pathDiagnosis) explain(t testedNode) string {

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/udp"
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
@@ -27,6 +28,9 @@ const callEchoTest = "echo-test"
 const (
 	echoTimeout     = 1500 * time.Millisecond
 	echoCallTimeout = 2 * echoTimeout
+	// All calls to one node, and the pauses between them, must leave time to admit the machine before its request times out.
+	echoCallAttempts = 3
+	echoRetryDelay   = 250 * time.Millisecond
 )
 
 // echoRequest is the body of callEchoTest.
@@ -97,21 +101,38 @@ func (adm *Admission) testPaths(ctx context.Context, req joinRequest) []testedNo
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, echoCallTimeout)
-	defer cancel()
-	call := func(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
-		if to == adm.Cluster.Self() {
-			return adm.handleEchoTest(ctx, cluster.Call{Body: body})
-		}
-		return adm.Cluster.Call(ctx, to, method, body)
-	}
 	var out []testedNode
-	for _, r := range cluster.CallAll(ctx, names, call, callEchoTest, body) {
+	for _, r := range cluster.CallAll(ctx, names, adm.requestEchoTest, callEchoTest, body) {
 		if t := (testedNode{Node: r.From}); r.Err == nil && json.Unmarshal(r.Body, &t.Pairs) == nil {
 			out = append(out, t)
 		}
 	}
 	return out
+}
+
+// requestEchoTest runs the echo test on one node. It repeats a call that fails while the node's heartbeats arrive,
+// because a node without a result cannot object to the machine.
+func (adm *Admission) requestEchoTest(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
+	if to == adm.Cluster.Self() {
+		return adm.handleEchoTest(ctx, cluster.Call{Body: body})
+	}
+	for attempt := 1; ; attempt++ {
+		callCtx, cancel := context.WithTimeout(ctx, echoCallTimeout)
+		out, err := adm.Cluster.Call(callCtx, to, method, body)
+		cancel()
+		if err == nil || attempt == echoCallAttempts {
+			return out, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(echoRetryDelay):
+		}
+		v, _ := adm.View(ctx) // Without a view, no node is known to be silent.
+		if slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == to && p.Silent }) {
+			return nil, err
+		}
+	}
 }
 
 // handleEchoTest serves callEchoTest. The response is a list of testedPair.

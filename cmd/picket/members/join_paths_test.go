@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,10 +14,12 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/udp"
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
@@ -59,10 +62,12 @@ func TestRoutedJoinWaitsForUpgrade(t *testing.T) {
 	}
 }
 
-// TestEchoTestRunsWhereNeeded checks which nodes test their paths to a joining machine.
+// TestEchoTestRunsWhereNeeded checks which nodes test their paths to a joining machine, even if the first call to
+// one of them fails.
 func TestEchoTestRunsWhereNeeded(t *testing.T) {
+	var calls atomic.Int32
 	c := &clustertest.Cluster{Name: "n1", Led: "n1", Answer: func(to ids.Node, _ string, _ []byte) ([]byte, error) {
-		if to == "down" {
+		if to == "down" || calls.Add(1) == 1 {
 			return nil, errors.New("no response")
 		}
 		return json.Marshal([]testedPair{{}})
@@ -73,6 +78,9 @@ func TestEchoTestRunsWhereNeeded(t *testing.T) {
 		Tokens: []state.Token{{Hash: pki.HashSecret([]byte("secret")), Expires: time.Now().Add(time.Hour).UnixMilli()}},
 	})
 	adm := &Admission{AdmissionOptions: AdmissionOptions{Cluster: c, Now: time.Now,
+		View: func(context.Context) (core.View, error) {
+			return core.View{Peers: []heartbeat.PeerView{{Peer: "down", Silent: true}}}, nil
+		},
 		TestEcho: func(context.Context, wire.EchoNonce, []udp.Link) []udp.EchoResult {
 			return []udp.EchoResult{{Answered: true}}
 		}}}
@@ -86,6 +94,13 @@ func TestEchoTestRunsWhereNeeded(t *testing.T) {
 	req.Secret = []byte("wrong")
 	if got := adm.testPaths(t.Context(), req); got != nil {
 		t.Errorf("without a valid token: %+v, want no test", got)
+	}
+}
+
+func TestJoinNamesUntestedNodes(t *testing.T) {
+	rep := joinReply{Peers: []Peer{{Name: "tested"}, {Name: "near"}, {Name: "down"}}, Tested: []testedNode{{Node: "tested"}}}
+	if got := untestedNotes(rep, func(p Peer) bool { return p.Name != "near" }); len(got) != 1 || !strings.Contains(got[0], "to down") {
+		t.Errorf("got %q, want one note about the node that is down", got)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -246,5 +247,20 @@ func TestSkipReason(t *testing.T) {
 	x := &test{pkg: "a/b", output: []string{"=== RUN   T\n", "    x_test.go:12: needs nft:\n", "        exec: not found\n", "--- SKIP: T\n"}}
 	if d := cmp.Diff("needs nft: exec: not found", x.skipReason()); d != "" {
 		t.Error(d)
+	}
+}
+
+func TestSummaryShowsStallsOfParent(t *testing.T) {
+	const pause = stall.LogPrefix + "the machine stalled"
+	results := newTier("cluster")
+	for _, e := range []event{
+		{Action: "run", Test: "T"}, {Action: "run", Test: "T/a"}, {Action: "fail", Test: "T/a"},
+		{Action: "output", Test: "T", Output: "    watch.go:1: " + pause + "\n"}, {Action: "fail", Test: "T"},
+	} {
+		results.handleEvent(e)
+	}
+	var b strings.Builder
+	if printSummary(&b, []*tier{results}) || !strings.Contains(b.String(), pause) {
+		t.Errorf("the summary does not report the failure with the stall:\n%s", &b)
 	}
 }

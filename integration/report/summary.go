@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"sort"
 	"strings"
+
+	"github.com/picket-ha/picket/integration/stall"
 )
 
 // modulePrefix is removed from package names in human-readable output.
@@ -64,6 +66,18 @@ func (t *test) failureExcerpt() (out []string) {
 	return out[max(0, len(out)-maxExcerptLines):]
 }
 
+// stallsDuring returns the pauses of the machine that the parents of a failed subtest have logged.
+func (t *tier) stallsDuring(x *test) (out []string) {
+	for _, p := range t.parents(x.pkg, x.name) {
+		for _, l := range p.output {
+			if i := strings.Index(l, stall.LogPrefix); i >= 0 {
+				out = append(out, strings.TrimSpace(l[i:]))
+			}
+		}
+	}
+	return out
+}
+
 // printSummary prints the final summary. It reports whether nothing failed and every tier ran at least one
 // test. The last line is meant to be parsed by programs, and has the form "N passed, N failed, N skipped".
 func printSummary(w io.Writer, tiers []*tier) bool {
@@ -81,7 +95,7 @@ func printSummary(w io.Writer, tiers []*tier) bool {
 				how = "started but did not finish"
 			}
 			failed = append(failed, fmt.Sprintf("%s (%s)", x.label(), how))
-			for _, l := range x.failureExcerpt() {
+			for _, l := range append(x.failureExcerpt(), t.stallsDuring(x)...) {
 				failed = append(failed, "  "+l)
 			}
 		}

@@ -24,7 +24,7 @@ import (
 // enough for a test. The durations keep their relative order, and the shortest wait of an alert remains longer
 // than a failover. The tests in packaging/monitoring use the real durations.
 var fastMonitoringFiles = pager.Files{Dir: "../../packaging/monitoring", FindPort: freeport.Find, Durations: map[string]string{
-	"15s": "1s", "30s": "2s", "45s": "8s", "1m": "10s", "2m": "15s", "5m": "20s", "6m": "24s",
+	"15s": "1s", "30s": "2s", "45s": "8s", "1m": "10s", "2m": "15s", "4m": "18s", "5m": "20s", "6m": "24s",
 	"10m": "26s", "15m": "28s", "30m": "30s", "for: 1h": "for: 34s",
 }}
 

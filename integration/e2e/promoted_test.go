@@ -221,7 +221,7 @@ func (x *promotionTest) rejoinAsReplica(s *scenario, node string, refused bool) 
 	if refused && x.repair != "" {
 		s.pollUntil("status says why "+node+" does not start", func() bool {
 			out, err := s.PicketQuiet(s.ctx, node, "status")
-			return err == nil && strings.Contains(out.Stdout, x.refusal)
+			return err == nil && strings.Contains(strings.Join(strings.Fields(out.Stdout), " "), x.refusal) // The lines are wrapped.
 		})
 		// Otherwise picket could start the service on a partly copied data directory.
 		s.runPicket(node, "node", "maintenance", node)

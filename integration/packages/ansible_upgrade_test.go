@@ -59,6 +59,8 @@ func TestAnsibleUpgrade(t *testing.T) {
 		t.Fatalf("the upgrade was not finalized: %+v", upgrade)
 	}
 	c.playChanging("", "upgrade.yml")
+	// The release derived a longer stop timeout for HAProxy, so the same file creates one more revision.
+	c.nodes["node1"].mustRun("picket", "apply", "/packages/cluster.yaml")
 	// The role takes over a cluster that it did not build.
 	c.playChanging("", "site.yml")
 

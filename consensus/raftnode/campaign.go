@@ -46,6 +46,7 @@ func (n *Node) campaign() {
 	case raft.Leader:
 		return // It has won since the decision, and TimeoutNow would depose it.
 	case raft.Candidate:
+		n.log.Info("skipping a term to start the election", "skipped_term", n.Term()+1)
 		deliver(&raft.RequestVoteRequest{RPCHeader: n.trans.ownHeader(), Term: n.Term() + 1, LeadershipTransfer: true})
 	}
 	deliver(&raft.TimeoutNowRequest{RPCHeader: n.trans.ownHeader()})

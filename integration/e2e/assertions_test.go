@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -198,12 +199,18 @@ func (s *scenario) assertNoElection(st cluster.Status) {
 }
 
 // assertMaxElections checks that the Raft term in st has advanced by no more than most since the scenario
-// started. Voluntary leadership transfers do not count.
+// started. Voluntary leadership transfers do not count, nor does a term that a candidate has skipped.
 func (s *scenario) assertMaxElections(st cluster.Status, most uint64) {
 	s.Helper()
 	moves, err := s.CountLeaderTransfers(s.ctx, s.startedAt)
 	s.must(err)
-	if st.Term > s.before.Term+most+moves {
+	skipped, logs := uint64(0), s.Logs(math.MaxInt)
+	for term := s.before.Term + 1; term < st.Term; term++ {
+		if strings.Contains(logs, fmt.Sprintf(" skipped_term=%d\n", term)) {
+			skipped++
+		}
+	}
+	if st.Term > s.before.Term+most+moves+skipped {
 		s.Errorf("term %d, before the scenario %d: more than %d elections", st.Term, s.before.Term, most)
 	}
 }

@@ -100,6 +100,11 @@ func (t *transport) filterRequest(rpc raft.RPC) {
 		t.treatCandidateAsVoter(&q.RPCHeader)
 	case *raft.TimeoutNowRequest:
 		if r := t.raft.Load(); r != nil {
+			// The request has no term, so one that was delayed would depose the sender's successor.
+			if _, leader := r.LeaderWithID(); leader != "" && leader != raft.ServerID(q.ID) {
+				rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: q.RPCHeader}, errTransferOutdated)
+				return
+			}
 			t.transfer.offeredTerm.Store(r.CurrentTerm() + 1)
 		}
 	}

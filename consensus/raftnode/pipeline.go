@@ -156,6 +156,11 @@ func (p *pipeline) forwardResponses() {
 				case <-p.done:
 					return
 				}
+				if !a.Response().Success {
+					// Raft reads no more responses, but may send until it blocks, and would then never close the stream.
+					_ = p.Close()
+					return
+				}
 			}
 			if idle {
 				p.notifyCommit()

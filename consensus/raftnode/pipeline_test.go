@@ -118,10 +118,11 @@ func TestRestartedFollowerLearnsCommitIndex(t *testing.T) {
 type promptStream struct {
 	responses chan raft.AppendFuture
 	sent      []*raft.AppendEntriesRequest
+	closed    bool
 }
 
 func (s *promptStream) Consumer() <-chan raft.AppendFuture { return s.responses }
-func (s *promptStream) Close() error                       { return nil }
+func (s *promptStream) Close() error                       { s.closed = true; return nil }
 
 func (s *promptStream) AppendEntries(q *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	s.sent = append(s.sent, q)
@@ -134,7 +135,12 @@ func (s *promptStream) AppendEntries(q *raft.AppendEntriesRequest, _ *raft.Appen
 
 type answeredRequest struct {
 	raft.AppendFuture
-	request *raft.AppendEntriesRequest
+	request  *raft.AppendEntriesRequest
+	rejected bool
+}
+
+func (a answeredRequest) Response() *raft.AppendEntriesResponse {
+	return &raft.AppendEntriesResponse{Success: !a.rejected}
 }
 
 func (a answeredRequest) Request() *raft.AppendEntriesRequest { return a.request }
@@ -158,6 +164,23 @@ func TestCommitNotificationSurvivesSlowSender(t *testing.T) {
 		}
 		if len(stream.sent) != 2 || stream.sent[1].LeaderCommitIndex != entry.Index {
 			t.Errorf("got %d requests, want the entry and a notification of commit index %d", len(stream.sent), entry.Index)
+		}
+	})
+}
+
+// TestRejectionClosesStream checks that a sender cannot block forever behind responses that Raft no longer reads.
+func TestRejectionClosesStream(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		c.bootstrap()
+		stream := &promptStream{responses: make(chan raft.AppendFuture)}
+		p := c.waitForLeader().node.trans.newPipeline("follower", stream)
+		defer p.Close()
+		stream.responses <- answeredRequest{request: &raft.AppendEntriesRequest{}, rejected: true}
+		<-p.Consumer()
+		synctest.Wait()
+		if !stream.closed {
+			t.Error("the stream is still open")
 		}
 	})
 }

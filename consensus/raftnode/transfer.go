@@ -30,6 +30,7 @@ var (
 	errTargetNoProgress   = errors.New("the target has stored no entries since the last transfer to it failed")
 	errTransferInProgress = errors.New("another leadership transfer is in progress")
 	errTransferTimedOut   = errors.New("the target did not become leader within the election timeout")
+	errTransferOutdated   = errors.New("the target follows another leader")
 	errTransferStuck      = errors.New("raft has rejected all entries because a leadership transfer is stuck")
 )
 
@@ -146,6 +147,9 @@ func (n *Node) TransferLeadership(ctx context.Context, to ids.Node) error {
 		}
 		err := n.waitFuture(n.raft.LeadershipTransferToServer(id, a))
 		n.trans.transfer.finish(to, err, n.LastIndex())
+		if err != nil {
+			n.wakeReplication() // The target must store an entry before the next attempt.
+		}
 		return completedFuture{err}
 	})
 }

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -148,5 +149,24 @@ func TestStuckTransferIsFatal(t *testing.T) {
 			m.node.failIfTransferStuck(fmt.Errorf("%w: %w", ErrNotLeader, raft.ErrLeadershipTransferInProgress))
 			return len(m.fatals()) == 1 && errors.Is(m.fatals()[0], errTransferStuck)
 		})
+	})
+}
+
+// TestDelayedTransferRequestIsIgnored checks that the request of a former leader does not depose the current one.
+func TestDelayedTransferRequestIsIgnored(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.bootstrap()
+		lead := c.waitForLeader()
+		c.propose("one")
+		c.waitForAgreement(1)
+		others := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m == lead })
+		former, target, term := others[0].node.trans, others[1].name, lead.node.Term()
+		err := former.NetworkTransport.TimeoutNow(raft.ServerID(target), raft.ServerAddress(target),
+			&raft.TimeoutNowRequest{RPCHeader: former.ownHeader()}, new(raft.TimeoutNowResponse))
+		time.Sleep(time.Second)
+		if err == nil || lead.node.Term() != term {
+			t.Errorf("got error %v and term %d, want a refusal and term %d", err, lead.node.Term(), term)
+		}
 	})
 }

@@ -92,7 +92,10 @@ func (t *transport) isUnfitToLead() bool {
 		return true
 	}
 	loopStalled := t.isLoopStalled(*tm)
-	if t.loopWasStalled.Swap(loopStalled) != loopStalled && loopStalled {
+	switch wasStalled := t.loopWasStalled.Swap(loopStalled); {
+	case wasStalled && !loopStalled:
+		t.wakeReplication() // Entries and commit notifications were dropped in the meantime.
+	case !wasStalled && loopStalled:
 		t.log.Warn("the event loop is stalled; suspending Raft traffic so that another node can become leader",
 			"code", reason.EventLoopStalled)
 	}

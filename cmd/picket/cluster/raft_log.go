@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -109,7 +110,7 @@ func (l Log) Answering() []ids.Node {
 func (l Log) Mute() []ids.Node { return l.Node.UnresponsivePeers(l.Dead()) }
 
 // StepDown transfers leadership to the given voter. If to is "", it considers the voters that have responded
-// within the last second and whose logs are nearly as long as the longest of theirs. It tries them in the order
+// recently and whose logs are nearly as long as the longest of theirs. It tries them in the order
 // of core.RankSuccessors until a transfer succeeds.
 func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 	if to != "" {
@@ -119,9 +120,10 @@ func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 	for _, s := range l.Servers() {
 		voter[s.Name] = s.Voter
 	}
-	err := errors.New("no other voter has responded within the last second")
+	recently := max(time.Second, l.Dead())
+	err := fmt.Errorf("%w: no other voter has responded within %v", raftnode.ErrTransferNotStarted, recently)
 	for i, to := range transferCandidates(l.Replica.State(), slices.DeleteFunc(l.Followers(), func(f raftnode.Follower) bool {
-		return !voter[f.Name] || f.LastContact < 0 || f.LastContact >= time.Second
+		return !voter[f.Name] || f.LastContact < 0 || f.LastContact >= recently
 	})) {
 		if i > 0 && (!l.IsLeader() || ctx.Err() != nil) {
 			break

@@ -273,7 +273,10 @@ func (r *Reloader) transferLeadership(ctx context.Context) error {
 	err := r.StepDown(ctx, "")
 	// Raft allows a transfer only one election timeout, which a busy successor can miss. It may still take over
 	// afterward, so wait for that before trying again.
-	for retries := 0; errors.Is(err, raftnode.ErrUnknown) && retries < transferRetries && ctx.Err() == nil; retries++ {
+	mayBeBusy := func(err error) bool {
+		return errors.Is(err, raftnode.ErrUnknown) || errors.Is(err, raftnode.ErrTransferNotStarted)
+	}
+	for retries := 0; mayBeBusy(err) && retries < transferRetries && ctx.Err() == nil; retries++ {
 		if r.awaitOtherLeader(ctx, transferRetryDelay) {
 			return nil
 		}

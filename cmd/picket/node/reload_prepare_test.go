@@ -104,7 +104,7 @@ func TestReloadOutlastsSlowTransfer(t *testing.T) {
 		leader ids.Node
 		err    error
 	}
-	timeout := result{"node1", raftnode.ErrUnknown}
+	timeout, unfit := result{"node1", raftnode.ErrUnknown}, result{"node1", raftnode.ErrTransferNotStarted}
 	for name, x := range map[string]struct {
 		transfers []result
 		ok        bool
@@ -112,7 +112,8 @@ func TestReloadOutlastsSlowTransfer(t *testing.T) {
 		"the second transfer succeeds":  {[]result{timeout, {"node2", nil}}, true},
 		"the successor takes over late": {[]result{{"node2", raftnode.ErrUnknown}}, true},
 		"every transfer times out":      {[]result{timeout, timeout, timeout}, false},
-		"no follower is fit":            {[]result{{"node1", raftnode.ErrTransferNotStarted}}, false},
+		"no follower is fit":            {[]result{unfit, unfit, unfit}, false},
+		"a follower becomes fit":        {[]result{timeout, unfit, {"node2", nil}}, true},
 		"nobody is elected":             {[]result{{"", raftnode.ErrUnknown}}, false},
 	} {
 		t.Run(name, func(t *testing.T) {

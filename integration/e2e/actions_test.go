@@ -139,7 +139,8 @@ func (s *scenario) cutLinks(node string, d netlab.Direction, links ...string) {
 // isolate cuts the public and heartbeat links of node, which connect it to the other nodes and the clients.
 func (s *scenario) isolate(node string, d netlab.Direction) {
 	s.Helper()
-	s.cutLinks(node, d, netlab.LinkPublic, netlab.LinkHeartbeat)
+	// The public link comes last, because a node that has lost only that link hands over its groups.
+	s.cutLinks(node, d, netlab.LinkHeartbeat, netlab.LinkPublic)
 }
 
 // wipeNode erases picket's state and node configuration from a machine whose daemon is stopped.

@@ -105,10 +105,10 @@ func (s *scenario) testServiceSurvivesDaemonKill(hasOCFAgent bool) {
 	}
 	was := s.before.NodeNamed(n).Incarnation
 	s.must(s.Lab.Kill(s.ctx, n))
-	if !s.isProcessAlive(n, "/run/app/pid") {
+	s.must(s.Lab.StartDaemon(s.ctx, n)) // At once, because a node that stays without a daemon is fenced.
+	if s.readNodeFile(n, "/run/app/pid") != pid || !s.isProcessAlive(n, "/run/app/pid") {
 		s.Error("the service has ended with the daemon")
 	}
-	s.must(s.Lab.StartDaemon(s.ctx, n))
 	s.awaitStatus(n+" is back and runs the group", func(st cluster.Status) bool {
 		return st.NodeNamed(n).Incarnation != was && appStatus(st).State == "running"
 	})

@@ -104,6 +104,22 @@ func (s *scenario) awaitHealthy() cluster.Status {
 	return st
 }
 
+// awaitCaughtUp waits until the nodes have applied every entry that the leader has applied by now. A follower's
+// status comes from the leader, but its events and actions follow its own copy of the Raft log.
+func (s *scenario) awaitCaughtUp(nodes ...string) {
+	s.Helper()
+	want := s.awaitStatus("the leader answers", func(st cluster.Status) bool { return st.IsCurrent() && st.Leader == st.Node }).Index
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
+		for _, n := range nodes {
+			at, err := s.StatusFromNode(s.ctx, n)
+			if err != nil || at.Index < want {
+				return fmt.Sprintf("%s is at entry %d, not %d", n, at.Index, want), err
+			}
+		}
+		return "", nil
+	}))
+}
+
 // assertStatusHolds polls the status for the duration d, checks that ok holds each time, and returns the last
 // status. A change that is undone between two polls appears only in the event log.
 func (s *scenario) assertStatusHolds(what string, d time.Duration, ok func(cluster.Status) bool) cluster.Status {

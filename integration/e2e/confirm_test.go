@@ -63,6 +63,7 @@ func (s *scenario) awaitRollback(node, revision string) {
 	if file := s.runPicket(node, "config", "show", revision); !strings.Contains(file, trialGroup) {
 		s.Errorf("the file of the revision that was rolled back is:\n%s", file)
 	}
+	s.awaitCaughtUp(node)
 	if events := s.runPicket(node, "events", "--json"); !strings.Contains(events, string(reason.ConfigRolledBack)) {
 		s.Errorf("the events do not mention the rollback:\n%s", events)
 	}

@@ -39,6 +39,7 @@ func TestAddressExpiry(t *testing.T) {
 			s.awaitStatus("another node has the group", func(st cluster.Status) bool {
 				return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner
 			})
+			s.awaitCaughtUp(s.otherMembers()[0])
 			if why := s.runPicket(s.otherMembers()[0], "events"); !strings.Contains(why, "have expired on "+s.owner) {
 				s.Errorf("no event tells of the proof:\n%s", why)
 			}
@@ -71,22 +72,24 @@ func TestAddressExpiry(t *testing.T) {
 	})
 }
 
-// resumeOwner resumes the paused daemon of the former owner, or starts a new one if the kernel has killed it.
+func (s *scenario) resumeOwner() { s.Helper(); s.resumeDaemon(s.owner) }
+
+// resumeDaemon resumes the paused daemon of a former owner, or starts a new one if the kernel has killed it.
 // The kernel does so when the pause interrupts the extension of an address (see package deadline), and a test
 // cannot choose when its signal arrives. That timer expires before the addresses do, so the outcome is settled
 // after a failover.
-func (s *scenario) resumeOwner() {
+func (s *scenario) resumeDaemon(name string) {
 	s.Helper()
-	node, err := s.Lab.Node(s.ctx, s.owner)
+	node, err := s.Lab.Node(s.ctx, name)
 	s.must(err)
 	switch {
 	case node.Daemon == "paused":
-		s.must(s.Lab.ResumeDaemon(s.ctx, s.owner))
+		s.must(s.Lab.ResumeDaemon(s.ctx, name))
 	case node.ExitCode == 128+int(syscall.SIGKILL):
-		s.Logf("the daemon on %s was paused while it extended an address, and the kernel killed it", s.owner)
-		s.must(s.Lab.StartDaemon(s.ctx, s.owner))
+		s.Logf("the daemon on %s was paused while it extended an address, and the kernel killed it", name)
+		s.must(s.Lab.StartDaemon(s.ctx, name))
 	default:
-		s.Fatalf("the paused daemon on %s is %s, and its last exit code is %d", s.owner, node.Daemon, node.ExitCode)
+		s.Fatalf("the paused daemon on %s is %s, and its last exit code is %d", name, node.Daemon, node.ExitCode)
 	}
 }
 

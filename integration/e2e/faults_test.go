@@ -163,7 +163,7 @@ func TestPartitions(t *testing.T) {
 		})
 	}
 	tc.runScenario("everybody-alone", func(s *scenario) {
-		for _, n := range s.Nodes {
+		for _, n := range append(s.otherMembers(), s.owner) { // The others must never have a quorum without the owner.
 			s.isolate(n, netlab.Both)
 		}
 		// No node has quorum, so the owner must release the virtual IP on its own and no node may fence.
@@ -244,15 +244,17 @@ func TestNodeRestarts(t *testing.T) {
 		s.assertNoFencing()
 	})
 	tc.runScenario("power-cut-of-all", func(s *scenario) {
-		for _, n := range s.Nodes {
+		// The owner goes last and returns first, because a quorum without it would fence it.
+		for _, n := range append(s.otherMembers(), s.owner) {
 			s.must(s.Lab.SetPower(s.ctx, n, false))
 		}
-		for _, n := range s.Nodes {
+		for _, n := range append([]string{s.owner}, s.otherMembers()...) {
 			s.must(s.Lab.SetPower(s.ctx, n, true))
 		}
 		s.awaitHealthy()
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		s.assertNoPowerCommands("")
+		s.awaitCaughtUp(s.Nodes...)
 		for _, n := range s.Nodes { // No daemon survived, so the events must come from the Raft log.
 			if old := fmt.Sprintf("at epoch %d: ", s.before.Group(cluster.WebGroup).Epoch); !strings.Contains(s.runPicket(n, "events"), old) {
 				s.Errorf("the events of %s do not tell of the grant before the power was cut", n)

@@ -220,17 +220,5 @@ func (s *scenario) applyLargeConfig() {
 		fmt.Fprintf(&pad, "# line %d of a comment that makes this file larger than any packet (%d)\n", i, time.Now().UnixNano())
 	}
 	s.must(s.Apply(s.ctx, clusterFile(s.Nodes, s.Witness, "")+pad.String()))
-	var want uint64
-	st, err := s.Status(s.ctx)
-	s.must(err)
-	want = st.Index
-	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-		for _, n := range s.Nodes {
-			at, err := s.StatusFromNode(s.ctx, n)
-			if err != nil || at.Index < want {
-				return fmt.Sprintf("%s is at entry %d, not %d", n, at.Index, want), err
-			}
-		}
-		return "", nil
-	}))
+	s.awaitCaughtUp(s.Nodes...)
 }

@@ -139,6 +139,7 @@ func (s *scenario) testMaintenance() {
 	}
 	s.runPicket(n, "node", "maintenance", n, "--for", "10m")
 	s.awaitStatus(n+" is in maintenance", func(st cluster.Status) bool { return st.NodeNamed(n).Mode == "maintenance" })
+	s.awaitCaughtUp(n)
 	s.runOn(n, "ip", "addr", "del", "192.168.60.201/24", "dev", "eth0")
 	st := s.assertStatusHolds("nobody touches db", watchPeriod, func(st cluster.Status) bool { return st.Group("db").Epoch == db.Epoch && !hasVIP() })
 	if st.Group("db").Owner != n {

@@ -231,7 +231,7 @@ func TestRoutedJoinNamesTheObstacle(t *testing.T) {
 		s.awaitStatus("node2 is online", func(st cluster.Status) bool { return st.NodeNamed("node2").State == "online" })
 
 		token = s.createToken()
-		s.runOn("node2", "sh", "-c", "ip route del default && ip route add "+first+" via 192.168.62.1 dev eth0 onlink")
+		s.runOn("node2", "sh", "-c", "ip route add "+first+" via 192.168.62.1 dev eth0 onlink && ip route del default")
 		s.assertJoinRefused("node3", first, token, "node2 has no route to 192.168.63.13")
 		s.runOn("node2", "ip", "route", "replace", "192.168.63.13", "via", "192.168.62.1", "dev", "eth0", "onlink")
 		s.runOn(netlab.Router, "nft", `table ip nat {

@@ -76,7 +76,9 @@ func TestWait(t *testing.T) {
 			s.Errorf("the service was started %d times, want 2", len(starts))
 		}
 		s.writeNodeFile("node1", "/etc/picket/hold", "x")
-		s.runForJSON(7, "node3", "group", "stop", web, "--wait", "--timeout", "100ms")
+		// A follower that has not applied the command when the timeout expires exits with code 3.
+		leader := s.awaitStatus("there is a leader", cluster.Status.IsCurrent).Leader
+		s.runForJSON(7, leader, "group", "stop", web, "--wait", "--timeout", "100ms")
 		if s.runForJSON(7, "node3", "group", "stop", web, "--wait", "--timeout", "0").Changed {
 			s.Error("the repeated stop reports a change")
 		}
@@ -128,6 +130,8 @@ func TestWait(t *testing.T) {
 	tc.runStep("node-away", func(s *scenario) {
 		s.runForJSON(0, "node3", "wait", "safe-to-stop")
 		s.must(s.Lab.StopDaemon(s.ctx, "node3"))
+		// node3 may have been the leader. The short timeouts below leave no time for an election.
+		s.runForJSON(0, "node1", "wait", "node", "node2")
 		missing := s.runForJSON(7, "node1", "wait", "healthy", "--timeout", "1s").Missing
 		if len(missing) == 0 || missing[0].Subject != "node3" {
 			s.Errorf("got %+v, want node3 to be missing", missing)

@@ -49,7 +49,8 @@ func TestBlockedLoggerDoesNotStallCluster(t *testing.T) {
 		}
 	}
 	open()
-	if output := owner.logText(); !strings.Contains(output, "group web runs on "+owner.name) {
-		t.Errorf("%s did not log the switchover after its logger was unblocked", owner.name)
-	}
+	// So far, only the leader is known to have applied the last entry.
+	eventually(t, waitTimeout, owner.name+" logs the switchover after its logger was unblocked", func() bool {
+		return strings.Contains(owner.logText(), "group web runs on "+owner.name)
+	})
 }

@@ -103,7 +103,10 @@ func TestCARotation(t *testing.T) {
 	tc.machines = all
 	tc.join(all[3])
 	tc.waitForCAGeneration(1, all[3])
-	eventually(t, waitTimeout, "the new node is up", func() bool { s := owner.runningNode().replica.State(); return !s.Node("node4").Up.IsZero() })
+	eventually(t, waitTimeout, "the new node is up", func() bool {
+		s := owner.runningNode().replica.State()
+		return s.Node("node4") != nil && !s.Node("node4").Up.IsZero()
+	})
 }
 
 // filesContainingPEM returns the names of the files below dir that contain the body of a PEM block.

@@ -3,6 +3,7 @@
 package node
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,9 +23,14 @@ func (m *testMachine) snapshotDisk() diskImage {
 	m.t.Helper()
 	out := diskImage{}
 	err := filepath.WalkDir(m.paths.StateDir, func(p string, d fs.DirEntry, err error) error {
-		if err == nil && d.Type().IsRegular() {
-			out[p], err = os.ReadFile(p)
+		if err != nil || !d.Type().IsRegular() {
+			return err
 		}
+		data, err := os.ReadFile(p)
+		if errors.Is(err, fs.ErrNotExist) { // A running node has renamed a temporary file.
+			return nil
+		}
+		out[p] = data
 		return err
 	})
 	if err != nil {
@@ -220,6 +226,8 @@ func TestRemovedNode(t *testing.T) {
 	old.crash()
 	old.start()
 	waitForCondition(old, "NODE_REMOVED") // after a restart
+	// The condition appears before the log line does.
+	eventually(t, waitTimeout, "both processes log the removal", func() bool { return strings.Count(old.logText(), "code=NODE_REMOVED") >= 2 })
 	if n := strings.Count(old.logText(), "code=NODE_REMOVED"); n != 2 {
 		t.Errorf("NODE_REMOVED was logged %d times, want once by each of the two processes", n)
 	}

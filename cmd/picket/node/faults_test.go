@@ -265,6 +265,7 @@ func TestOperatorFence(t *testing.T) {
 		g := s.Group("web")
 		return g != nil && g.Phase == state.PhaseStarted && g.Owner.Node != ids.Node(target.name)
 	})
+	tc.waitForSameState() // Each node reads the fence history from its own state.
 	h, err := f.client.FenceHistory(t.Context())
 	if err != nil || len(h) != 1 || h[0].Code != "OPERATOR_FENCE" || h[0].BootID != string(boot) || h[0].Evidence != "power-off" || !strings.Contains(h[0].Text, "it smells") ||
 		!strings.HasPrefix(withoutInvokers(h[0].Operator), "root(uid 0)") {
@@ -380,6 +381,7 @@ func TestFenceConfirm(t *testing.T) {
 	if got := tc.waitForGroup("web"); got == owner {
 		t.Error("the group is still running on the crashed node")
 	}
+	tc.waitForSameState() // Each node reads the fence history from its own state.
 	h, err := tc.follower().client.FenceHistory(t.Context())
 	if err != nil || len(h) != 1 || h[0].Evidence != "human" || h[0].Reason != "its power cable is unplugged" || !strings.HasPrefix(withoutInvokers(h[0].Operator), "root(uid 0)") {
 		t.Errorf("fence history %+v, %v", h, err)

@@ -50,6 +50,9 @@ func TestTwoClusters(t *testing.T) {
 				return c.Code == "FOREIGN_CLUSTER" && strings.Contains(c.Text, "the machine at "+at.addr.String()+" belongs to another cluster but is contacting "+by.name)
 			})
 		})
+		// The condition appears first, then the event, and then the log line.
+		line := "the machine at " + at.addr.String() + " belongs to another cluster"
+		eventually(t, waitTimeout, by.name+" logs it", func() bool { return strings.Contains(by.logText(), line) })
 		events := 0
 		if err := by.runningNode().events.Events(t.Context(), 0, false, func(e control.Event) error {
 			if e.Code == "FOREIGN_CLUSTER" && strings.Contains(e.Text, at.addr.String()) {
@@ -59,7 +62,7 @@ func TestTwoClusters(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if logged := strings.Count(by.logText(), "the machine at "+at.addr.String()+" belongs to another cluster"); events != 1 || logged != 1 {
+		if logged := strings.Count(by.logText(), line); events != 1 || logged != 1 {
 			t.Errorf("%s reported the foreign cluster in %d events and %d log lines, want 1 of each", by.name, events, logged)
 		}
 	}

@@ -554,7 +554,7 @@ func (tc *testCluster) waitForSameState() *state.State {
 			if s.Index == 0 {
 				s = x
 			}
-			if x.Index != s.Index || x.Digest() != s.Digest() {
+			if x.Index == 0 || x.Index != s.Index || x.Digest() != s.Digest() {
 				return false
 			}
 		}

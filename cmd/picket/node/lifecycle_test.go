@@ -175,6 +175,7 @@ func TestReboot(t *testing.T) {
 	if !slices.Contains(tc.configuredVIPs(), tc.vip(0).String()) {
 		t.Errorf("addresses %v", tc.configuredVIPs())
 	}
+	tc.waitForSameState() // Each node reads the fence history from its own state.
 	for _, m := range tc.machines {
 		h, err := m.client.FenceHistory(t.Context())
 		if err != nil || len(h) != 1 || h[0].BootID != string(boot) || h[0].State != "confirmed" || h[0].Evidence != "rebooted" || len(h[0].Attempts) != 0 {

@@ -47,6 +47,9 @@ func TestKilledInReplay(t *testing.T) {
 		t.Error("savePeers did not save the peers after the Raft log was replayed")
 	}
 	n.peers.AttachLog(replayingLog{n.raft})
+	for range cap(n.stateChanged) + 1 { // The last send completes only after a background save in progress has ended.
+		n.stateChanged <- struct{}{}
+	}
 	write("[]")
 	n.savePeers()
 	if len(kept()) != 0 {

@@ -78,6 +78,10 @@ func TestMetrics(t *testing.T) {
 	tc.form("prod")
 	tc.apply(tc.clusterFile("prod", "web"))
 	owner := tc.waitForGroup("web")
+	peer := tc.machines[0].name
+	if peer == owner.name {
+		peer = tc.machines[1].name
+	}
 	fams := map[string]*dto.MetricFamily{}
 	eventually(t, waitTimeout, "the owner shows its lease", func() bool {
 		fams = scrape(t, owner)
@@ -86,12 +90,11 @@ func TestMetrics(t *testing.T) {
 		// The counts below grow with time, and a cluster that formed in a second has sent only a few
 		// heartbeats.
 		beats, _ := metricValue(fams, "picket_loop_lateness_seconds", "loop=heartbeat")
-		return ok && left > 0 && age >= 0 && beats >= 8
+		// The peers may have started much later than the owner.
+		fromPeer, _ := metricValue(fams, "picket_heartbeat_jitter_seconds", "peer="+peer+",link=lo")
+		accepted, _ := metricValue(fams, "picket_heartbeats_accepted_total", "")
+		return ok && left > 0 && age >= 0 && beats >= 8 && fromPeer >= 3 && accepted >= 6
 	})
-	peer := tc.machines[0].name
-	if peer == owner.name {
-		peer = tc.machines[1].name
-	}
 	for _, c := range []struct {
 		name, labels string
 		min, max     float64

@@ -22,10 +22,6 @@ func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
 	tc := newTestCluster(t, 3)
 	tc.form("prod")
 	lead := tc.waitForLeader().runningNode()
-	// The state machine does not see a barrier, so the log now ends beyond the applied index.
-	if err := lead.raft.Barrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	var others []ids.Node
 	for _, m := range tc.machines {
 		if n := m.runningNode(); n != lead {
@@ -33,6 +29,13 @@ func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
 		}
 	}
 	eventually(t, 10*time.Second, "heartbeats with the end of the log", func() bool {
+		// The state machine does not see a barrier, so the log then ends beyond the applied index. That lasts only
+		// until the new cluster writes another entry of its own.
+		if lead.replica.State().Index == lead.raft.LastIndex() {
+			if err := lead.raft.Barrier(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
 		v, err := tc.machine(others[0]).runningNode().View(t.Context())
 		if err != nil {
 			return false

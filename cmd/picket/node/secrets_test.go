@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -79,6 +80,9 @@ func (tc *testCluster) checkNoSecretsLeaked() {
 					return err
 				}
 				data, err := os.ReadFile(p)
+				if errors.Is(err, fs.ErrNotExist) { // The node has renamed a temporary file.
+					return nil
+				}
 				if err != nil {
 					return err
 				}

@@ -24,7 +24,8 @@ type drainResult struct {
 
 // runNodeCommand runs "picket node" with the given arguments on node. It may be called from any goroutine.
 func (s *scenario) runNodeCommand(node string, args ...string) drainResult {
-	out, err := s.Picket(s.ctx, node, slices.Concat([]string{"node"}, args, []string{"--json"})...)
+	// A drain has its own timeout, and may wait for other nodes for longer than Cluster.Picket allows.
+	out, err := s.Lab.Run(s.ctx, node, slices.Concat([]string{"picket", "node"}, args, []string{"--json"})...)
 	r := drainResult{node: node, exit: out.Code, stderr: out.Stderr}
 	if err == nil {
 		err = json.Unmarshal([]byte(out.Stdout), &r)

@@ -72,24 +72,22 @@ func TestAddressExpiry(t *testing.T) {
 	})
 }
 
-func (s *scenario) resumeOwner() { s.Helper(); s.resumeDaemon(s.owner) }
-
-// resumeDaemon resumes the paused daemon of a former owner, or starts a new one if the kernel has killed it.
+// resumeOwner resumes the paused daemon of the former owner, or starts a new one if the kernel has killed it.
 // The kernel does so when the pause interrupts the extension of an address (see package deadline), and a test
 // cannot choose when its signal arrives. That timer expires before the addresses do, so the outcome is settled
 // after a failover.
-func (s *scenario) resumeDaemon(name string) {
+func (s *scenario) resumeOwner() {
 	s.Helper()
-	node, err := s.Lab.Node(s.ctx, name)
+	node, err := s.Lab.Node(s.ctx, s.owner)
 	s.must(err)
 	switch {
 	case node.Daemon == "paused":
-		s.must(s.Lab.ResumeDaemon(s.ctx, name))
+		s.must(s.Lab.ResumeDaemon(s.ctx, s.owner))
 	case node.ExitCode == 128+int(syscall.SIGKILL):
-		s.Logf("the daemon on %s was paused while it extended an address, and the kernel killed it", name)
-		s.must(s.Lab.StartDaemon(s.ctx, name))
+		s.Logf("the daemon on %s was paused while it extended an address, and the kernel killed it", s.owner)
+		s.must(s.Lab.StartDaemon(s.ctx, s.owner))
 	default:
-		s.Fatalf("the paused daemon on %s is %s, and its last exit code is %d", name, node.Daemon, node.ExitCode)
+		s.Fatalf("the paused daemon on %s is %s, and its last exit code is %d", s.owner, node.Daemon, node.ExitCode)
 	}
 }
 

@@ -127,7 +127,7 @@ func testDBOutlivesDaemon(s *dbScenario) {
 	s.awaitPrimaryLeaves(old)
 	s.awaitWrites()
 	s.assertCommitBlocks(old)
-	s.resumeDaemon(old)
+	s.must(s.Lab.ResumeDaemon(s.ctx, old))
 	s.awaitEvent("PROVEN_DETACHED", old)
 	s.awaitEvent("COPY_ANEW", old, "pg_rewind")
 	s.assertNoFencing()

@@ -12,7 +12,7 @@ import (
 // describeExpiry returns a phrase that says when an operator's override ends, such as "for another 5m0s".
 func (f Facts) describeExpiry(t state.OverrideExpiry) string {
 	if t.IsZero() {
-		return "until an operator ends it"
+		return "until further notice"
 	}
 	return "for another " + formatDuration(max(0, t.For-f.pendingExpiryAge(t.Entry)).Round(time.Second))
 }

@@ -411,7 +411,7 @@ func TestWrongPassword(t *testing.T) {
 		r := newFixture(t)
 		r.bmc.SetFaults(bmcsim.Faults{RejectLogin: true})
 		rep := r.power(fencing.OpOff, 10*time.Second, openGate)
-		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "check -U and the password file", "")
+		r.expect(rep, fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "check the user name and the password file", "")
 		if rep.Took > time.Second {
 			t.Errorf("took %v", rep.Took)
 		}

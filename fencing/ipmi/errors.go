@@ -33,17 +33,17 @@ func (d *Device) translateError(ctx context.Context, w *guardedConn, operation s
 		return d.errorf(
 			call.FaultRefused,
 			err,
-			"refuses connections: nothing is listening on that UDP port; check -H and -p, and that IPMI over LAN is enabled",
+			"refuses connections: nothing is listening on that UDP port; check its address and port, and that IPMI over LAN is enabled",
 		)
 	case isNoRoute(err), isNoRoute(f.err):
-		return d.errorf(call.FaultUnreachable, err, "cannot be reached: no route; check -H and this node's network path to the BMC")
+		return d.errorf(call.FaultUnreachable, err, "cannot be reached: no route; check its address and this node's network path to the BMC")
 	case f.status != types.RmcpStatusCodeNoErrors:
 		return d.handshakeError(f.status, err)
 	case strings.Contains(err.Error(), client.ErrRAKPAuthentication.Error()):
 		return d.errorf(
 			call.FaultLogin,
 			err,
-			"does not accept user %s with this password; check -U and the password file",
+			"does not accept user %s with this password; check the user name and the password file",
 			d.opts.User,
 		)
 	case errors.As(err, &resp):
@@ -59,12 +59,12 @@ func (d *Device) translateError(ctx context.Context, w *guardedConn, operation s
 		return d.errorf(
 			call.FaultUnreachable,
 			err,
-			"does not answer; check -H and -p, the cable, and that IPMI over LAN is enabled",
+			"does not answer; check its address and port, the cable, and that IPMI over LAN is enabled",
 		)
 	case call.IsExpired(ctx) || f.timedOut:
 		return d.errorf(call.FaultTimeout, err, "stopped answering during %s; check its load and the network path to it", operation)
 	}
-	return d.errorf(call.FaultProtocol, err, "sent a response to %s that is not valid IPMI 2.0; check -H, -p and its firmware", operation)
+	return d.errorf(call.FaultProtocol, err, "sent a response to %s that is not valid IPMI 2.0; check its address, port and firmware", operation)
 }
 
 // handshakeError returns the error for an RMCP+ status code with which the BMC refused the handshake (IPMI 2.0
@@ -77,14 +77,14 @@ func (d *Device) handshakeError(code types.RmcpStatusCode, e error) error {
 		return d.errorf(
 			call.FaultLogin,
 			e,
-			"does not accept user %s with this password; check -U and the password file",
+			"does not accept user %s with this password; check the user name and the password file",
 			d.opts.User,
 		)
 	case types.RmcpStatusCodeInvalidRole, types.RmcpStatusCodeUnauthorizedRoleOfPriLevel:
 		return d.errorf(
 			call.FaultPrivilege,
 			e,
-			"does not allow user %s to log in as %s; raise the account's LAN privilege or choose another -L",
+			"does not allow user %s to log in as %s; raise the account's LAN privilege or choose another level with -L",
 			d.opts.User,
 			d.opts.Privilege,
 		)
@@ -116,7 +116,7 @@ func (d *Device) completionCodeError(operation string, e *types.ResponseError) e
 		return d.errorf(
 			call.FaultPrivilege,
 			e,
-			"denied user %s permission for %s as %s; raise the account's LAN privilege or choose another -L",
+			"denied user %s permission for %s as %s; raise the account's LAN privilege or choose another level with -L",
 			d.opts.User,
 			operation,
 			d.opts.Privilege,

@@ -104,7 +104,7 @@ func (tc *testCluster) checkRefusedBMCLogin(m *testMachine) {
 	m.bmc.SetFaults(f)
 	eventually(t, waitTimeout, "the refusal is told, and when it is tried next", func() bool {
 		d := device()
-		return d.State != "ok" && strings.Contains(d.Text, "check -U") && strings.Contains(d.Text, "the login is retried in ")
+		return d.State != "ok" && strings.Contains(d.Text, "check the user name") && strings.Contains(d.Text, "the login is retried in ")
 	})
 	f.RejectLogin = false
 	m.bmc.SetFaults(f)

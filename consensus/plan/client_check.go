@@ -286,6 +286,16 @@ func clientCheckExpiryOps(placements []placement) (ops []Op) {
 	return ops
 }
 
+// isProberLinkAtFault reports whether a prober's own link to the client network is dead while the owner's works, or has returned too
+// recently for the result to have changed.
+func (p *placement) isProberLinkAtFault(s *state.State, f Facts, x ClientCheckFact) bool {
+	nics, check := addressInterfaces(p.conf), p.conf.ClientCheck
+	own := f.connectivityOf(s, p.conf, x.Node, nics)
+	deficit := own.deficitAgainst(f.connectivityOf(s, p.conf, p.group.Owner.Node, nics))
+	catchUp := time.Duration(check.Rise)*check.Interval + check.Timeout
+	return deficit == carrierDeficit || deficit == heartbeatDeficit || len(own.heard) > 0 && own.fact.Passing < min(x.For, catchUp)
+}
+
 // clientCheckConditions reports the groups that some or all nodes cannot reach, the nodes that cannot make a probe, and
 // earlier failures.
 func clientCheckConditions(s *state.State, f Facts, placements []placement) (out []Condition) {
@@ -297,11 +307,14 @@ func clientCheckConditions(s *state.State, f Facts, placements []placement) (out
 			}
 		}
 		t := &p.clients
-		if failing := slices.Concat(t.failing, t.discounted); len(failing) > 0 && !t.unreachable {
+		isExplained := func(x ClientCheckFact) bool { return p.isProberLinkAtFault(s, f, x) } // The link has its own condition.
+		failing := slices.DeleteFunc(slices.Concat(t.failing, t.discounted), isExplained)
+		unable := slices.DeleteFunc(slices.Clone(t.unable), isExplained)
+		if len(failing) > 0 && !t.unreachable {
 			add(p.clientCheckReason(reason.ClientCheckUnconfirmed, failing, "because", t.doubt))
 		}
-		if len(t.unable) > 0 {
-			add(p.clientCheckReason(reason.ClientCheckUnavailable, t.unable))
+		if len(unable) > 0 {
+			add(p.clientCheckReason(reason.ClientCheckUnavailable, unable))
 		}
 		add(p.clientCheckStatus(s, f))
 		for _, x := range p.group.ClientFailures.Nodes {

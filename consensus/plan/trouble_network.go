@@ -172,5 +172,23 @@ func (c *troubleCase) failsProbes() *Trouble {
 		p.Remedy = reason.Remedy{reason.Do("check what the nodes have in common, such as firewall rules, a router or a load balancer")}
 	}
 	p.Causes = append(p.Causes, reason.Remark("another node is tried if this persists"))
-	return &Trouble{Silent: true, For: c.unreachableFor(), Problem: p}
+	t := &Trouble{Silent: true, For: c.unreachableFor(), Problem: p}
+	c.attributeToDeadPort(t, failing[0].Node)
+	return t
+}
+
+// attributeToDeadPort turns failing probes into a certain outage if the group is about to leave an interface that passes no heartbeats
+// either. Missing heartbeats alone prove nothing, because a virtual IP still works if only the link's address is gone.
+func (c *troubleCase) attributeToDeadPort(t *Trouble, prober ids.Node) {
+	conf := c.s.Config.Group(c.group.Name)
+	nics := addressInterfaces(conf)
+	own := c.f.connectivityOf(&c.s, conf, c.group.Owner.Node, nics)
+	nic := own.unheardNIC(c.f.connectivityOf(&c.s, conf, prober, nics))
+	if nic == "" || len(own.unheard) < len(nics) || c.code() != reason.ReachDamped && !c.isAboutToMove() {
+		return
+	}
+	why := reason.New(reason.NicUnheard, "node", c.owner(), "interface", nic, "to", string(prober))
+	t.Problem.Causes, t.Problem.Remedy = slices.Insert(t.Problem.Causes, 0, why.Cause()), why.Remedy()
+	detection := time.Duration(conf.ClientCheck.Fall) * conf.ClientCheck.Interval
+	t.Down, t.Silent, t.For = true, false, min(own.fact.Passing, t.For+detection)
 }

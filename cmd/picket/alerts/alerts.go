@@ -86,6 +86,9 @@ type Notifier struct {
 	// its next reminder of the open incidents.
 	retryAfter, remindAt map[string]time.Duration
 
+	// sentResolved holds the problems that a late message has presented as resolved.
+	sentResolved map[targetProblem]bool
+
 	keepalives map[string]keepalive // by target
 	// testedAfter holds, by target, the ID of the newest message that was abandoned before a successful test.
 	testedAfter map[string]uint64
@@ -100,6 +103,9 @@ type deliveryKey struct {
 	message uint64
 	target  string
 }
+
+// targetProblem identifies a problem at one target, by the key of its items.
+type targetProblem struct{ target, key string }
 
 // deliveryState is the leader's in-memory state of a pending delivery.
 type deliveryState struct {
@@ -152,7 +158,7 @@ func (r *Notifier) resetLeaderState() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.proposedInTerm, r.deliveries = map[uint64]uint64{}, map[deliveryKey]*deliveryState{}
-	r.keepalives = map[string]keepalive{}
+	r.keepalives, r.sentResolved = map[string]keepalive{}, map[targetProblem]bool{}
 	if r.busy == nil { // Keep the per-target state across terms, because sends may still be in progress.
 		r.testedAfter = map[string]uint64{}
 		r.busy, r.retryAfter, r.remindAt = map[string]bool{}, map[string]time.Duration{}, map[string]time.Duration{}

@@ -60,6 +60,9 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 			}
 			l := compose.NewNotification(&s, m, t, r.Self(), r.ID)
 			l.Again = w.maybeArrived
+			if w.outcome == nil && r.takeSentResolutions(t, l) {
+				w.outcome = &state.Alerted{Message: m.ID, Target: t.ID, By: r.Self()}
+			}
 			if age := time.Since(l.At); w.attempts > 0 || age >= lateAfter {
 				l.Late = max(age, time.Second)
 				r.composer.ResolveStaleItems(&s, &l)
@@ -74,6 +77,18 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 	}
 	maps.DeleteFunc(r.deliveries, func(k deliveryKey, _ *deliveryState) bool { return !pending[k] })
 	r.startReminders(ctx, &s, now)
+}
+
+// takeSentResolutions removes the problems of l from r.sentResolved, and reports whether l would only repeat their resolutions. The
+// caller must hold r.mu.
+func (r *Notifier) takeSentResolutions(t *state.AlertTarget, l compose.Notification) bool {
+	isRepeat := len(l.Items) > 0 && !l.Well && !t.TracksOpenIncidents()
+	for _, i := range l.ItemStatuses() {
+		k := targetProblem{t.ID, i.Key}
+		isRepeat = isRepeat && i.Kind == state.AlertResolved && r.sentResolved[k]
+		delete(r.sentResolved, k)
+	}
+	return isRepeat
 }
 
 // needsOrderedDelivery reports whether a target must receive its messages in order, except for those that it
@@ -147,6 +162,13 @@ func (r *Notifier) attemptDelivery(ctx context.Context, k deliveryKey, t state.A
 	now := r.Clock()
 	r.mu.Lock()
 	w.attempts++
+	if err == nil && w.outcome == nil && l.Late > 0 && r.deliveries[k] == w {
+		for _, i := range l.ItemStatuses() {
+			if i.Kind == state.AlertResolved {
+				r.sentResolved[targetProblem{t.ID, i.Key}] = true
+			}
+		}
+	}
 	if err != nil {
 		f := asFailure(err)
 		w.lastError, w.maybeArrived, w.refused = err.Error(), w.maybeArrived || f.Maybe, f.Refused

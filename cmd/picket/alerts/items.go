@@ -27,6 +27,7 @@ func outageItem(st *control.Status, t control.Trouble) state.AlertItem {
 	h := headline.ForTrouble(st, t)
 	p := headlineParts(h, strings.Join(t.Groups, " "))
 	p.DownMS, p.Unconfirmed = t.ForMS, t.ServiceState() != control.NotServed
+	p.Cause = cmp.Or(p.Cause, blockingOverride(t.Problem))
 	return state.AlertItem{
 		Kind:     state.AlertDown,
 		Code:     reason.Code(t.Code),
@@ -37,6 +38,20 @@ func outageItem(st *control.Status, t control.Trouble) state.AlertItem {
 		Groups:   groupIDs(t.Groups...),
 		Parts:    p,
 	}
+}
+
+// blockingOverride names the operator's override that keeps a group down, or returns "" if that is not the problem.
+func blockingOverride(p *reason.Problem) string {
+	if p == nil || p.Code != reason.NoCandidate && !p.Code.Has(reason.Requested) {
+		return ""
+	}
+	for _, c := range p.Causes {
+		if c.Code == reason.GroupBanned || c.Code.Has(reason.Requested) {
+			name, _ := headline.CutFirstClause(c.Text())
+			return name
+		}
+	}
+	return ""
 }
 
 // repeatedFailureItems returns a critical item for each group that is running but keeps failing. Its outages may each be too

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -84,7 +86,9 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 	}
 	snap.Happened = append(snap.Happened, rollbackItems(&v.State, upTo)...)
 	for _, g := range st.Groups {
-		snap.Moving = snap.Moving || g.Is(state.GroupStarting)
+		// The alert about a network fault waits for the move that the fault causes, so that it names the group.
+		isLeaving := g.Reason.Code == string(reason.ReachDamped) || g.Is(state.GroupStopping) && !down[g.Name]
+		snap.Moving = snap.Moving || isLeaving || g.Is(state.GroupStarting)
 	}
 	var list []compose.Recovery
 	for _, b := range recoveries {
@@ -95,18 +99,35 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 				snap.FailedOver = append(snap.FailedOver, ids.Group(b.Group))
 			}
 			list = append(list, compose.Recovery{
-				Group: ids.Group(b.Group),
-				Node:  ids.Node(b.Node),
-				How:   how + b.Node,
-				Cause: b.Cause,
-				Text:  b.Text,
-				Down:  time.Duration(b.DownMS) * time.Millisecond,
-				Most:  time.Duration(b.MostMS) * time.Millisecond,
+				Group:  ids.Group(b.Group),
+				Node:   ids.Node(b.Node),
+				How:    how + b.Node,
+				Cause:  b.Cause,
+				Text:   b.Text,
+				Repair: repairStep(v.Plan, b),
+				Down:   time.Duration(b.DownMS) * time.Millisecond,
+				Most:   time.Duration(b.MostMS) * time.Millisecond,
 			})
 		}
 	}
 	snap.Happened = append(snap.Happened, compose.RecoveryItems(list)...)
 	return snap
+}
+
+// repairStep returns the advice for the fault that made a group leave a node that is still online, or the zero Step.
+func repairStep(p plan.Plan, r status.Recovery) reason.Step {
+	var steps reason.Remedy
+	if r.Code == string(reason.ClientCheckFailed) && r.From != "" {
+		steps = reason.New(reason.ClientCheckFailedHere, "group", r.Group, "node", r.From).Remedy()
+	}
+	for _, g := range p.Groups {
+		for _, x := range g.Nodes {
+			if string(g.Name) == r.Group && string(x.Node) == r.From && x.Reason.Code.Has(reason.ServiceFailure) {
+				steps = append(steps, x.Reason.Remedy()...)
+			}
+		}
+	}
+	return cmp.Or(steps...)
 }
 
 // catchUpGracePeriod is how long a replica may be out of sync before an alert is sent, and

@@ -286,6 +286,31 @@ func TestLatePages(t *testing.T) {
 	})
 }
 
+func TestLateResolutionIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWebhookHarness(t)
+		w.setConditions(reason.DiskFull)
+		time.Sleep(time.Minute)
+		w.setUnavailable(true)
+		w.setDown("web")
+		time.Sleep(10 * time.Second)
+		w.setDown()
+		w.setUnavailable(false)
+		w.withLock(func() { w.requestTimes = nil })
+		time.Sleep(time.Minute)
+		w.withLock(func() {
+			if len(w.requestTimes) != 1 {
+				t.Errorf("got %d messages, want 1", len(w.requestTimes))
+			}
+		})
+		w.setDown("web")
+		time.Sleep(time.Minute)
+		w.setDown()
+		time.Sleep(3 * time.Minute)
+		w.wantFiringKeys("prod/DISK_FULL/n1")
+	})
+}
+
 // TestOrderedDelivery checks that a delayed resolution does not close a later occurrence of the problem, and
 // does not delay the new alert for long.
 func TestOrderedDelivery(t *testing.T) {

@@ -16,7 +16,8 @@ type Recovery struct {
 	// gracefully and nothing failed.
 	Index  uint64
 	Failed bool
-	Moved  bool // The group now runs on a different node.
+	Moved  bool   // The group now runs on a different node.
+	From   string // the node that ran it before, if that is known
 }
 
 // Recoveries returns the recoveries recorded after the given log index, oldest first. upTo is the highest log
@@ -37,7 +38,7 @@ func (r *Status) Recoveries(after uint64) (out []Recovery, upTo uint64) {
 func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery) {
 	for _, x := range history.Replay(events, conf).Incidents {
 		if !x.IsRoutine {
-			out = append(out, Recovery{Happening: x.Happening, Index: x.Index, Failed: !x.Planned, Moved: x.Node != x.From})
+			out = append(out, Recovery{Happening: x.Happening, Index: x.Index, Failed: !x.Planned, Moved: x.Node != x.From, From: x.From})
 		}
 	}
 	return out

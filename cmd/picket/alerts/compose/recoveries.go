@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -22,6 +23,8 @@ type Recovery struct {
 	Down, Most time.Duration
 	// Cause is the failure as the events record it. Text is the status's complete sentence about this group. Either may be empty.
 	Cause, Text string
+	// Repair is the advice for the cause, if there is any.
+	Repair reason.Step
 }
 
 // mergeKey is equal for groups that recovered in the same way from the same error.
@@ -64,15 +67,24 @@ func describeRecovery(i *state.AlertItem, x Recovery, downtime control.Happening
 	slices.Sort(i.Groups)
 	p := &state.AlertParts{DownMS: downtime.DownMS, MostMS: downtime.MostMS}
 	i.Text = headline.Names(i.Groups) + " " + x.How
-	if cause := cmp.Or(x.Cause, x.Text); cause != "" {
+	rest, namesGroup := strings.CutPrefix(x.Text, string(x.Group)+" ")
+	if x.Cause == "" && namesGroup {
+		i.Text = headline.Names(i.Groups) + " " + rest
+	} else if cause := cmp.Or(x.Cause, x.Text); cause != "" {
 		i.Text += ": " + cause
+	}
+	if x.Repair.Text != "" {
+		p.Remedy = reason.Remedy{x.Repair}
+	}
+	if len(i.Groups) > 1 && reason.Mentions(x.Repair.Command, string(x.Group)) {
+		p.Remedy = append(p.Remedy, reason.Do("do the same for the other groups"))
 	}
 	if len(i.Groups) == 1 {
 		i.Text = cmp.Or(x.Text, i.Text)
-		p.Remedy = reason.Remedy{
+		p.Remedy = append(p.Remedy,
 			reason.Run("to see what happened, run", "picket events"),
 			reason.Run("for the choice of node, run", "picket why "+string(x.Group)),
-		}
+		)
 	}
 	p.Heading, p.Why = splitForLayout(i.Text)
 	if down := headline.FormatDowntime(downtime); down != "" {

@@ -85,15 +85,19 @@ func (c *Composer) addResolutions(s *state.State, snap Snapshot, cmd *state.Aler
 		}
 	}
 	slices.SortStableFunc(resolvedTopics, func(a, b state.AlertTopic) int { return int(a.Thread) - int(b.Thread) })
+	outage := slices.IndexFunc(resolvedTopics, func(t state.AlertTopic) bool { return t.Item.Kind == state.AlertDown })
+	if outage >= 0 && len(ongoing) > 0 { // The end of an outage goes first, together with the fence that ended it.
+		cmd.Thread = resolvedTopics[outage].Thread
+	}
 	var resolutions []resolution
 	for _, t := range resolvedTopics {
 		if cmd.Thread == 0 {
 			cmd.Thread = t.Thread
 		}
 		if t.Thread != cmd.Thread && len(ongoing) > 0 {
-			break
+			continue
 		}
-		e := c.newResolution(s, t)
+		e := c.newResolution(s, t, snap.Now)
 		at := slices.IndexFunc(resolutions, e.canMergeWith)
 		if at < 0 && len(resolutions)+len(cmd.Items) >= state.MaxAlertItems {
 			continue
@@ -104,6 +108,7 @@ func (c *Composer) addResolutions(s *state.State, snap Snapshot, cmd *state.Aler
 		}
 		resolutions[at].item.Groups = append(slices.Clip(resolutions[at].item.Groups), e.item.Groups...)
 		resolutions[at].duration = max(resolutions[at].duration, e.duration)
+		resolutions[at].age = min(resolutions[at].age, e.age)
 		resolutions[at].downtime.KeepLongerOutage(e.downtime)
 	}
 	slices.SortStableFunc(resolutions, func(a, b resolution) int { return int(b.item.Severity) - int(a.item.Severity) })
@@ -119,12 +124,13 @@ type resolution struct {
 	duration    time.Duration     // the duration that this leader last observed
 	downtime    control.Happening // the downtime from the group's recovery item
 	occurrences int
+	age         time.Duration // the time since the problem ended, or 0 if that is unknown
 }
 
-func (c *Composer) newResolution(s *state.State, t state.AlertTopic) resolution {
+func (c *Composer) newResolution(s *state.State, t state.AlertTopic, now time.Duration) resolution {
 	e := resolution{item: t.Item, running: isGroupRunningAgain(s, t)}
 	if x := c.topics[t.Key]; x != nil {
-		e.duration, e.occurrences = x.duration, x.occurrences
+		e.duration, e.occurrences, e.age = x.duration, x.occurrences, now-x.lastSeen
 		if x.recovery != nil {
 			e.downtime = downtimeOf(*x.recovery)
 		}
@@ -144,7 +150,8 @@ func isGroupRunningAgain(s *state.State, t state.AlertTopic) bool {
 }
 
 func (e resolution) canMergeWith(o resolution) bool {
-	return e.item.Kind == state.AlertDown && canMerge(e.item, o.item) && e.running == o.running
+	isSameFault := e.item.Node != "" && o.item.Kind == e.item.Kind && o.item.Severity == e.item.Severity && causeOf(e.item) == causeOf(o.item)
+	return e.item.Kind == state.AlertDown && (isSameFault && hasNodeLossCode(e.item) || canMerge(e.item, o.item)) && e.running == o.running
 }
 
 // toItem returns the item that reports the resolution. Its text starts with the current state.
@@ -158,6 +165,13 @@ func (e resolution) toItem(s *state.State) state.AlertItem {
 	}
 	if e.occurrences > 1 {
 		i = withNote(i, fmt.Sprintf("occurred %d times", e.occurrences))
+	}
+	if e.age > 2*resolveDelay { // A resolution that was held back must not read as the answer to a newer alert.
+		when := fmt.Sprintf(" (the problem ended %s ago)", e.age.Round(time.Second))
+		i.Text += when
+		if i.Parts != nil {
+			i.Parts.Heading += when
+		}
 	}
 	return i
 }

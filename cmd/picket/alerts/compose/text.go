@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -26,15 +27,54 @@ var directoryPattern = regexp.MustCompile(`(^|[ :])/(?:[\w.-]+/){2,}`)
 // Title summarizes the notification in one short line: whether an operator must act, the cause and the affected
 // groups.
 func (l Notification) Title() string {
-	text, covers := l.leadSentence()
-	more := ""
-	if n := len(slices.DeleteFunc(slices.Clone(l.Items), covers)) + l.More; n > 0 {
-		more = fmt.Sprintf(" (+%d)", n)
+	lead, covers := l.leadSentence()
+	n, more := l.More, ""
+	var alsoDown []ids.Group
+	for _, i := range slices.DeleteFunc(slices.Clone(l.Items), covers) {
+		if i.Kind == state.AlertDown {
+			alsoDown = append(alsoDown, i.Groups...)
+		} else {
+			n++
+		}
+	}
+	if len(alsoDown) > 0 {
+		more = " (also affected: " + truncateAtWord(headline.Names(alsoDown), minCauseLen) + ")"
+	}
+	if n > 0 {
+		more += fmt.Sprintf(" (+%d)", n)
 	}
 	if l.Late >= minLateInTitle {
 		more += fmt.Sprintf(" (%s late)", l.Late.Round(time.Second))
 	}
-	return truncateAtWord(l.Cluster+": "+directoryPattern.ReplaceAllString(l.nameCountedGroups(text), "$1"), maxTitleLen-len(more)) + more
+	tidy := func(text string) string { return directoryPattern.ReplaceAllString(text, "$1") }
+	text, room := l.Cluster+": "+tidy(l.nameCountedGroups(lead.text)), maxTitleLen-len(more)
+	if len(text) > room && lead.heading != "" {
+		text = joinWithin(l.Cluster+": "+tidy(l.nameCountedGroups(lead.heading)), tidy(lead.cause), room)
+	}
+	return truncateAtWord(text, room) + more
+}
+
+// sentence is the text of a title. If that is too long, the title has only the heading and the cause, which may be empty.
+type sentence struct{ text, heading, cause string }
+
+// minHeadingLen and minCauseLen are the lengths below which the parts of a title are not shortened in favor of each other.
+const minHeadingLen, minCauseLen = 72, 30
+
+// joinWithin joins a heading and its cause, if possible in n bytes. A cause is a chain that ends with the original error, so it is
+// shortened from the front.
+func joinWithin(heading, cause string, n int) string {
+	if cause == "" {
+		return heading
+	}
+	n -= len(": ")
+	for len(heading)+len(cause) > n {
+		_, rest, _ := strings.Cut(cause, ": ")
+		if len(rest) < minCauseLen && len(cause) <= n-min(len(heading), minHeadingLen) || rest == "" {
+			break
+		}
+		cause = rest
+	}
+	return truncateAtWord(heading, max(minHeadingLen, n-len(cause))) + ": " + cause
 }
 
 // nameCountedGroups adds names to a text that only counts the affected groups: those to which the target has subscribed, or
@@ -67,31 +107,36 @@ func (l Notification) nameCountedGroups(text string) string {
 
 // leadSentence returns the first sentence of the notification, and a function that reports whether that
 // sentence covers an item.
-func (l Notification) leadSentence() (text string, covers func(state.AlertItem) bool) {
+func (l Notification) leadSentence() (lead sentence, covers func(state.AlertItem) bool) {
 	if len(l.Items) == 0 {
-		return "nothing to report", func(state.AlertItem) bool { return true }
+		return sentence{text: "nothing to report"}, func(state.AlertItem) bool { return true }
 	}
 	if l.isResolution() {
 		return l.resolutionSentence(), func(i state.AlertItem) bool { return true }
 	}
 	first := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertResolved })]
-	if text, covers = l.failoverSentence(); text != "" && first.Severity < reason.Critical {
-		return text, covers
+	lead.text, covers = l.failoverSentence()
+	if lead.text != "" && first.Severity < reason.Critical {
+		return lead, covers
+	}
+	recovery := slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertService })
+	if recovery >= 0 && first.Severity < reason.Critical && len(first.Groups) == 0 {
+		first = l.Items[recovery] // What happened to a service matters more than a warning about a link or a node.
 	}
 	covers = func(i state.AlertItem) bool {
 		return i.Kind == first.Kind && i.Code == first.Code && (i.Kind == state.AlertProblem || i.Subject == first.Subject && slices.Equal(i.Groups, first.Groups)) || isAboutOutageNode(i, first)
 	}
-	text = first.Text
-	if p := partsOf(first); first.Kind == state.AlertDown && first.Node != "" && p.Cause != "" && len(text) > maxTitleLen {
-		text = p.Heading // It names the cause, and the rest would be cut off after a few words.
+	p := partsOf(first)
+	prefix := map[string]string{control.ActNow: "ACT NOW: ", control.ActWait: "NO ACTION YET: "}[p.Act]
+	lead = sentence{text: prefix + first.Text, heading: prefix + cmp.Or(p.Heading, first.Text)}
+	switch {
+	case !strings.Contains(p.Heading, p.Cause):
+		lead.cause = p.Cause
+	case first.Kind == state.AlertDown && first.Node != "" && p.Cause != "": // The heading names the cause.
+	case len(p.Why) > 0:
+		lead.cause, _, _ = strings.Cut(p.Why[0], "; ")
 	}
-	switch urgency(first) {
-	case control.ActNow:
-		text = "ACT NOW: " + text
-	case control.ActWait:
-		text = "NO ACTION YET: " + text
-	}
-	return text, covers
+	return lead, covers
 }
 
 // isAboutOutageNode reports whether item i describes the loss of the node that caused the given outage.
@@ -114,12 +159,12 @@ func (l Notification) isNewItem(i state.AlertItem) bool {
 }
 
 // resolutionSentence returns the first sentence of a notification for which isResolution is true.
-func (l Notification) resolutionSentence() string {
+func (l Notification) resolutionSentence() sentence {
 	first := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved })]
 	if !l.Well {
-		return resolvedPrefix + first.Text
+		return sentence{text: resolvedPrefix + first.Text, heading: resolvedPrefix + partsOf(first).Heading}
 	}
-	return resolvedPrefix + partsOf(first).Heading + "; the cluster is healthy"
+	return sentence{text: resolvedPrefix + partsOf(first).Heading + "; the cluster is healthy"}
 }
 
 // resolvedPrefix precedes the text of a problem that has ended.

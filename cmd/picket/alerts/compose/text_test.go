@@ -1,0 +1,44 @@
+package compose
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+func TestLongTitleKeepsCause(t *testing.T) {
+	for text, want := range map[string]string{
+		"web is DOWN on all nodes for 5s: /etc/picket/scripts/haproxy start exited with code 1: [ALERT] (693) : config : Fatal errors found in configuration. on n1, n2": "Fatal errors found in configuration. on n1, n2",
+		"web is DOWN for 4s: node1 is stopping the group: resource tcp:web:127.0.0.1:6379 failed on node1: the response does not contain PONG; picket is waiting":        "for 4s: resource tcp:web:127.0.0.1:6379 failed on node1: the response does not contain PONG",
+		"the health check of resource command:web:chk of group web on node1 was inconclusive: chk is not executable: run 'chmod +x chk'":                                 "chk is not executable: run 'chmod +x chk'",
+	} {
+		got := Notification{Cluster: "prod", Items: []state.AlertItem{problemItem(reason.FailedOften, "web", text)}}.Title()
+		if len(got) > maxTitleLen || !strings.HasSuffix(got, want) || !strings.Contains(got, "web") {
+			t.Errorf("got %q, want the ending %q", got, want)
+		}
+	}
+}
+
+func TestTitlesNameAllGroupsOfLostNode(t *testing.T) {
+	d := newHarness(t)
+	var held []state.AlertItem
+	for _, g := range d.addGroups(2) {
+		i := downItem(g)
+		i.Code, i.Node = reason.FenceUnproven, "n1"
+		held = append(held, i)
+	}
+	for range 3 {
+		d.poll(10, Snapshot{Wrong: held})
+		d.poll(70, Snapshot{})
+	}
+	for _, title := range d.sent {
+		if !strings.Contains(title, "app-00") || !strings.Contains(title, "app-01") {
+			t.Errorf("%q omits a group", title)
+		}
+	}
+	if got := d.s.Alerts.Messages[5].Items[0].Text; !strings.Contains(got, "ended 1m4s ago") {
+		t.Errorf("a resolution that was held back does not say so: %q", got)
+	}
+}

@@ -1,0 +1,55 @@
+package alerts
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// TestNetworkFaultIsReportedWithItsMove checks that the first alert names the group, and has advice for the node that it left.
+func TestNetworkFaultIsReportedWithItsMove(t *testing.T) {
+	for code, advice := range map[reason.Code]string{"": "switch port of eth0 of n1", reason.ClientCheckFailed: "firewall rules"} {
+		v := core.View{State: newHarness(t).c.State()}
+		v.Plan.Groups = []plan.GroupView{{Name: "web", Nodes: []plan.Verdict{{Node: "n1", Reason: reason.New(reason.NicUnheard, "node", "n1", "interface", "eth0")}}}}
+		st := control.Status{Conditions: []control.Condition{{Code: string(reason.LinkDead), Subject: "n1:eth0", Text: "the link is down"}}}
+		var c compose.Composer
+		var first compose.Notification
+		var moves []status.Recovery
+		for second := 0; second < 20 && len(first.Items) == 0; second++ {
+			switch second {
+			case 0:
+				st.Groups = []control.GroupStatus{{Reason: control.ReasonText{Code: string(reason.ReachDamped)}}}
+			case 5:
+				st.Groups = []control.GroupStatus{{State: "stopping"}}
+			case 6:
+				st.Groups = nil
+				moves = []status.Recovery{{Happening: control.Happening{Group: "web", Node: "n2", Code: string(code)}, From: "n1", Failed: true, Moved: true}}
+			}
+			snap := NewSnapshot(v, st, moves, 0)
+			snap.Now = time.Duration(second) * time.Second
+			cmd, _ := c.NextAlert(&v.State, snap)
+			first.Items = cmd.Items
+		}
+		if !strings.Contains(first.Title(), "web failed over") || !strings.Contains(first.Body(), advice) {
+			t.Errorf("got %s\n%s", first.Title(), first.Body())
+		}
+	}
+}
+
+func TestOverrideIsCauseOfOutage(t *testing.T) {
+	ban := reason.New(reason.GroupBanned, "group", "web", "node", "n2", "until", "for another 5m")
+	p := reason.Problem{Code: reason.NoCandidate, Causes: []reason.Cause{reason.New(reason.NodeLeftOff).Cause(), ban.Cause()}}
+	i := outageItem(&control.Status{}, control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Impact: "DOWN", Problem: &p})
+	var l compose.Notification
+	l.Items = append(l.Items, i)
+	if !strings.HasSuffix(l.Title(), ban.Text()) {
+		t.Errorf("got %q", l.Title())
+	}
+}

@@ -98,6 +98,14 @@ type Facts struct {
 	UUID      bool // whether this process can read the DMI UUID; Daemon.UUID takes precedence
 	// HealthFirewall is like Firewall for the port of the health endpoint, if node.yaml enables that.
 	HealthFirewall FirewallFacts
+	ServicePorts   []ServicePort
+}
+
+// ServicePort is a TCP port on which a group that can run on this node serves its clients.
+type ServicePort struct {
+	Group    string
+	Port     int
+	Firewall FirewallFacts
 }
 
 // LinkFacts is the kernel's view of one of this node's links.

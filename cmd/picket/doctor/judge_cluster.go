@@ -121,6 +121,7 @@ func (j *checker) checkQuorum() {
 }
 
 // checkServices reports the groups that should be running and are not known to serve their clients, and other urgent problems.
+// It warns about checks that fail or cannot run, and about nodes on which a group would not work.
 func (j *checker) checkServices() {
 	s := j.facts.Status
 	if s == nil {
@@ -139,6 +140,16 @@ func (j *checker) checkServices() {
 	for _, h := range s.Headlines {
 		if h.Act == control.ActNow && len(h.Groups) == 0 {
 			j.report(h.Node, Bad, h.Sentence(), "for the next step, run: picket status")
+		}
+	}
+	for _, c := range s.Conditions {
+		t := s.TroubleOf(c.Subject)
+		switch code := reason.Code(c.Code); {
+		case t != nil && t.IsOutage():
+		case code.Has(reason.DoubtsService):
+			j.report(c.Subject, Warn, c.Text, "for the next step, run: picket status")
+		case code == reason.CannotStartThere, code == reason.ClientCheckUnavailable, code == reason.ClientCheckFailedHere:
+			j.report(c.Subject, Warn, c.Text, c.Action)
 		}
 	}
 	j.reportOKIfNoFindings("no group has an outage")

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
@@ -104,7 +106,8 @@ func (j *checker) checkHeartbeats() {
 				fmt.Sprintf("allow %s incoming on this node from %s and outgoing on %s; check the firewall on both nodes: nft list ruleset", port, p.PeerAddr, p.Peer))
 		case !inbound:
 			j.report(name, Bad, fmt.Sprintf("no heartbeats from %s arrive on %s (%s)", p.Peer, p.Interface, p.State),
-				fmt.Sprintf("check that %s is running (picket status), then check its cable, then check that the firewalls of both nodes allow %s", p.Peer, port))
+				cmp.Or(j.knownCauseRemedy(p.Peer, p.Interface),
+					fmt.Sprintf("check that %s is running (picket status), then check its cable, then check that the firewalls of both nodes allow %s", p.Peer, port)))
 		default:
 			j.report(name, Warn,
 				fmt.Sprintf("heartbeats from %s arrive on %s, but that node has not yet reported whether it receives this node's heartbeats", p.Peer, p.Interface),
@@ -128,6 +131,30 @@ func (j *checker) checkHeartbeats() {
 	j.reportOKIfNoFindings(fmt.Sprintf("heartbeats arrive in both directions on all %d links to peers", len(j.facts.Daemon.Paths)))
 }
 
+// knownCauseRemedy returns the remedy for a dead path that the state of the local interface or of the peer explains, and otherwise "".
+func (j *checker) knownCauseRemedy(peer, iface string) string {
+	if slices.ContainsFunc(j.facts.Links, func(l LinkFacts) bool { return l.Interface == iface && (!l.Carrier || !l.Prefix.IsValid()) }) {
+		return "repair " + iface + " on this node first"
+	}
+	s := j.facts.Status
+	isHeard := func(p control.LocalPath) bool { return p.Peer == peer && p.State == "up" }
+	if s == nil || j.facts.Daemon == nil || slices.ContainsFunc(j.facts.Daemon.Paths, isHeard) {
+		return ""
+	}
+	for _, n := range s.Nodes {
+		switch {
+		case n.Name != peer:
+		case n.Is(state.NodeLeft):
+			return "the daemon was shut down on " + peer + "; start it there"
+		case n.Is(state.NodeFenced):
+			return peer + " was fenced; check that it is powered on, and then run there: picket doctor"
+		case n.Is(state.NodeLost, state.NodeFencing) && s.Source == control.SourceLeader:
+			return "the cluster has lost " + peer + ", so check its power first; for the next step, run: picket status"
+		}
+	}
+	return ""
+}
+
 func (j *checker) reportMissingRoute(peer, iface, addr string) {
 	j.report(peer+":"+iface, Bad, fmt.Sprintf("this node has no route through %s to %s, the address of %s on that link", iface, addr, peer),
 		fmt.Sprintf("add the route, for example with: ip route add %s via GATEWAY dev %s", addr, iface))
@@ -139,7 +166,8 @@ func (j *checker) checkTCP() {
 			j.reportMissingRoute(t.Peer, t.Interface, t.Addr)
 		} else if t.Err != "" {
 			j.report(t.Peer+":"+t.Interface, Bad, fmt.Sprintf("cannot connect to TCP port %d of %s through %s: %s", j.facts.Port, t.Peer, t.Interface, t.Err),
-				fmt.Sprintf("check that the peer's daemon is running, then allow TCP %d incoming on %s and outgoing on this node", j.facts.Port, t.Peer))
+				cmp.Or(j.knownCauseRemedy(t.Peer, t.Interface),
+					fmt.Sprintf("check that the peer's daemon is running, then allow TCP %d incoming on %s and outgoing on this node", j.facts.Port, t.Peer)))
 		}
 	}
 	if len(j.facts.TCP) == 0 {
@@ -165,6 +193,10 @@ func (j *checker) checkFirewall() {
 	for _, p := range w.Policy {
 		j.report("", Warn, fmt.Sprintf("%s drops packets by default and has no rule for port %d", p, j.facts.Port),
 			fmt.Sprintf("allow UDP and TCP port %d from the link addresses of the other nodes", j.facts.Port))
+	}
+	for _, p := range j.facts.ServicePorts {
+		j.reportBlockedPort(p.Group, p.Firewall, fmt.Sprintf("port %d of group %s", p.Port, p.Group),
+			"clients may be unable to reach the group on this node", fmt.Sprintf("allow TCP port %d from the clients and the other nodes", p.Port))
 	}
 	j.reportOKIfNoFindings(fmt.Sprintf("no firewall rule on this machine drops port %d (checked with %s)", j.facts.Port, w.Tool))
 }

@@ -127,6 +127,12 @@ func TestJudge(t *testing.T) {
 		{"no word back", func(f *Facts) { f.Daemon.Paths[1].Back = "" }, "link-beats warn node2:eth1", "has not yet reported", false},
 		{"forged", func(f *Facts) { f.Daemon.Dropped["forged"] = 9 }, "link-beats warn forged", "9 packets", false},
 		{"tcp", func(f *Facts) { f.TCP[2].Err = "no answer within 2 s" }, "tcp bad node3:eth0", "TCP port 6940 of node3", false},
+		{"service port", func(f *Facts) {
+			f.ServicePorts = []ServicePort{{"db", 6379, FirewallFacts{Drops: []string{"tcp dport 6379 drop"}}}}
+		}, "firewall warn db", "port 6379 of group db", false},
+		{"broken check", func(f *Facts) {
+			f.Status.Conditions = []control.Condition{{Code: "MONITOR_UNSURE", Subject: "db", Text: "chk is not executable"}}
+		}, "services warn db", "not executable", false},
 		{"drop rule", func(f *Facts) { f.Firewall.Drops = []string{"inet filter input: udp dport 6940 drop"} }, "firewall bad ", "udp dport 6940 drop", false},
 		{"drop policy", func(f *Facts) { f.Firewall.Policy = []string{"chain inet filter input"} }, "firewall warn ", "inet filter input", false},
 		{"LRO", func(f *Facts) { f.Links[0].LRO = true }, "offload warn eth0", "large receive", false},
@@ -372,5 +378,38 @@ func TestIPTables(t *testing.T) {
 	f = analyzeIPTables(":INPUT DROP [0:0]\n-A INPUT -p udp -m multiport --dports 53,6940 -j ACCEPT\n-A INPUT -p udp --dport 6940 -j DROP\n", 6940)
 	if len(f.Drops) != 0 || len(f.Policy) != 0 {
 		t.Errorf("%+v", f)
+	}
+}
+
+func TestFirewallIsNotBlamedForAbsentNode(t *testing.T) {
+	for _, nodeState := range []string{"online", "lost", "fencing", "fenced", "left"} {
+		f := healthyFacts()
+		f.Status.Nodes[2].State, f.Daemon.Paths[2].State, f.Daemon.Paths[2].Back, f.TCP[2].Err = nodeState, "dead", "", "no response"
+		for _, x := range EvaluateFacts(f) {
+			if x.Level == Bad && strings.Contains(x.Mend, "allow") != (nodeState == "online") {
+				t.Errorf("%s: got %+v", nodeState, x)
+			}
+		}
+	}
+}
+
+func TestServicePorts(t *testing.T) {
+	for check, want := range map[string]int{
+		`tcp: "10.0.0.9:6379"`: 6379, `http: "http://10.0.0.9/a"`: 80, `http: "https://10.0.0.9/a"`: 443, `tcp: "10.0.0.8:80"`: 0,
+	} {
+		cl, err := config.ParseStoredCluster("test", []byte(`cluster: prod
+nodes: {n1: {}, n2: {}, n3: {}}
+groups:
+  web:
+    nodes: [n1, n2]
+    resources: [{ip: 10.0.0.9/24, interface: eth0}]
+    client_check: {`+check+"}\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := append(servicePorts(cl.Config.Groups, "n1"), ServicePort{})
+		if got[0].Port != want || len(servicePorts(cl.Config.Groups, "n3")) > 0 {
+			t.Errorf("%s: got %+v, want port %d, and only on the group's nodes", check, got, want)
+		}
 	}
 }

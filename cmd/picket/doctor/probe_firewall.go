@@ -10,28 +10,29 @@ import (
 	"strings"
 )
 
-// probeFirewall analyzes the packet filter's rules for port. It uses nft, or iptables-save if nft is not
-// installed.
-func probeFirewall(ctx context.Context, port int) FirewallFacts {
+// readFirewall reads the packet filter's rules, and returns a function that analyzes them for a port. It uses nft, or iptables-save if
+// nft is not installed.
+func readFirewall(ctx context.Context) func(port int) FirewallFacts {
 	out, err := runTool(ctx, "nft", "-j", "list", "ruleset")
-	if err == nil {
+	lacksNFT := errors.Is(err, exec.ErrNotFound)
+	if lacksNFT {
+		out, err = runTool(ctx, "iptables-save")
+	}
+	return func(port int) FirewallFacts {
+		switch {
+		case errors.Is(err, exec.ErrNotFound):
+			return FirewallFacts{Why: "cannot read the firewall rules, because neither nft nor iptables-save is installed"}
+		case err != nil:
+			return FirewallFacts{Why: "cannot read the firewall rules: " + firstLine(err.Error()) + "; run the command as root"}
+		case lacksNFT:
+			return analyzeIPTables(string(out), port)
+		}
 		f, err := analyzeNFT(out, port)
 		if err != nil {
 			return FirewallFacts{Why: "cannot parse the output of nft: " + err.Error()}
 		}
 		return f
 	}
-	if !errors.Is(err, exec.ErrNotFound) {
-		return FirewallFacts{Why: "cannot read the firewall rules: " + firstLine(err.Error()) + "; run the command as root"}
-	}
-	out, err = runTool(ctx, "iptables-save")
-	switch {
-	case errors.Is(err, exec.ErrNotFound):
-		return FirewallFacts{Why: "cannot read the firewall rules, because neither nft nor iptables-save is installed"}
-	case err != nil:
-		return FirewallFacts{Why: "cannot read the firewall rules: " + firstLine(err.Error()) + "; run the command as root"}
-	}
-	return analyzeIPTables(string(out), port)
 }
 
 type nftRule struct {

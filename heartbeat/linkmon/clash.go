@@ -44,6 +44,8 @@ type Clash struct {
 	MAC string
 	// SameMAC is set if the other machine has the same hardware address as the local NIC.
 	SameMAC bool
+	// AnswersProbes is set if the packet is the reply to a probe. The conflict is then reported every second while it lasts.
+	AnswersProbes bool
 }
 
 // ClashOptions configures WatchAddrConflicts.
@@ -182,7 +184,11 @@ func (o ClashOptions) listen(ctx context.Context) error {
 				return err
 			}
 			if c, ok = detectClash(buf[:n], local); ok && !o.isProxyReply(buf[:n], local) {
-				c.Interface = o.Interface
+				p, _ := parseARP(buf[:n])
+				c.Interface, c.AnswersProbes = o.Interface, !c.SameMAC && p.Operation == arp.OperationReply && p.TargetIP.IsUnspecified()
+				if c.AnswersProbes { // Repeat the initial probes, so that the end of the conflict is noticed soon.
+					probes, next = 0, time.Now().Add(min(time.Until(next), initialProbeInterval))
+				}
 				o.OnClash(c)
 			}
 		}

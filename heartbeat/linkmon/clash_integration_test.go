@@ -28,7 +28,7 @@ func TestWatchClashes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := Clash{Interface: "eth0", Addr: netip.MustParseAddr("10.9.0.1"), MAC: l.Attrs().HardwareAddr.String()}
+	want := Clash{Interface: "eth0", Addr: netip.MustParseAddr("10.9.0.1"), MAC: l.Attrs().HardwareAddr.String(), AnswersProbes: true}
 	got := make(chan Clash, 100)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

@@ -39,6 +39,8 @@ const (
 	// owner still announces an address that has just moved.
 	conflictTTL     = 25 * time.Second
 	minConflictSpan = 2 * time.Second
+	// probedConflictTTL replaces conflictTTL for a machine that answers probes, which are then sent every second.
+	probedConflictTTL = 4 * time.Second
 	// A link is flapping if it changes more than maxLinkChanges times within flapWindow.
 	maxLinkChanges = 8
 	flapWindow     = 20 * time.Second

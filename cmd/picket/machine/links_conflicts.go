@@ -80,11 +80,18 @@ type addrConflict struct {
 }
 
 // sighting holds the times at which a conflict was first and last seen.
-type sighting struct{ first, last time.Duration }
+type sighting struct {
+	first, last   time.Duration
+	answersProbes bool
+}
+
+func (s sighting) isExpired(now time.Duration) bool {
+	return now-s.last >= conflictTTL || s.answersProbes && now-s.last >= probedConflictTTL
+}
 
 // isConfirmed reports whether the conflict was seen recently, and over a period of at least minConflictSpan.
 func (s sighting) isConfirmed(now time.Duration) bool {
-	return now-s.last < conflictTTL && s.last-s.first >= minConflictSpan
+	return !s.isExpired(now) && s.last-s.first >= minConflictSpan
 }
 
 // maxConflicts limits the number of conflicts that foreign machines can make a node store.
@@ -97,10 +104,11 @@ func (ls *Links) recordConflict(now time.Duration, c linkmon.Clash) {
 	defer ls.mu.Unlock()
 	k := addrConflict{c.Interface, c.Addr, c.MAC, c.SameMAC}
 	old, known := ls.conflicts[k]
-	if !known || now-old.last >= conflictTTL {
-		old.first = now
+	if !known || old.isExpired(now) {
+		old = sighting{first: now}
 	}
-	if old.last = now; known || len(ls.conflicts) < maxConflicts {
+	old.last, old.answersProbes = now, old.answersProbes || c.AnswersProbes
+	if known || len(ls.conflicts) < maxConflicts {
 		ls.conflicts[k] = old
 	}
 }
@@ -111,7 +119,7 @@ func (ls *Links) recordConflict(now time.Duration, c linkmon.Clash) {
 func (ls *Links) addConflictFindings(now time.Duration, out map[string]reason.Reason) {
 	for c, at := range ls.conflicts {
 		switch {
-		case now-at.last >= conflictTTL:
+		case at.isExpired(now):
 			delete(ls.conflicts, c)
 		case !at.isConfirmed(now):
 		case c.sameMAC:

@@ -248,3 +248,15 @@ func TestDiagnosisBlamesFaultyLink(t *testing.T) {
 	flap("node3", func() {})
 	expect("all links flap", "node1:eth0 LINK_FLAPS")
 }
+
+func TestConflictEndsWhenProbesGoUnanswered(t *testing.T) {
+	for _, answers := range []bool{false, true} {
+		ls := &Links{conflicts: map[addrConflict]sighting{}}
+		ls.recordConflict(0, linkmon.Clash{AnswersProbes: answers})
+		ls.recordConflict(2*time.Second, linkmon.Clash{})
+		s := ls.conflicts[addrConflict{}]
+		if !s.isConfirmed(5*time.Second) || s.isConfirmed(6*time.Second) == answers {
+			t.Errorf("answers probes %t: wrong lifetime of %+v", answers, s)
+		}
+	}
+}

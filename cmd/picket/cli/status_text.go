@@ -128,14 +128,6 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 	} else if p != nil {
 		writeLabeled(&b, "confirm", sanitizeLine(p.Text)+" or less; both the rollback and a confirmation need a leader")
 	}
-	recent := slices.DeleteFunc(slices.Clone(s.Brief.Lately), func(h control.Happening) bool { return h.Told })
-	for i, h := range recent {
-		if i == maxRecentEvents {
-			writeLabeled(&b, "", fmt.Sprintf("%d more; see picket events or picket status --json", len(recent)-maxRecentEvents))
-			break
-		}
-		writeLabeled(&b, map[bool]string{true: "recent"}[i == 0], recentEventText(h, now))
-	}
 	if s.State == control.StateOK { // while something is wrong these would only distract
 		if t := untestedDevicesText(s.Nodes); t != "" && !s.Shadow {
 			writeLabeled(&b, "untested", t)
@@ -153,7 +145,23 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 		renderGroups(&b, s, all)
 	}
 	renderReplicas(&b, replicasToShow(s.Groups, all))
+	renderRecent(&b, s, now, all)
 	return b.String()
+}
+
+// renderRecent lists the past incidents that the headlines do not cover. They come last, because the current state matters more.
+func renderRecent(b *strings.Builder, s control.Status, now time.Time, all bool) {
+	recent := slices.DeleteFunc(slices.Clone(s.Brief.Lately), func(h control.Happening) bool { return h.Told })
+	if len(recent) > 0 {
+		b.WriteString("\n")
+	}
+	for i, h := range recent {
+		if i == maxRecentEvents && !all {
+			writeLabeled(b, "", fmt.Sprintf("%d more; run: picket status --all", len(recent)-maxRecentEvents))
+			break
+		}
+		writeLabeled(b, map[bool]string{true: "recent"}[i == 0], recentEventText(h, now))
+	}
 }
 
 // renderShadowBanner warns, if shadow is set, that picket has not carried out any of the actions in the output
@@ -181,8 +189,8 @@ func untestedDevicesText(nodes []control.NodeStatus) string {
 	return "fence devices of " + strings.Join(names, ", ") + "; to test one, run: picket fence drill NODE"
 }
 
-// maxRecentEvents is the maximum number of recent incidents that the status lists.
-const maxRecentEvents = 5
+// maxRecentEvents is the maximum number of recent incidents that the status lists without --all.
+const maxRecentEvents = 3
 
 // recentEventText describes what happened to a service, how long ago it happened, and how long the service was
 // down.

@@ -42,14 +42,14 @@ func recentFences(s state.State, events []*control.Event, now time.Time) []contr
 		if f.IsOpen() || f.Drill != "" || !rejoined || !isRecent(TimeFromLogMillis(f.DoneAt), now) {
 			continue
 		}
-		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
+		text := fmt.Sprintf("%s, which has since rejoined, was fenced: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
 		cause := resetCause(events, f.Target.Boot)
 		switch {
 		case f.Evidence.Kind != state.Rebooted || cause == reason.RefusedFenced:
 		case cause != "":
 			continue // recentResets reports it.
 		default:
-			text = fmt.Sprintf("%s went down unexpectedly and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
+			text = fmt.Sprintf("%s, which has since rejoined, went down unexpectedly: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
 		}
 		out = append(out, control.Happening{Time: TimeFromLogMillis(f.DoneAt), Node: string(x.Name), Text: text, Count: 1,
 			Signature: history.Signature(f.Reason, "", fmt.Sprint(f.Evidence.Kind == state.Rebooted), string(cause))})

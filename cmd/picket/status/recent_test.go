@@ -127,9 +127,9 @@ func TestRecentFences(t *testing.T) {
 		want   string
 	}{
 		"none":                      {nil, ""},
-		"fenced":                    {[]state.Fence{fence("b1", time.Hour, state.PowerOff)}, "node1 was fenced and rejoined: the heartbeats of node1 stopped x1"},
-		"twice":                     {[]state.Fence{fence("b1", 2*time.Hour, state.PowerOff), fence("b2", time.Hour, state.PowerOff)}, "node1 was fenced and rejoined: the heartbeats of node1 stopped x2"},
-		"rebooted":                  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1 went down unexpectedly and rejoined: the heartbeats of node1 stopped x1"},
+		"fenced":                    {[]state.Fence{fence("b1", time.Hour, state.PowerOff)}, "node1, which has since rejoined, was fenced: the heartbeats of node1 stopped x1"},
+		"twice":                     {[]state.Fence{fence("b1", 2*time.Hour, state.PowerOff), fence("b2", time.Hour, state.PowerOff)}, "node1, which has since rejoined, was fenced: the heartbeats of node1 stopped x2"},
+		"rebooted":                  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1, which has since rejoined, went down unexpectedly: the heartbeats of node1 stopped x1"},
 		"yesterday":                 {[]state.Fence{fence("b1", recentWindow, state.PowerOff)}, ""},
 		"by a clock that was ahead": {[]state.Fence{fence("b1", -time.Hour, state.PowerOff)}, ""},
 		"away":                      {[]state.Fence{fence("b3", time.Hour, state.PowerOff)}, ""},

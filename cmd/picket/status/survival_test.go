@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/status/statustest"
@@ -54,6 +55,10 @@ func TestSurvivalSummary(t *testing.T) {
 // TestSurvivalCache checks that lease renewals and advancing ages keep the cached summary, and that other
 // changes invalidate it.
 func TestSurvivalCache(t *testing.T) {
+	synctest.Test(t, testSurvivalCache) // On a real clock, the cache throttles a slow computation.
+}
+
+func testSurvivalCache(t *testing.T) {
 	var p survivalCache
 	v := statustest.LeaderView(3)
 	want := func(n int, what, text string) {

@@ -22,6 +22,7 @@ type Transcript struct {
 	action       string // the output of the program that changed the service
 	actionFailed bool
 	probe        string // the output of the last probe since then, if it failed
+	reply        string // see RecordReply
 }
 
 type transcriptKey struct{}
@@ -37,6 +38,32 @@ func (t *Transcript) Text() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return strings.Trim(t.action+"\n"+t.probe, "\n")
+}
+
+// Reply returns the text of the last [RecordReply]. It may contain a service's data, so it must not be logged.
+func (t *Transcript) Reply() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.reply
+}
+
+// RecordReply adds the beginning of a server's unexpected reply to the Transcript of ctx, if there is one. It masks the given
+// secrets, and anything else that looks like one.
+func RecordReply(ctx context.Context, reply []byte, secrets ...string) {
+	const maxBytes, maxLines = 4 << 10, 8
+	t, ok := ctx.Value(transcriptKey{}).(*Transcript)
+	if !ok {
+		return
+	}
+	var known redact.Set
+	for _, s := range secrets {
+		known.Add("", s)
+	}
+	text := stripControls(string(reply[:min(len(reply), maxBytes)]))
+	lines := printableLines(redact.Replace(text, known.Find(text), "***"))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.reply = strings.Join(lines[:min(len(lines), maxLines)], "\n")
 }
 
 // transcribe adds the result of a job to the Transcript of ctx, if there is one.
@@ -65,15 +92,23 @@ var terminalEscape = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b\n]*
 
 // LastScreen returns the last [ScreenLines] lines of untrusted text that are not empty, without control characters and
 // truncated like those of [SanitizeLine]. It masks the secrets among params, and anything else that looks like a secret.
-func LastScreen(text string, params []state.Param) (lines []string) {
-	// Masking follows the removal of control characters, which can split a secret, and precedes any truncation.
-	text = strings.Map(func(r rune) rune {
+func LastScreen(text string, params []state.Param) []string {
+	lines := printableLines(redact.MaskParams(stripControls(text), params))
+	return slices.Clone(lines[max(0, len(lines)-ScreenLines):])
+}
+
+// stripControls removes control characters. It must precede masking, because they can split a secret.
+func stripControls(text string) string {
+	return strings.Map(func(r rune) rune {
 		if !unicode.IsSpace(r) && !unicode.IsPrint(r) {
 			return -1
 		}
 		return r
 	}, terminalEscape.ReplaceAllString(text, ""))
-	text = redact.MaskParams(text, params)
+}
+
+// printableLines masks anything that looks like a secret, and then returns the truncated lines that are not empty.
+func printableLines(text string) (lines []string) {
 	found, _ := redact.FindByPattern(text)
 	for line := range strings.FieldsFuncSeq(redact.Replace(text, found, "***"), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		if clean := SanitizeLine(line); clean != "" {
@@ -82,5 +117,5 @@ func LastScreen(text string, params []state.Param) (lines []string) {
 			lines = append(lines, strings.Repeat(" ", min(indent, maxIndent))+clean)
 		}
 	}
-	return slices.Clone(lines[max(0, len(lines)-ScreenLines):])
+	return lines
 }

@@ -31,6 +31,8 @@ const (
 	readLogTimeout = 2 * time.Second
 	// logLookback is how far before a failed check a service's log is read, in addition to the interval of the check.
 	logLookback = time.Minute
+	// slowCheckStart is when the latest failed probe of a start is recorded, because the start may wait for minutes.
+	slowCheckStart = 8 * time.Second
 	// opReplica stands for the work that keeps a replica or a clone running.
 	opReplica resources.Op = "replica"
 )
@@ -54,11 +56,11 @@ type failureRecord struct {
 }
 
 type actionResult struct {
-	config       state.ResourceConfig
-	op           resources.Op
-	began, ended time.Time
-	failed       bool
-	output       string
+	config        state.ResourceConfig
+	op            resources.Op
+	began, ended  time.Time
+	failed        bool
+	output, reply string
 }
 
 func newFailedActions(inspector *Inspector) *FailedActions {
@@ -76,7 +78,7 @@ func (f *FailedActions) watch(ctx context.Context, c state.ResourceConfig, op re
 	}
 	began := time.Now()
 	ctx, transcript := process.WithTranscript(ctx)
-	return ctx, func(failed bool) {
+	report := func(op resources.Op, failed bool) {
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return
 		}
@@ -87,9 +89,21 @@ func (f *FailedActions) watch(ctx context.Context, c state.ResourceConfig, op re
 			return
 		}
 		select {
-		case f.queue <- actionResult{c, op, began, time.Now(), failed, transcript.Text()}:
+		case f.queue <- actionResult{c, op, began, time.Now(), failed, transcript.Text(), transcript.Reply()}:
 		default: // The error itself is still reported.
 		}
+	}
+	if !c.IsCheck() || op != resources.OpStart {
+		return ctx, func(failed bool) { report(op, failed) }
+	}
+	interim := time.AfterFunc(slowCheckStart, func() {
+		if transcript.Text()+transcript.Reply() != "" {
+			report(resources.OpMonitor, true)
+		}
+	})
+	return ctx, func(failed bool) {
+		interim.Stop()
+		report(op, failed)
 	}
 }
 
@@ -153,7 +167,7 @@ func (f *FailedActions) record(ctx context.Context, a actionResult) bool {
 	f.mu.Unlock()
 	isDue := a.ended.Sub(previous.loggedAt) >= outputInterval
 	// A failed replica reports its failure at every step, without running anything.
-	isReminder := a.op == opReplica && a.output == "" && !previous.Recovered
+	isReminder := a.op == opReplica && a.output+a.reply == "" && !previous.Recovered
 	if !a.failed || isReminder && !isDue {
 		return !a.failed
 	}
@@ -165,7 +179,7 @@ func (f *FailedActions) record(ctx context.Context, a actionResult) bool {
 		next.loggedAt = a.ended
 	}
 	if isDue && len(next.Output) > 0 {
-		// More users can read the daemon's log than a service's own.
+		// More users can read the daemon's log than a service's own log or its replies.
 		f.inspector.opts.Log.Warn("output of a failed action", "code", reason.ResourceTrouble, "resource", next.Resource, "action", next.Action,
 			"output", strings.Join(lastScreen(a.config, a.output), "\n"), "see", "picket why GROUP")
 	}
@@ -180,7 +194,7 @@ func (f *FailedActions) record(ctx context.Context, a actionResult) bool {
 	return isDue && len(next.Output)+len(previous.Output) > 0
 }
 
-// readOutput returns the last lines that a failed action has printed, followed by those that its service has logged.
+// readOutput returns the last lines that a failed action has printed, followed by those that its service has logged or replied.
 func (f *FailedActions) readOutput(ctx context.Context, a actionResult) []string {
 	k := f.kindOf(a.config)
 	if k.ReadLog != nil {
@@ -192,7 +206,7 @@ func (f *FailedActions) readOutput(ctx context.Context, a actionResult) []string
 			return k.ReadLog(ctx, a.config, f.inspector.nodeEnv(), since)
 		})
 	}
-	return lastScreen(a.config, a.output)
+	return lastScreen(a.config, a.output+"\n"+a.reply)
 }
 
 // readLog returns the result of read, or "" if it takes too long. A read from a hung disk cannot be interrupted, so it is

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/process"
 )
 
 func TestFailedActionsSurviveARestart(t *testing.T) {
@@ -63,4 +64,19 @@ func TestServiceLogStaysOutOfTheDaemonLog(t *testing.T) {
 	if f.List()[0].Output[0] != "private" || strings.Contains(log.String(), "private") || !strings.Contains(log.String(), "picket why") {
 		t.Errorf("recorded %+v and logged %s", f.List(), &log)
 	}
+}
+
+func TestReplyIsKeptWhileAStartWaits(t *testing.T) {
+	var log strings.Builder
+	inspector := NewInspector(ResourceOptions{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	synctest.Test(t, func(t *testing.T) {
+		f := newFailedActions(inspector)
+		ctx, finish := f.watch(t.Context(), state.ResourceConfig{ID: "tcp:db", Check: &state.HealthCheck{}}, resources.OpStart)
+		defer finish(false)
+		process.RecordReply(ctx, []byte("-MISCONF"))
+		f.record(ctx, <-f.queue)
+		if f.List()[0].Output[0] != "-MISCONF" || strings.Contains(log.String(), "MISCONF") {
+			t.Errorf("recorded %+v and logged %s", f.List(), &log)
+		}
+	})
 }

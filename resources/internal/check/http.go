@@ -53,7 +53,7 @@ func (p httpProber) examine() error {
 	return err
 }
 
-func (p httpProber) probe(ctx context.Context, timeout time.Duration) error {
+func (p httpProber) probe(ctx context.Context, timeout time.Duration) (failure error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, secrets, err := p.newRequest(ctx)
@@ -72,6 +72,11 @@ func (p httpProber) probe(ctx context.Context, timeout time.Duration) error {
 	defer resp.Body.Close()
 	// The body is read even if it is not needed, because the server would otherwise log a broken pipe.
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBodyBytes))
+	defer func() {
+		if failure != nil {
+			process.RecordReply(ctx, body, secrets...)
+		}
+	}()
 	accepted := p.Status
 	if len(accepted) == 0 {
 		accepted = []statusRange{defaultStatus}
@@ -118,7 +123,7 @@ func (p httpProber) newRequest(ctx context.Context) (req *http.Request, secrets 
 			return nil, nil, err
 		}
 		req.SetBasicAuth(p.User, password)
-		secrets = append(secrets, password)
+		secrets = append(secrets, password, strings.TrimPrefix(req.Header.Get("Authorization"), "Basic "))
 	}
 	return req, secrets, nil
 }

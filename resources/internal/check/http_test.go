@@ -24,6 +24,7 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/process"
 )
 
 func probeHTTP(t *testing.T, o httpOptions, timeout time.Duration) error {
@@ -253,4 +254,25 @@ func FuzzReply(f *testing.F) {
 			}
 		}
 	})
+}
+
+// TestReplyGoesOnlyToTheTranscript also checks that the excerpt is short, printable and free of credentials.
+func TestReplyGoesOnlyToTheTranscript(t *testing.T) {
+	text := "-MISCONF\x1b[2J password=hunter2222\r\n" + strings.Repeat("more\n", 999)
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		io.WriteString(w, "open\x00sesame9 "+strings.TrimPrefix(r.Header.Get("Authorization"), "Basic ")+" "+text)
+	}))
+	defer site.Close()
+	for prefix, p := range map[string]prober{
+		"":         tcpProber{&tcpOptions{Address: serveTCP(t, reply(text))}, matcher{text: "+PONG"}},
+		"*** *** ": httpProber{&httpOptions{URL: site.URL, User: "u", PasswordFile: writeFile(t, "opensesame9", 0o600)}, matcher{}},
+	} {
+		ctx, transcript := process.WithTranscript(t.Context())
+		err := p.probe(ctx, ampleTime)
+		want := prefix + "-MISCONF password=***" + strings.Repeat("\nmore", 7)
+		if err == nil || strings.Contains(err.Error()+transcript.Text(), "MISCONF") || transcript.Reply() != want {
+			t.Errorf("got %v and the excerpt %q, want %q", err, transcript.Reply(), want)
+		}
+	}
 }

@@ -54,7 +54,8 @@ func (x *exchange) newMatcher() (m matcher, err error) {
 }
 
 // mismatch returns what is wrong with a reply, as the predicate of a sentence, or "" if it is as expected. It never
-// quotes the reply, which may contain anything, including the credentials of the request.
+// quotes the reply, which may contain anything, including the credentials of the request. Errors reach the Raft log and
+// alerts, whereas only operators can read what process.RecordReply keeps.
 func (m matcher) mismatch(reply []byte) string {
 	switch {
 	case !bytes.Contains(reply, []byte(m.text)):

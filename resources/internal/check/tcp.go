@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/process"
 )
 
 // maxTCPReplyBytes is how much of a reply is searched for the expected text.
@@ -106,6 +107,7 @@ func (p tcpProber) probe(ctx context.Context, timeout time.Duration) error {
 		case why == "":
 			return nil
 		case size > 0 && (err != nil || size == len(reply)):
+			process.RecordReply(ctx, reply[:size])
 			return fmt.Errorf("the response of %s %s", p.Address, why)
 		case errors.Is(err, io.EOF):
 			return fmt.Errorf("%s closed the connection without a response", p.Address)

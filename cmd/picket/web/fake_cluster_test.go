@@ -79,6 +79,9 @@ func (s *fakeCluster) Why(_ context.Context, subject string) (control.Explanatio
 			{Name: "node1", Verdict: "owner", Text: "node1 is the highest-ranked eligible node"},
 			{Name: "node2", Verdict: "excluded", Text: "node2 is unreachable: no heartbeat on any link for 41s"},
 			{Name: "node3", Verdict: "eligible", Text: "node3 comes next"}},
+		FailedActions: []control.FailedAction{
+			{Nodes: []string{"node1"}, Resource: "tcp:db", Action: "monitor", Time: time.Now(), Output: []string{"-MISCONF <b>disk full</b>"}},
+			{Nodes: []string{"node2"}, Resource: "script:db", Action: "start", Time: time.Now(), Recovered: true}},
 	}, nil
 }
 

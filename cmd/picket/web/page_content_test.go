@@ -100,7 +100,8 @@ func TestPageOfHungService(t *testing.T) {
 	p.expectTexts(".targets .row", "mail:on-call@example.org ✓ delivered", "webhook:hooks.example.org ✕ given up")
 	p.expectTexts(".revisions .row", "7 ✓ active", "5 – replaced")
 	p.mustEval(`document.querySelectorAll("#groups .toggle, .revisions .row:last-child .toggle").forEach((x) => x.click())`)
-	p.waitFor("the old revision is shown", `document.querySelector(".reasons") && document.querySelector("pre")?.innerText.includes("shop-5")`)
+	p.waitFor("the old revision is shown", `document.querySelector(".reasons") && document.querySelector(".revisions pre")?.innerText.includes("shop-5")`)
+	p.expectTexts(".failed-action pre, .failed-action kbd", "-MISCONF <b>disk full</b>", "picket why web")
 	p.expectTexts(".reasons .good, pre b")
 	p.checkLayout("hung")
 }

@@ -87,7 +87,17 @@ function explanation(view, kind, name) {
   return h("div", { class: "explained" },
     h("p", {}, h("b", {}, e.verdict), " ", reasonCode(e.code)), advice(e.remedy, e.action),
     table("reasons", "Explanation for " + name, ["Subject", "Result", "Reason"], list.map((l) =>
-      row({}, l.name, stateLabel(level[l.verdict] || "plain", l.verdict), l.text))));
+      row({}, l.name, stateLabel(level[l.verdict] || "plain", l.verdict), l.text))),
+    (e.failed_actions || []).map((a) => failedAction(view, name, a)));
+}
+
+// failedAction shows the output of a failure, which the daemon sends only to root and operators.
+function failedAction(view, group, a) {
+  const heading = `${a.action} of ${a.resource} failed on ${formatNames(a.nodes)}`;
+  return h("div", { class: "failed-action" },
+    h("p", {}, h("b", {}, heading), " (", formatTime(a.time, view.now), ")", a.recovered && ", and has worked since"),
+    a.output ? h("pre", { tabindex: 0, role: "group", "aria-label": heading }, a.output.join("\n")) :
+      h("p", { class: "quiet" }, "To see its output, run ", h("kbd", {}, "picket why " + group), " on a node, as root or an operator."));
 }
 
 const maxRows = 25; // rows that are shown until the user requests all

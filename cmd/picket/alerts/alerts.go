@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -59,6 +60,8 @@ type Options struct {
 	RaftTerm     func() uint64
 	// Events returns the stored events, oldest first. It may be nil.
 	Events func() []*control.Event
+	// Repairs returns the virtual IPs that have just been restored. It may be nil.
+	Repairs func() []reason.Reason
 	// Event records an event for an alert that is not in the Raft log. It may be nil.
 	Event func(control.Event)
 	// Clock returns the time on a monotonic clock.
@@ -213,6 +216,9 @@ func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 	snap.Now = r.Clock()
 	if told := v.State.Alerts.Told; r.Events != nil && upTo > told {
 		snap.Happened = append(snap.Happened, removalItems(r.Events(), told, upTo)...)
+	}
+	if r.Repairs != nil {
+		snap.Wrong = append(snap.Wrong, repairItems(r.Repairs())...)
 	}
 	if cmd, ok := r.composer.NextAlert(&v.State, snap); ok {
 		r.proposeAlert(ctx, cmd)

@@ -134,6 +134,16 @@ func eventItem(kind string, severity reason.Severity, why reason.Reason) state.A
 		Parts: &state.AlertParts{Heading: statements[0], Why: statements[1:], Remedy: why.Remedy()}}
 }
 
+// repairItems returns the items for restored virtual IPs. They are problems rather than events, so that repeats are damped.
+func repairItems(repairs []reason.Reason) (out []state.AlertItem) {
+	for _, why := range repairs {
+		i := eventItem(state.AlertProblem, reason.Warning, why)
+		i.Subject, i.Groups, i.Parts.Act = why.Get("group"), groupIDs(why.Get("group")), control.ActSoon
+		out = append(out, i)
+	}
+	return out
+}
+
 // unredactedTargetID returns the ID of the target that the status shows as redacted. The state needs the real
 // ID to avoid notifying a target of its own failure.
 func unredactedTargetID(c *state.Config, redacted string) string {

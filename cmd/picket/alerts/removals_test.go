@@ -36,3 +36,15 @@ func TestRemovalIsReportedOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredAddressIsAWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newHarness(t)
+		d.Repairs = func() []reason.Reason { return []reason.Reason{reason.New(reason.ResourcePutBack, "group", "web")} }
+		defer startLoop(t, d.Run)()
+		time.Sleep(time.Minute)
+		if sent := d.c.State().Alerts.Messages; len(sent) != 1 || sent[0].Items[0].Severity != reason.Warning {
+			t.Errorf("got %+v, want one warning", sent)
+		}
+	})
+}

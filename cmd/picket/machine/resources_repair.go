@@ -35,6 +35,7 @@ func (r *Resources) reportRestoredAddress(x *instance, b kind.Restored) {
 	m := linkmon.ManagerOf(b.Interface)
 	r.report(*req, true, reason.New(reason.ResourcePutBack,
 		"what", x.resource.Describe(),
+		"node", string(r.opts.Self),
 		"who", m.DescribeLikelyCulprit(),
 		"remedy", m.Remedy(b.Interface),
 		"times", strconv.Itoa(b.Times),

@@ -66,6 +66,7 @@ type machineParts struct {
 	failedActions *machine.FailedActions     // nil in a shadow cluster
 	inherited     []core.RunEntry            // the groups that an earlier process may have left running
 	wasKilled     bool                       // whether a deadline has killed the previous process
+	repairs       *status.Repairs
 	clientNetwork *machine.ClientNetwork
 	links         *machine.Links
 	fences        *machine.FenceDevices
@@ -77,12 +78,13 @@ type machineParts struct {
 // mode replacements, as openCore does for the address filter, so a node of a shadow cluster never has a component that could
 // modify the machine.
 func (n *Node) createMachineComponents() {
+	n.repairs = status.NewRepairs(n.events, n.handlers)
 	o := machine.ResourceOptions{
 		Self:    n.self,
 		Boot:    n.host.Boot,
 		State:   n.replica.State,
 		Log:     n.log,
-		OnEvent: func(e control.Event) { n.events.Append(e) },
+		OnEvent: n.repairs.RecordEvent,
 		Run:     n.runDir(),
 		Kept:    n.opt.StateDir,
 		Ask:     n.caller.CallIdempotent,

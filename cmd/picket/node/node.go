@@ -329,6 +329,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("fence device checks", n.fences.RunHealthChecks)
 	run("resource replicas", n.resourceReplicas.RunReconcilers)
 	run("duplicate resource detection", n.duplicates.RunChecks)
+	run("reports of repairs", func(ctx context.Context) error { return n.repairs.Run(ctx, n.cluster) })
 	run("output of failed actions", n.failedActions.Run)
 	run("address deadlines", n.deadlines.Run)
 	run("removed resources", n.realResources.RunRemovedResourceCleanup)

@@ -328,6 +328,7 @@ func (n *Node) createStatusComponents() error {
 		LeaderStatus: n.status.Status,
 		RaftTerm:     n.raft.Term,
 		Events:       n.events.All,
+		Repairs:      n.repairs.Warnings,
 		Event:        func(e control.Event) { n.events.Append(e) },
 		Clock:        BootClock,
 		Sender:       sender,

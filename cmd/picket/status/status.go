@@ -190,7 +190,7 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 func (r *Status) RecentIncidents() []control.Happening {
 	now, s, events := time.Now(), r.node().State(), r.Log.All()
 	out := slices.Concat(recentRecoveries(events, &s.Config, now), recentFences(s, events, now), recentRollback(&s, now),
-		recentResets(events, now), recentRemovals(r.removals.get(&s), &s, events, now))
+		recentResets(events, now), recentRepairs(events, now), recentRemovals(r.removals.get(&s), &s, events, now))
 	slices.SortStableFunc(out, func(a, b control.Happening) int { return b.Time.Compare(a.Time) })
 	return out
 }

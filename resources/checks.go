@@ -62,14 +62,21 @@ func (e *entry) countProbe(err string) (decides bool) {
 		return true
 	}
 	if !failed {
-		if e.err = ""; e.doubted {
-			e.err = err
+		e.err = err
+		if e.streak == 1 {
+			e.streakBeganAt = e.checkBeganAt
 		}
 		if e.streak == 1 && !e.restart {
 			e.pendingReport = &ResourceState{ID: e.spec.ID, State: StateRunning, Err: fmt.Sprintf("%s (failed probe 1 of %d)", err, needed)}
 		}
 	}
 	return false
+}
+
+// timeUntilFall returns the longest time that the remaining probes of a failing check can take.
+func (e *entry) timeUntilFall(now time.Duration) time.Duration {
+	timeout, laterProbes := e.monitorTimeout(-1), max(0, e.spec.Check.Fall-e.streak-1)
+	return max(0, e.nextCheckAt+timeout-now) + time.Duration(laterProbes)*(e.spec.Monitor+timeout)
 }
 
 // markCheckedServicesForRestart marks the services that the entry e checks, if it is a check.
@@ -98,7 +105,7 @@ func (r *Runner) abandonCheckStarts() {
 }
 
 // VerifyHealth makes the health checks due now, because someone else has found the group not to be working. Until a
-// built-in check has had a successful probe, its failed or slow probes are a Problem even below Fall.
+// built-in check has had a successful probe, even a slow probe is a Problem.
 func (r *Runner) VerifyHealth(now time.Duration) {
 	r.ScheduleMonitorsWithin(now, 0)
 	for _, e := range r.entries {
@@ -112,15 +119,15 @@ func (r *Runner) VerifyHealth(now time.Duration) {
 // minSlowProbe is the shortest time after which a pending probe supports a doubt.
 const minSlowProbe = 200 * time.Millisecond
 
-// supportsDoubt reports whether a check that VerifyHealth has put in doubt may be on its way to Fall.
+// supportsDoubt reports whether the first probe after VerifyHealth is slow.
 func (e *entry) supportsDoubt(now time.Duration) bool {
-	return e.doubted && (e.streak > 0 || e.hasPending(OpMonitor) && now-e.checkBeganAt > max(minSlowProbe, 2*e.checkDuration))
+	return e.doubted && e.streak == 0 && e.hasPending(OpMonitor) && now-e.checkBeganAt > max(minSlowProbe, 2*e.checkDuration)
 }
 
 // MayBeFailing reports whether a started resource for which counts returns true has failed, or has an inconclusive health
 // check that can end in a failure.
 func (r *Runner) MayBeFailing(counts func(ids.Resource) bool) bool {
 	return slices.ContainsFunc(r.entries, func(e *entry) bool {
-		return e.isStarted() && (e.state == StateFailed || e.isCheckInconclusive(r.now) && !e.notQueried) && counts(e.spec.ID)
+		return e.isStarted() && (e.state == StateFailed || (e.streak > 0 || e.isCheckInconclusive(r.now)) && !e.notQueried) && counts(e.spec.ID)
 	})
 }

@@ -43,8 +43,10 @@ type entry struct {
 	advisedTimeout           time.Duration
 	unsureCount, unsureDepth int
 	notQueried               bool // the latest check did not reach the service
-	// streak counts the consecutive probes of a built-in check that contradict its state.
-	streak int
+	// streak counts the consecutive probes of a built-in check that contradict its state. The first of them began at
+	// streakBeganAt.
+	streak        int
+	streakBeganAt time.Duration
 	// doubted is set from Runner.VerifyHealth until the next successful probe of a built-in check.
 	doubted bool
 	// checkBeganAt is when the latest check began or, during a series of inconclusive checks, when the first of

@@ -20,13 +20,16 @@ type Problem struct {
 	Failed bool
 	// Unasked is set if the service could not be queried, although the kernel shows that it is running.
 	Unasked bool
-	// Left is the time until the resource's start or stop times out, or 0 if none is in progress.
+	// FailedProbes counts the consecutive failed probes of a built-in check that has not reached Fall.
+	FailedProbes int
+	// Left is the time until the resource's start or stop times out, or until a check with FailedProbes has reached Fall
+	// at the latest. Otherwise it is 0.
 	Left time.Duration
 }
 
 // Problem returns the resource that keeps the group from serving, and false if there is none. That is the first
 // resource that is not running while the group is being started or changed, a resource that is being stopped,
-// or a resource whose health check has failed or is inconclusive.
+// or a resource whose health check has failed, is inconclusive or is counting failed probes.
 func (r *Runner) Problem(now time.Duration) (Problem, bool) {
 	r.advanceClock(now)
 	p, ok := r.findProblem()
@@ -92,6 +95,10 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 			return p, true
 		case r.phase == PhaseRunning && e.isStarted() && e.isCheckInconclusive(r.now):
 			p.Op, p.Since, p.Unasked = OpMonitor, e.checkBeganAt, e.notQueried
+			out, ok = p, true
+		case r.phase == PhaseRunning && e.isStarted() && e.streak > out.FailedProbes && (!ok || out.Unasked || out.FailedProbes > 0):
+			p.Op, p.Since, p.FailedProbes = OpMonitor, e.streakBeganAt, e.streak
+			p.Left = e.timeUntilFall(r.now)
 			out, ok = p, true
 		}
 	}

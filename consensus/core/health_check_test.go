@@ -202,3 +202,36 @@ func TestClonedCheckFailsDuringMove(t *testing.T) {
 		}
 	}
 }
+
+// TestFailingProbesAreReported follows a check from its first failed probe to a restart that waits for it.
+func TestFailingProbesAreReported(t *testing.T) {
+	check := builtInCheck("tcp:db")
+	b, refused := newCheckedOwner(t, check), checkFaults{check.ID: "refused"}
+	troubleAfter := func(d time.Duration, faults checkFaults) plan.Trouble {
+		b.runWithFaults(d, faults)
+		f := b.healthyFacts()
+		return append(plan.Troubles(b.s, f, plan.Decide(b.s, f), nil), plan.Trouble{})[0]
+	}
+	index := b.s.Index
+	for _, count := range []string{"1", "2"} {
+		got := troubleAfter(2*secs, refused)
+		if !got.Silent || got.Code != reason.ProbeFailed || got.Problem.Causes[0].Get("count") != count || got.Problem.Causes[0].Detail() != "refused" {
+			t.Errorf("after %s failed probes: %+v", count, got)
+		}
+	}
+	if got := troubleAfter(2*secs, nil); got.Code != "" || b.s.Index != index {
+		t.Errorf("after a successful probe: %+v, and %d log entries", got, b.s.Index-index)
+	}
+	for range 200 {
+		if b.s.Group("web").RestartAt == 0 {
+			b.runWithFaults(50*time.Millisecond, refused)
+		}
+	}
+	got := troubleAfter(10*secs, checkFaults{check.ID: "hangs"})
+	offers := func(command string) bool {
+		return slices.ContainsFunc(got.Problem.Remedy, func(s reason.Step) bool { return s.Command == command })
+	}
+	if !got.Down || got.Ordered || got.For < 14*secs || got.Problem.DeadlineMS == 0 || !offers("picket why web") || !offers("picket group move web") {
+		t.Errorf("during the restart: %+v", got)
+	}
+}

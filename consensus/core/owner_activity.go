@@ -27,15 +27,16 @@ func (o *owner) activities() []plan.GroupActivity {
 			continue
 		}
 		d := plan.GroupActivity{
-			Group:      l.name,
-			Epoch:      l.epoch,
-			Resource:   x.ID,
-			Op:         string(x.Op),
-			Failed:     x.Failed,
-			Unasked:    x.Unasked,
-			For:        o.now - x.Since,
-			Left:       x.Left,
-			Incomplete: l.firstStoppedAt != 0,
+			Group:        l.name,
+			Epoch:        l.epoch,
+			Resource:     x.ID,
+			Op:           string(x.Op),
+			Failed:       x.Failed,
+			Unasked:      x.Unasked,
+			FailedProbes: x.FailedProbes,
+			For:          o.now - x.Since,
+			Left:         x.Left,
+			Incomplete:   l.firstStoppedAt != 0,
 		}
 		if g := o.st.Group(l.name); x.Op == resources.OpMonitor && o.st.ClientCheckRun(l.name) != 0 {
 			d.Tolerated = !l.runner.MayBeFailing(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore })

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -23,6 +24,8 @@ type GroupActivity struct {
 	// Unasked is true if the health check could not query the service, but the kernel shows that the service is
 	// running.
 	Unasked bool `json:"unasked,omitempty"`
+	// FailedProbes counts the consecutive failed probes of a built-in check that has not failed yet.
+	FailedProbes int `json:"failed_probes,omitempty"`
 	// Tolerated is true if the group's failure policy will respond to none of its current problems, however long they
 	// last. It is set only for a group with a client check.
 	Tolerated bool `json:"tolerated,omitempty"`
@@ -34,7 +37,7 @@ type GroupActivity struct {
 	Why string `json:"why,omitempty"`
 	// For is how long the activity has lasted.
 	For time.Duration `json:"for"`
-	// Left is the time until the start or stop times out, or 0 if that is unknown.
+	// Left is the time until the start or stop times out or the failing probes reach their limit, or 0 if that is unknown.
 	Left time.Duration `json:"left,omitempty"`
 }
 
@@ -100,6 +103,16 @@ func (d *GroupActivity) checksOldDefinition(s *state.State, g *state.Group) bool
 		slices.ContainsFunc(g.Dropped, func(r state.ResourceConfig) bool { return r.ID == d.Resource })
 }
 
+// check returns the built-in check that d is about, or nil.
+func (d *GroupActivity) check(g *state.Group) *state.HealthCheck {
+	for _, r := range g.Held {
+		if d != nil && r.ID == d.Resource {
+			return r.Check
+		}
+	}
+	return nil
+}
+
 // groupStatus returns the state and reason of a group that is started according to the Raft log, but whose
 // owner reports activity d.
 func (d *GroupActivity) groupStatus(g *state.Group) (state.GroupState, reason.Reason) {
@@ -109,7 +122,7 @@ func (d *GroupActivity) groupStatus(g *state.Group) (state.GroupState, reason.Re
 		return state.GroupStopping, reason.New(reason.Releasing, "node", owner, "why", "the node is shutting down or has no valid lease")
 	case d.Op == "stop":
 		return state.GroupStopping, r
-	case r.Code == reason.MonitorUnsure || r.Code == reason.FailedIgnored:
+	case r.Code == reason.MonitorUnsure || r.Code == reason.ProbeFailed || r.Code == reason.FailedIgnored:
 		return state.GroupRunning, r
 	case r.IsZero() && g.RestartAt != 0:
 		r = reason.New(reason.Restarting, "node", owner)
@@ -145,6 +158,11 @@ func (d *GroupActivity) reason(g *state.Group) reason.Reason {
 		code = reason.FailedIgnored
 	}
 	r := reason.New(code, "resource", string(d.Resource), "group", string(g.Name), "node", string(g.Owner.Node), "why", why)
+	check := d.check(g)
+	if code == reason.MonitorUnsure && d.FailedProbes > 0 && check != nil {
+		r.Code = reason.ProbeFailed
+		return r.With("count", strconv.Itoa(d.FailedProbes)).With("fall", strconv.Itoa(check.Fall))
+	}
 	if code == reason.MonitorUnsure && d.Unasked {
 		return r.WithRemedy(reason.Do("fix the problem on " + string(g.Owner.Node) + ", because a restart of the resource would fail"))
 	}

@@ -92,6 +92,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 				d.Epoch = g.Epoch
 			}
 			d.Epoch = ids.Epoch(l.Uint("e", uint64(d.Epoch)))
+			d.FailedProbes = int(l.Uint("probes", 0))
 			f.Doings = append(f.Doings, d)
 		case "unserved":
 			f.Unserved = append(f.Unserved,

@@ -112,6 +112,9 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) *Trouble {
 	switch {
 	case len(failed) > 0:
 		p.Remedy = failureRemedy(g.Name, failed, nextRetry, gv.Is(state.GroupRunning))
+		if !gv.Is(state.GroupRunning) && slices.ContainsFunc(failed, func(c failureCause) bool { return c.fix == "" }) {
+			p.Remedy = slices.Insert(p.Remedy, 0, whyStep(g.Name))
+		}
 		if slices.Contains(operatorClearableCodes, easiest.Code) {
 			p.Remedy = append(p.Remedy, asAlternative(easiest.Remedy())...)
 		}

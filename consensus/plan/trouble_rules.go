@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -29,6 +31,7 @@ var troubleRules = []func(*troubleCase) *Trouble{
 	(*troubleCase).lacksElectedLeader,
 	(*troubleCase).isLeftStopped,
 	(*troubleCase).lacksCarrier,
+	(*troubleCase).hasFailedLocalProbes,
 	(*troubleCase).failsWhileUnmanaged,
 	(*troubleCase).recoversSlowly,
 	(*troubleCase).hasInconclusiveCheck,
@@ -106,13 +109,39 @@ func areAllExcluded(nodes []Verdict) bool {
 	return !slices.ContainsFunc(nodes, func(x Verdict) bool { return x.Is != VerdictExcluded })
 }
 
+// hasFailedLocalProbes applies while a built-in check counts failed probes toward its limit.
+func (c *troubleCase) hasFailedLocalProbes() *Trouble {
+	a, why := c.activity, c.activity.reason(c.group)
+	if why.Code != reason.ProbeFailed || c.group.OnFail(a.Resource) == state.OnFailIgnore || c.activity.checksOldDefinition(&c.s, c.group) {
+		return nil
+	}
+	unreached := slices.DeleteFunc(c.f.ClientCheckResults(&c.s, c.group.Name), func(x ClientCheckFact) bool {
+		return x.Outcome != ProbeUnreachable || x.Discounted
+	})
+	// An unmanaged group has its own rule, for which one lost probe is too little evidence.
+	isIsolated := a.FailedProbes == 1 && len(unreached) == 0
+	if !c.isRunning() && (!c.view.Is(state.GroupUnmanaged) || !isIsolated) {
+		return nil
+	}
+	p := why.Problem("")
+	p.SetDeadline(max(a.Left, time.Second))
+	if len(unreached) > 0 {
+		p.Causes = append(p.Causes, (&placement{group: c.group}).clientCheckReason(reason.ClientCheckFailed, unreached).Cause())
+	}
+	return &Trouble{Silent: true, Problem: p}
+}
+
 func (c *troubleCase) failsWhileUnmanaged() *Trouble {
 	a := c.activity
 	if !c.view.Is(state.GroupUnmanaged) || a == nil || a.Op != "monitor" && !a.Failed || a.checksOldDefinition(&c.s, c.group) {
 		return nil
 	}
+	if a.FailedProbes > 0 && c.group.OnFail(a.Resource) == state.OnFailIgnore {
+		return nil
+	}
 	p := c.problem(reason.New(reason.MonitorFailed, "resource", string(a.Resource), "node", c.owner(), "why", a.Why).Cause())
 	p.Remedy = reason.Remedy{
+		whyStep(c.group.Name),
 		reason.Do("fix the resource on " + c.owner()),
 		reason.Run("or, to have it restarted automatically, run", resumeCommand(c.view.Reason)),
 	}
@@ -124,13 +153,9 @@ func (c *troubleCase) recoversSlowly() *Trouble {
 		return nil
 	}
 	p := c.problem()
-	isAwaitedCheck := func(r state.ResourceConfig) bool { return r.ID == c.activity.Resource && r.IsCheck() }
-	if c.code() == reason.RestartLasts && slices.ContainsFunc(c.group.Held, isAwaitedCheck) {
+	if c.code() == reason.RestartLasts && c.activity.check(c.group) != nil {
 		p.Causes[0] = c.view.Reason.CauseAs("the check {resource} does not pass on {node} yet: {why}")
-		p.Remedy = reason.Remedy{reason.Do("for the cause, read the service's own log on " + c.owner())}
-		if !areAllExcluded(c.otherNodes().Nodes) { // A stop never waits for a check.
-			p.Remedy = append(p.Remedy, reason.Run("to try another node instead of waiting, run", "picket group move "+string(c.group.Name)))
-		}
+		p.Remedy = c.unblockingRemedy()
 	}
 	for _, f := range c.group.Failures { // The reason has only the latest error, and not the failure that began the outage.
 		if c.outage.Failed && f.Node == c.group.Owner.Node && !f.Start && f.Why != c.view.Reason.Get("why") {
@@ -157,6 +182,9 @@ func (c *troubleCase) startsAfterFailure() *Trouble {
 	}
 	p := noCandidateTrouble(c.s, c.group, c.view).Problem
 	p.Causes, p.Remedy = append(p.Causes, c.view.Reason.Cause()), nil
+	if c.activity.check(c.group) != nil && c.activity.For >= SlowOperationThreshold {
+		p.Causes, p.Remedy = append(p.Causes, c.awaitedResource()), c.unblockingRemedy()
+	}
 	return &Trouble{Down: true, Problem: p}
 }
 
@@ -189,8 +217,22 @@ func (c *troubleCase) awaitedResource() reason.Cause {
 	return reason.Remark(template, "resource", string(c.activity.Resource), "op", c.activity.Op)
 }
 
+// unblockingRemedy returns the advice for a slow start or stop. Only an operator can tell whether a check that does not pass
+// is worth waiting for, because a database in crash recovery looks the same as a broken one.
 func (c *troubleCase) unblockingRemedy() reason.Remedy {
-	return reason.Remedy{reason.Do(fmt.Sprintf("find out what is blocking %s on %s, and fix it", c.activity.Resource, c.owner()))}
+	if !c.view.Is(state.GroupStarting) || c.activity.check(c.group) == nil {
+		return reason.Remedy{reason.Do(fmt.Sprintf("find out what is blocking %s on %s, and fix it", c.activity.Resource, c.owner()))}
+	}
+	steps := reason.Remedy{whyStep(c.group.Name), reason.Do("read the service's own log on " + c.owner())}
+	if !areAllExcluded(c.otherNodes().Nodes) { // A stop never waits for a check.
+		steps = append(steps, reason.Run("unless the service is recovering its data, try another node now with", "picket group move "+string(c.group.Name)))
+	}
+	return steps
+}
+
+// whyStep points to the output of failed actions and the responses to failed probes, which the status does not quote.
+func whyStep(g ids.Group) reason.Step {
+	return reason.Run("to see any output or response of the service, run", "picket why "+string(g))
 }
 
 func (c *troubleCase) awaitsStartOfOther() *Trouble {
@@ -245,7 +287,7 @@ func (c *troubleCase) failsRepeatedly() *Trouble {
 	cause := reason.Remark("the group keeps failing, {count} times within {window} on {nodes}: {why}", "count", strconv.Itoa(count),
 		"window", formatDuration(c.s.Config.Group(c.group.Name).RestartLimit().Window), "nodes", strings.Join(nodes, ", "), "why", why)
 	step := reason.Do(cmp.Or(fix, "look for the cause on "+string(newest.Node)+", in what the service logged before it failed"))
-	p := reason.Problem{Code: reason.FailedOften, Causes: []reason.Cause{cause}, Remedy: reason.Remedy{step}}
+	p := reason.Problem{Code: reason.FailedOften, Causes: []reason.Cause{cause}, Remedy: reason.Remedy{whyStep(c.group.Name), step}}
 	addRollbackAdvice(&p, c.s, c.group)
 	return &Trouble{Problem: p}
 }

@@ -20,7 +20,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		"the stop of {what} is blocked by: {who}",
 		Remedy{Do("add each service that uses the file system to the same group, after the file system, so that it is stopped gracefully first")}},
 	{ResourcePutBack, Warning, NeedsRepair,
-		"{what} was removed by {who} and has been restored ({times} of at most {most} times within {within}); {remedy}",
+		"{what} was removed by {who} and has been restored on {node} ({times} of at most {most} times within {within}); {remedy}",
 		nil},
 	{ResourceAdvancing, Warning, NeedsRepair,
 		"{what} did not stop within its timeout of {ms} ms and is given the same time again, because {why}",
@@ -101,7 +101,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 			Do("alternatively, and only if no other cluster runs that group, set 'single_node: accepted' in the cluster configuration").Risky()}},
 	{StartFailedHere, Critical, Urgent,
 		"the group failed to start on {node}: {why}",
-		Remedy{Run("fix the cause, then run", "picket group start {group}")}},
+		adviceFailedStart},
 	{FailedHere, Info, Informs,
 		"group {group} failed on {node}: {why}; other nodes are preferred until {until}",
 		Remedy{Run("fix the cause, then run", "picket group cleanup {group}")}},
@@ -127,6 +127,9 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		Remedy{Do("no action is needed yet"),
 			Do("repeated inconclusive checks count as a failure"),
 			Do("if this recurs, {node} is overloaded or the check needs a longer timeout")}},
+	{ProbeFailed, Info, Transient | DoubtsService,
+		"a probe of the check {resource} failed on {node}: {why}; the check fails after {fall} failed probes in a row, and has had {count}",
+		adviceRunWhy},
 	{RestartLasts, Critical, Transient | Noteworthy,
 		"resource {resource} is being restarted on {node} and is not running yet: {why}",
 		Remedy{Do("fix the reported problem on {node}, or use the service's own log and ps to see what {resource} is waiting for"),
@@ -152,7 +155,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 	{NoCandidate, Critical, Urgent, "no node is eligible to run the group: {why}", nil},
 	{GroupFailed, Critical, Urgent,
 		"group {group} failed on every eligible node: {why}",
-		Remedy{Run("fix the cause, then run", "picket group start {group}")}},
+		adviceFailedStart},
 	{StopFailed, Critical, Urgent | OpensFence | ServiceFailure,
 		"the group could not be stopped on {node}: {why}",
 		Remedy{Do("check the resource on {node}, which will be fenced")}},
@@ -915,5 +918,6 @@ var (
 		Do("then join it again as {node} with the command that picket token create prints on another node")}
 	adviceReuseMachine = Remedy{Do("to use this machine again, run systemctl stop picket and move {file} and {dir} aside"),
 		Do("then join it with the command that picket token create prints on a node of the cluster")}
-	adviceRunWhy = Remedy{Run("for details, run", "picket why {group}")}
+	adviceFailedStart = Remedy{Run("for details, run", "picket why {group}"), Run("fix the cause, then run", "picket group start {group}")}
+	adviceRunWhy      = Remedy{Run("for details, run", "picket why {group}")}
 )

@@ -59,6 +59,7 @@ const (
 	FailedFence         Code = "FAILED_FENCE"
 	FailedIgnored       Code = "FAILED_IGNORED"
 	MonitorUnsure       Code = "MONITOR_UNSURE"
+	ProbeFailed         Code = "PROBE_FAILED"
 	RestartLasts        Code = "RESTART_LASTS"
 	StopLasts           Code = "STOP_LASTS"
 	GroupHalted         Code = "GROUP_HALTED"

@@ -38,6 +38,11 @@ var alertScenarios = []alertScenario{
 		j.w.run(time.Second)
 		j.breakService()
 	}},
+	{"a service crashes in maintenance mode", 90 * time.Second, func(j *alertJudge) {
+		j.w.submitOperatorCommand(state.NodeMaintenance{Node: j.owner().name, Operator: "root"})
+		j.w.run(time.Second)
+		j.breakService()
+	}},
 	{"the same failure returns and lasts", 90 * time.Second, func(j *alertJudge) {
 		j.failRepeatedly()
 		j.breakService()
@@ -141,6 +146,26 @@ func TestAlerts(t *testing.T) {
 		s := alertScenarios[seed%uint64(len(alertScenarios))]
 		s.within = 3 * time.Minute // A disturbance may turn one kind of outage into another.
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { runAlertScenario(t, seed, s, 3) })
+	}
+}
+
+// TestPlannedWorkIsNotPagedEarly checks the longer delay of the modes that have a duration.
+func TestPlannedWorkIsNotPagedEarly(t *testing.T) {
+	for _, isWholeNode := range []bool{false, true} {
+		j := runAlertScenario(t, 1, alertScenario{within: 90 * time.Second, play: func(j *alertJudge) {
+			j.pageWithin = 16 * time.Minute
+			var cmd state.Command = state.GroupManage{Group: j.group(), Unmanaged: true, For: time.Hour, Operator: "root"}
+			if isWholeNode {
+				cmd = state.NodeMaintenance{Node: j.owner().name, For: time.Hour, Operator: "root"}
+			}
+			j.w.submitOperatorCommand(cmd)
+			j.w.run(time.Second)
+			j.breakService()
+			j.w.run(time.Duration(byTier(0, 15)) * time.Minute)
+		}}, 0)
+		if len(j.pages) > 0 && j.pages[0].at < 15*time.Minute {
+			t.Errorf("paged after %v", j.pages[0].at)
+		}
 	}
 }
 

@@ -16,6 +16,8 @@ var alertMutants = []mutant{
 		{alertsDir + "leadership.go", "l.elections >= flappingElections ||", "false ||"}}, 0, caughtByAlerts},
 	{"alerts: a leader that cannot commit tells nobody", []sourceEdit{
 		{alertsDir + "leadership.go", "if err != nil && r.Leads() {", "if false {"}}, 0, caughtByAlerts},
+	{"alerts: a crash in a forgotten maintenance mode counts as planned work", []sourceEdit{
+		{alertsDir + "snapshot.go", "return maintenancePageDelay,", "return plannedWorkPageDelay,"}}, 0, caughtByAlerts},
 	{"alerts: a requested operation that hangs stays a warning", []sourceEdit{
 		{alertsDir + "snapshot.go", "return orderedPageDelay, reason.Warning", "return time.Hour, reason.Warning"}}, 0, caughtByAlerts},
 }

@@ -78,6 +78,18 @@ func TestBuiltInChecks(t *testing.T) {
 		s.assertNoOutage()
 		s.runPicket("node1", "group", "cleanup", cluster.WebGroup)
 	})
+	tc.runScenario("failed probes and repairs are visible on other nodes", func(s *scenario) {
+		s.applyConfig(file(strings.Replace(health, "fall: 2", "fall: 1000", 1) + precondition + clone))
+		awaitChecks(s)
+		s.runOn(s.owner, "touch", "/run/site.sick")
+		s.awaitStatus("the probes fail", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).Reason.Code == "PROBE_FAILED" })
+		awaitWhy(s, "| sick")
+		s.runOn(s.owner, "rm", "/run/site.sick")
+		awaitChecks(s)
+		s.applyConfig(file(health + precondition + clone))
+		s.runOn(s.owner, "ip", "address", "del", cluster.VIP+"/24", "dev", "eth0")
+		s.pollUntil("node3 lists the repair", func() bool { return strings.Contains(s.runPicket("node3", "status", "--json"), "RESOURCE_PUT_BACK") })
+	})
 	tc.runScenario("a failed precondition moves the group", func(s *scenario) {
 		s.runOn("node1", "touch", "/run/unfit")
 		s.runOn("node2", "touch", "/run/unfit")

@@ -25,13 +25,13 @@ func (r *Notifier) unloggedItems(ctx context.Context, v core.View) (items []stat
 			st = fromLeader
 		}
 	}
-	return mutedLeaderItems(&st)
+	return mutedLeaderItems(&v.State, &st)
 }
 
 // mutedLeaderItems returns the critical outages in the status of a leader that cannot report them.
-func mutedLeaderItems(st *control.Status) (items []state.AlertItem, down []ids.Group) {
+func mutedLeaderItems(s *state.State, st *control.Status) (items []state.AlertItem, down []ids.Group) {
 	for _, t := range headline.MergeSimilarTroubles(st.Troubles) {
-		delay, _ := pageDelay(t)
+		delay, _ := pageDelay(s, t)
 		if !t.IsOutage() || t.ForMS < delay.Milliseconds() {
 			continue
 		}

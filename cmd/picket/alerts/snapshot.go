@@ -22,13 +22,24 @@ const (
 	unsurePageDelay = 30 * time.Second
 	// orderedPageDelay applies to a requested start, restart or switchover, whose operator is presumably watching.
 	orderedPageDelay = 2 * time.Minute
-	// maintenancePageDelay applies to a service that an operator may have stopped by hand in order to work on it.
-	maintenancePageDelay = 15 * time.Minute
+	// maintenancePageDelay applies to a service that picket may not repair. It leaves time for a manual restart.
+	maintenancePageDelay = time.Minute
+	// plannedWorkPageDelay applies instead if the mode has a duration, because such a mode cannot have been forgotten.
+	plannedWorkPageDelay = 15 * time.Minute
 )
 
 // pageDelay returns how long an outage may last before it is critical, and its severity until then.
-func pageDelay(t control.Trouble) (time.Duration, reason.Severity) {
+func pageDelay(s *state.State, t control.Trouble) (time.Duration, reason.Severity) {
+	var causes []reason.Cause
+	if t.Problem != nil {
+		causes = t.Problem.Causes
+	}
 	switch {
+	case len(causes) == 1 && causes[0].Code == reason.ProbeFailed && causes[0].Get("count") == "1":
+		// One lost probe must wait for the next, however long the interval is.
+		return time.Duration(t.ForMS+t.Problem.DeadlineMS)*time.Millisecond + unsurePageDelay, reason.Info
+	case t.Ordered && len(causes) > 0 && isPlannedWork(s, causes[0]):
+		return plannedWorkPageDelay, reason.Warning
 	case t.Ordered && reason.Code(t.Code).Has(reason.Requested):
 		return maintenancePageDelay, reason.Warning
 	case headline.IsRoutineTransition(t):
@@ -41,6 +52,13 @@ func pageDelay(t control.Trouble) (time.Duration, reason.Severity) {
 	return 0, reason.Critical
 }
 
+// isPlannedWork reports whether a cause is an unmanaged state or a maintenance mode that ends automatically.
+func isPlannedWork(s *state.State, c reason.Cause) bool {
+	g, n := s.Group(ids.Group(c.Get("group"))), s.Node(ids.Node(c.Get("node")))
+	return c.Code == reason.GroupUnmanaged && g != nil && g.UnmanagedTerm.For > 0 ||
+		c.Code == reason.NodeMaintenance && n != nil && n.MaintenanceTerm.For > 0
+}
+
 // NewSnapshot converts a status, and the fences and recoveries up to log index upTo, to the input of the
 // composer. The alert items use the wording of the status.
 func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, upTo uint64) compose.Snapshot {
@@ -51,7 +69,7 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 			continue
 		}
 		i := outageItem(&st, t)
-		delay, severity := pageDelay(t)
+		delay, severity := pageDelay(&v.State, t)
 		i.Severity = severity
 		if compose.HasOpenTopic(&v.State, i) { // The outage must not be resolved before the groups are served.
 			i.Severity = max(severity, reason.Warning)

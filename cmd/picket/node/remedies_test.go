@@ -80,7 +80,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogDrill, reason.WatchdogDrillFailed, reason.WatchdogDrillVoid, reason.WatchdogDrilled,
 		reason.WatchdogFailed, reason.WatchdogMissing, reason.WatchdogUnarmed, reason.WatchdogUndrilled,
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere, reason.WithStranded,
-		reason.ReadSourceStopped,
+		reason.ReadSourceStopped, reason.ProbeFailed,
 		reason.DatabaseSlotLost, reason.DatabaseSlotStale,
 		reason.DatabaseNodesDiffer, reason.DatabaseRestartPending, reason.DatabaseArchiveGap, reason.DatabaseRestored, reason.NoStandbyProof,
 		reason.ClientCheckFailedHere, reason.ClientCheckExhausted, reason.ClientCheckBlocked,
@@ -442,6 +442,12 @@ func (tc *testCluster) checkRemedyResolves(c remedyCase) {
 		argValues[m.name] = m.name
 	}
 	list, err := findPicketCommands(action, argValues)
+	if len(list) > 1 && list[0][0] == "why" { // A read-only step may precede the command that changes something.
+		if exit, output := tc.waitForLeader().runInTerminal("", list[0]...); exit == control.ExitUsage || exit == control.ExitRefused {
+			tc.t.Errorf("%s: picket %v: exit %d, %s", c.code, list[0], exit, output)
+		}
+		list = list[1:]
+	}
 	if err != nil || len(list) != 1 {
 		tc.t.Fatalf("%s advises %q: %v, %v", c.code, action, list, err)
 	}

@@ -164,7 +164,7 @@ func ParseResource(w string) state.ResourceConfig {
 }
 
 // parseFailurePolicies sets the group's reactions to failures from the restarts, onstopfail, onquorumloss and onfail
-// arguments.
+// arguments. The argument fall adds the built-in check tcp:check.
 func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 	if n, window, ok := strings.Cut(l.Args["restarts"], "/"); ok {
 		count, _ := strconv.Atoi(n)
@@ -172,6 +172,10 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 		g.Restarts = &state.Limit{Count: count, Window: d}
 	}
 	g.OnStopFail, g.KeepWithoutQuorum = l.Args["onstopfail"], l.Args["onquorumloss"] == "keep"
+	if fall := l.Uint("fall", 0); fall > 0 {
+		g.Resources = append(g.Resources, state.ResourceConfig{ID: "tcp:check", Other: state.NewOther("tcp", ""),
+			Check: &state.HealthCheck{Rise: 1, Fall: int(fall)}, Monitor: time.Second, MonitorTimeout: time.Second})
+	}
 	for i, w := range splitList(l.Args["onfail"]) {
 		if i < len(g.Resources) {
 			g.Resources[i].OnFail = w
@@ -184,7 +188,7 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 //
 //	node NAME [DEVICE[@LEVEL]]... [trusted] [watchdog | watchdog=D] [max=N]
 //	group NAME NODE,NODE RESOURCE,RESOURCE [stopped] [failback] [noping] [start=D] [stop=D] [with=G,G] [apart=G,G] [after=G,G]
-//	      [restarts=N/D] [onfail=WORD[,WORD]...] [onstopfail=WORD] [beside=G,G] [clientcheck=ADDRESS]
+//	      [restarts=N/D] [onfail=WORD[,WORD]...] [onstopfail=WORD] [beside=G,G] [clientcheck=ADDRESS] [fall=N]
 //	      [replicaof=G [maxlag=NUMBER] [fallback] [spread]]
 //	timing PROFILE [drain=D] [lease=D] [tw=D]
 //	quarantine [fences=N in=D]

@@ -91,7 +91,7 @@ func nodeLossOutage(e *control.Event) outage {
 // resourceFailureOutage returns the outage of a group whose resource failed. A failure that a health check
 // detects may have occurred at any time since the previous check.
 func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
-	before, _ := time.ParseDuration(e.Arg("ago")) // nonzero if the group was unmanaged or its health check hung
+	before, _ := time.ParseDuration(e.Arg("ago")) // nonzero if the group was unmanaged, or its health check hung or counted failed probes
 	o := outage{earliest: e.Time.Add(-before), latest: e.Time.Add(-before), why: e.Arg("why") + " on " + e.Arg("node"), cause: eventReason(e)}
 	g, id := conf.Group(ids.Group(e.Group)), e.Arg("resource")
 	if reason.Code(e.Code) == reason.StartFailedHere { // The error can be long, and the group usually recovers on another node.
@@ -103,7 +103,10 @@ func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
 	if i := slices.IndexFunc(g.Resources, func(r state.ResourceConfig) bool { return string(r.ID) == id }); i >= 0 {
 		unnoticed := g.Resources[i].Monitor
 		if c := g.Resources[i].Check; c != nil {
-			unnoticed = time.Duration(c.Fall) * (unnoticed + g.Resources[i].MonitorTimeout)
+			unnoticed += g.Resources[i].MonitorTimeout
+			if before == 0 { // Older versions do not report the age of the first failed probe.
+				unnoticed *= time.Duration(c.Fall)
+			}
 		}
 		o.earliest = o.earliest.Add(-unnoticed)
 	}

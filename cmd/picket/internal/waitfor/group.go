@@ -49,7 +49,7 @@ func findGroup(s control.Status, name string) *control.GroupStatus {
 
 // unsettledRunningCodes are the reasons of a group whose state is "running" although a resource is not known to
 // work or the group is about to stop.
-var unsettledRunningCodes = []reason.Code{reason.MonitorUnsure, reason.FailedIgnored, reason.WaitsForAfterStop,
+var unsettledRunningCodes = []reason.Code{reason.MonitorUnsure, reason.ProbeFailed, reason.FailedIgnored, reason.WaitsForAfterStop,
 	reason.ClientCheckExhausted, reason.ClientCheckBlocked}
 
 // whyNotRunning explains why a group is not serving steadily, or returns nil if it is. An unmanaged group counts

@@ -101,7 +101,7 @@ func TestPageOfHungService(t *testing.T) {
 	p.expectTexts(".revisions .row", "7 ✓ active", "5 – replaced")
 	p.mustEval(`document.querySelectorAll("#groups .toggle, .revisions .row:last-child .toggle").forEach((x) => x.click())`)
 	p.waitFor("the old revision is shown", `document.querySelector(".reasons") && document.querySelector(".revisions pre")?.innerText.includes("shop-5")`)
-	p.expectTexts(".failed-action pre, .failed-action kbd", "-MISCONF <b>disk full</b>", "picket why web")
+	p.expectTexts(".failed-action pre, .failed-action kbd", "picket why web", "picket why web") // A login must not see the output.
 	p.expectTexts(".reasons .good, pre b")
 	p.checkLayout("hung")
 }

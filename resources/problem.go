@@ -22,6 +22,8 @@ type Problem struct {
 	Unasked bool
 	// FailedProbes counts the consecutive failed probes of a built-in check that has not reached Fall.
 	FailedProbes int
+	// Doubted is set with FailedProbes if the check has not succeeded since VerifyHealth.
+	Doubted bool
 	// Left is the time until the resource's start or stop times out, or until a check with FailedProbes has reached Fall
 	// at the latest. Otherwise it is 0.
 	Left time.Duration
@@ -36,10 +38,22 @@ func (r *Runner) Problem(now time.Duration) (Problem, bool) {
 	if !ok {
 		return p, false
 	}
-	if r.firstProblem != nil {
+	if p.continues(r.firstProblem) {
 		p.Since, p.Failed = min(p.Since, r.firstProblem.Since), p.Failed || r.firstProblem.Failed
 	}
 	return p, true
+}
+
+// continues reports whether p belongs to the series of problems that began with first, which may be nil. A lost probe
+// stays on record for a whole interval while the service may be fine, so only its own check continues its series.
+func (p Problem) continues(first *Problem) bool {
+	switch {
+	case first == nil || p.FailedProbes > 0:
+		return false
+	case first.FailedProbes > 0 && !first.Failed:
+		return p.ID == first.ID && p.Op == OpMonitor && (p.Failed || first.FailedProbes > 1)
+	}
+	return true
 }
 
 // updateProblemSeries records when the current series of problems began, and whether it includes a failure.
@@ -48,7 +62,7 @@ func (r *Runner) updateProblemSeries() {
 	switch {
 	case !ok:
 		r.firstProblem = nil
-	case r.firstProblem == nil:
+	case !p.continues(r.firstProblem):
 		r.firstProblem = new(p)
 	default:
 		r.firstProblem.Failed = r.firstProblem.Failed || p.Failed
@@ -98,7 +112,7 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 			out, ok = p, true
 		case r.phase == PhaseRunning && e.isStarted() && e.streak > out.FailedProbes && (!ok || out.Unasked || out.FailedProbes > 0):
 			p.Op, p.Since, p.FailedProbes = OpMonitor, e.streakBeganAt, e.streak
-			p.Left = e.timeUntilFall(r.now)
+			p.Left, p.Doubted = e.timeUntilFall(r.now), e.doubted
 			out, ok = p, true
 		}
 	}

@@ -213,11 +213,11 @@ func TestFailingProbesAreReported(t *testing.T) {
 		return append(plan.Troubles(b.s, f, plan.Decide(b.s, f), nil), plan.Trouble{})[0]
 	}
 	index := b.s.Index
-	for _, count := range []string{"1", "2"} {
-		got := troubleAfter(2*secs, refused)
-		if !got.Silent || got.Code != reason.ProbeFailed || got.Problem.Causes[0].Get("count") != count || got.Problem.Causes[0].Detail() != "refused" {
-			t.Errorf("after %s failed probes: %+v", count, got)
-		}
+	if got := troubleAfter(2*secs, refused); got.Code != "" {
+		t.Errorf("after one failed probe: %+v", got)
+	}
+	if got := troubleAfter(2*secs, refused); !got.Silent || got.Code != reason.ProbeFailed || got.Problem.Causes[0].Detail() != "refused" {
+		t.Errorf("after two failed probes: %+v", got)
 	}
 	if got := troubleAfter(2*secs, nil); got.Code != "" || b.s.Index != index {
 		t.Errorf("after a successful probe: %+v, and %d log entries", got, b.s.Index-index)

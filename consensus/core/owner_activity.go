@@ -26,6 +26,9 @@ func (o *owner) activities() []plan.GroupActivity {
 		if !ok || !l.state.holdsGrant() || len(out) == maxActivities {
 			continue
 		}
+		if x.FailedProbes > 0 && !x.Doubted && !o.st.Has(state.RuleReportedProbes) {
+			continue
+		}
 		d := plan.GroupActivity{
 			Group:        l.name,
 			Epoch:        l.epoch,

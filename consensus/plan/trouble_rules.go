@@ -112,17 +112,10 @@ func areAllExcluded(nodes []Verdict) bool {
 // hasFailedLocalProbes applies while a built-in check counts failed probes toward its limit.
 func (c *troubleCase) hasFailedLocalProbes() *Trouble {
 	a, why := c.activity, c.activity.reason(c.group)
-	if why.Code != reason.ProbeFailed || c.group.OnFail(a.Resource) == state.OnFailIgnore || c.activity.checksOldDefinition(&c.s, c.group) {
+	if why.Code != reason.ProbeFailed || !c.isRunning() || c.toleratesProbes() || a.checksOldDefinition(&c.s, c.group) {
 		return nil
 	}
-	unreached := slices.DeleteFunc(c.f.ClientCheckResults(&c.s, c.group.Name), func(x ClientCheckFact) bool {
-		return x.Outcome != ProbeUnreachable || x.Discounted
-	})
-	// An unmanaged group has its own rule, for which one lost probe is too little evidence.
-	isIsolated := a.FailedProbes == 1 && len(unreached) == 0
-	if !c.isRunning() && (!c.view.Is(state.GroupUnmanaged) || !isIsolated) {
-		return nil
-	}
+	unreached := c.failingProbers()
 	p := why.Problem("")
 	p.SetDeadline(max(a.Left, time.Second))
 	if len(unreached) > 0 {
@@ -131,12 +124,24 @@ func (c *troubleCase) hasFailedLocalProbes() *Trouble {
 	return &Trouble{Silent: true, Problem: p}
 }
 
+// toleratesProbes reports whether the failed probes of a check are no outage, because the check is ignored or because
+// only one has failed and no client check confirms it.
+func (c *troubleCase) toleratesProbes() bool {
+	return c.group.OnFail(c.activity.Resource) == state.OnFailIgnore || c.activity.FailedProbes == 1 && len(c.failingProbers()) == 0
+}
+
+func (c *troubleCase) failingProbers() []ClientCheckFact {
+	return slices.DeleteFunc(c.f.ClientCheckResults(&c.s, c.group.Name), func(x ClientCheckFact) bool {
+		return x.Outcome != ProbeUnreachable || x.Discounted
+	})
+}
+
 func (c *troubleCase) failsWhileUnmanaged() *Trouble {
 	a := c.activity
 	if !c.view.Is(state.GroupUnmanaged) || a == nil || a.Op != "monitor" && !a.Failed || a.checksOldDefinition(&c.s, c.group) {
 		return nil
 	}
-	if a.FailedProbes > 0 && c.group.OnFail(a.Resource) == state.OnFailIgnore {
+	if a.FailedProbes > 0 && c.toleratesProbes() {
 		return nil
 	}
 	p := c.problem(reason.New(reason.MonitorFailed, "resource", string(a.Resource), "node", c.owner(), "why", a.Why).Cause())

@@ -205,6 +205,8 @@ const (
 	RuleStructuredAlerts Rule = 10
 	// RuleOutagesPage lets an alert move open topics to a new incident, and an outage displace another topic.
 	RuleOutagesPage Rule = 10
+	// RuleReportedProbes lets an owner report every failed probe, which an older leader would take for an outage.
+	RuleReportedProbes Rule = 10
 	// RuleAlertKeepalive lets an alert target be a dead man's switch.
 	RuleAlertKeepalive Rule = 10
 )

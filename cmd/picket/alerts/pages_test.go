@@ -55,21 +55,6 @@ func TestDelayedPages(t *testing.T) {
 	}
 }
 
-func TestSingleFailedProbeWritesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWebhookHarness(t)
-		entries, p := len(w.c.Proposed()), reason.New(reason.ProbeFailed, "count", "1").Problem("")
-		p.SetDeadline(2 * time.Minute)
-		w.withLock(func() {
-			w.troubles = []control.Trouble{{Groups: []string{"web"}, State: control.TroubleUnknown, Code: string(p.Code), Problem: &p}}
-		})
-		time.Sleep(2 * time.Minute)
-		if more := w.c.Proposed()[entries:]; len(more) > 0 {
-			t.Errorf("proposed %v", more)
-		}
-	})
-}
-
 // TestDamping checks that flapping causes a few pages, and hides neither a lasting recurrence nor a new cause.
 func TestDamping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

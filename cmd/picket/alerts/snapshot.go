@@ -35,9 +35,6 @@ func pageDelay(s *state.State, t control.Trouble) (time.Duration, reason.Severit
 		causes = t.Problem.Causes
 	}
 	switch {
-	case len(causes) == 1 && causes[0].Code == reason.ProbeFailed && causes[0].Get("count") == "1":
-		// One lost probe must wait for the next, however long the interval is.
-		return time.Duration(t.ForMS+t.Problem.DeadlineMS)*time.Millisecond + unsurePageDelay, reason.Info
 	case t.Ordered && len(causes) > 0 && isPlannedWork(s, causes[0]):
 		return plannedWorkPageDelay, reason.Warning
 	case t.Ordered && reason.Code(t.Code).Has(reason.Requested):

@@ -103,10 +103,8 @@ func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
 	if i := slices.IndexFunc(g.Resources, func(r state.ResourceConfig) bool { return string(r.ID) == id }); i >= 0 {
 		unnoticed := g.Resources[i].Monitor
 		if c := g.Resources[i].Check; c != nil {
-			unnoticed += g.Resources[i].MonitorTimeout
-			if before == 0 { // Older versions do not report the age of the first failed probe.
-				unnoticed *= time.Duration(c.Fall)
-			}
+			// The reported age does not always reach back to the first failed probe.
+			unnoticed = time.Duration(c.Fall) * (unnoticed + g.Resources[i].MonitorTimeout)
 		}
 		o.earliest = o.earliest.Add(-unnoticed)
 	}

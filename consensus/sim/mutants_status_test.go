@@ -29,5 +29,5 @@ var statusMutants = []mutant{
 	{"status: a dead link is said to carry heartbeats", []sourceEdit{
 		{statusDir + "why.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, caughtByStatus},
 	{"status: an outdated definition is reported as an outage", []sourceEdit{
-		{"plan/trouble_rules.go", "a.checksOldDefinition(&c.s, c.group)", "false"}}, 0, caughtByStatus},
+		{"plan/trouble_rules.go", "!a.Failed || a.checksOldDefinition(&c.s, c.group)", "!a.Failed"}}, 0, caughtByStatus},
 }

@@ -59,7 +59,7 @@ func (d *Device) translateError(ctx context.Context, w *guardedConn, operation s
 		return d.errorf(
 			call.FaultUnreachable,
 			err,
-			"does not answer; check its address and port, the cable, and that IPMI over LAN is enabled",
+			"does not answer; check its address, port and cable, and that IPMI over LAN is enabled",
 		)
 	case call.IsExpired(ctx) || f.timedOut:
 		return d.errorf(call.FaultTimeout, err, "stopped answering during %s; check its load and the network path to it", operation)

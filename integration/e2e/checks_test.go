@@ -109,8 +109,8 @@ func TestBuiltInChecks(t *testing.T) {
 		failedStarts := func() int { return strings.Count(s.eventLog(), "[START_FAILED_HERE]") }
 		before := failedStarts()
 		everywhere("touch", "/run/unfit")
-		// After four failed starts, the backoff of a node is 40 seconds.
-		s.awaitStatusWithin(2*time.Minute, "each node has failed four times", func(cluster.Status) bool { return failedStarts() >= before+12 })
+		// After four failures, the backoff of a node is 40 seconds. The owner's first failure is a health check, not a start.
+		s.awaitStatusWithin(2*time.Minute, "each node has failed four times", func(cluster.Status) bool { return failedStarts() >= before+11 })
 		everywhere("rm", "/run/unfit")
 		s.pollUntil("the group is running", func() bool {
 			why := strings.Join(strings.Fields(s.runPicket("node1", "why", cluster.WebGroup)), " ")

@@ -133,7 +133,7 @@ func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
 }
 
 // servicePorts returns the ports that client checks probe on the virtual IPs that can run on the node self. Any other target may be a load
-// balancer, whose port says nothing about this node.
+// balancer, which can forward to a different port on this node.
 func servicePorts(groups []state.GroupConfig, self string) (out []ServicePort) {
 	for _, g := range groups {
 		c := g.ClientCheck

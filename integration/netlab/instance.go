@@ -56,6 +56,16 @@ func startInstance(name, bootID, labDir string, cfg initConfig, stderr *os.File)
 		Setsid:     true,
 		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC,
 	}
+	if cfg.Root.Cgroup != "" {
+		cgroup, err := openNewCgroup(cfg.Root.Cgroup)
+		if err != nil {
+			ours.Close()
+			return nil, err
+		}
+		defer cgroup.Close()
+		cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(cgroup.Fd())
+		cmd.SysProcAttr.Cloneflags |= unix.CLONE_NEWCGROUP
+	}
 	if err := cmd.Start(); err != nil {
 		ours.Close()
 		return nil, fmt.Errorf("start %s: %w", name, err)
@@ -75,6 +85,7 @@ func startInstance(name, bootID, labDir string, cfg initConfig, stderr *os.File)
 		if ws, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok {
 			l.exitStatus = unix.WaitStatus(ws)
 		}
+		_ = removeCgroup(cfg.Root.Cgroup) // the supervisor tries again when the lab stops
 		close(l.exited)
 	}()
 	if l.ns, err = openProcessNetns(name, cmd.Process.Pid); err == nil {

@@ -57,12 +57,13 @@ type machine struct {
 
 // labState holds what all machines of a lab share.
 type labState struct {
-	opt   Options
-	dir   string // the supervisor's working directory, absolute
-	tools *netTools
-	sw    *netswitch
-	rec   *check.Recorder
-	log   *slog.Logger
+	opt    Options
+	dir    string // the supervisor's working directory, absolute
+	cgroup string // see Status.Cgroup
+	tools  *netTools
+	sw     *netswitch
+	rec    *check.Recorder
+	log    *slog.Logger
 }
 
 // cables returns the machine's network connections, excluding the BMC's.
@@ -164,7 +165,7 @@ func (m *machine) boot(source string) error {
 		return fmt.Errorf("open the console of %s: %w", m.name, err)
 	}
 	defer console.Close()
-	l, err := startInstance(m.name, bootID, m.lab.dir, m.initConfig(bootFile), console)
+	l, err := startInstance(m.name, bootID, m.lab.dir, m.initConfig(bootID, bootFile), console)
 	if err != nil {
 		return err
 	}
@@ -195,7 +196,7 @@ func (m *machine) boot(source string) error {
 	return nil
 }
 
-func (m *machine) initConfig(bootFile string) initConfig {
+func (m *machine) initConfig(bootID, bootFile string) initConfig {
 	hosts := "127.0.0.1 localhost\n::1 localhost\n"
 	for i, n := range m.lab.opt.Nodes {
 		hosts += fmt.Sprintf("%s %s\n", m.lab.opt.Addr(i, LinkPublic), n)
@@ -214,6 +215,7 @@ func (m *machine) initConfig(bootFile string) initConfig {
 		EtcFiles:  map[string]string{"hostname": m.name + "\n", "hosts": hosts},
 		MachineID: strings.ReplaceAll(uuid, "-", ""),
 		UUID:      uuid,
+		Cgroup:    m.bootCgroup(bootID),
 	}}
 }
 

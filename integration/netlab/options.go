@@ -128,6 +128,9 @@ type Options struct {
 	// Privileged runs the lab without a user namespace, so that the daemons can load eBPF programs for the address
 	// deadline. A user other than root, or Rootless, still gets the user namespace, as Status.UserNS shows.
 	Privileged bool `json:"privileged,omitempty"`
+	// Cgroups gives each boot of a node its own cgroup v2 hierarchy at /sys/fs/cgroup. It requires Privileged. If the
+	// host does not allow it, the lab starts without cgroups, and Status.CgroupError gives the reason.
+	Cgroups bool `json:"cgroups,omitempty"`
 	// Detach lets the lab outlive the process that started it, as "picket-lab up" requires. Otherwise the lab
 	// stops when that process exits, even if the process is killed.
 	Detach bool `json:"detach,omitempty"`

@@ -31,6 +31,7 @@ type rootConfig struct {
 	EtcFiles  map[string]string `json:"etc_files"`
 	MachineID string            `json:"machine_id"`
 	UUID      string            `json:"uuid"`
+	Cgroup    string            `json:"cgroup"` // if not empty, created for this boot and mounted at /sys/fs/cgroup
 }
 
 // buildAndEnterRoot creates and enters a private root file system. The caller is a node's init process, which is alone
@@ -76,14 +77,16 @@ func buildAndEnterRoot(c rootConfig) error {
 		func() error { return mountDev(root) },
 		func() error { return mountProcAndSys(root, src["boot"]) },
 		func() error { return writeIdentityFiles(root, c) },
-		func() error { return enterRoot(root) },
+	}
+	if c.Cgroup != "" {
+		steps = append(steps, func() error { return mountCgroup(root) })
 	}
 	for _, s := range steps {
 		if err := s(); err != nil {
 			return err
 		}
 	}
-	return nil
+	return enterRoot(root)
 }
 
 // isNodePrivate reports whether a node has its own version of a top-level directory instead of the host's.

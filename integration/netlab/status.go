@@ -9,6 +9,10 @@ type Status struct {
 	VIPs    []string     `json:"vips,omitempty"`
 	Records string       `json:"records"` // directory of the observers' record files
 	UserNS  bool         `json:"user_namespace"`
+	// Cgroup is the host's directory of the cgroup that contains the nodes, if any. CgroupError explains why there is
+	// none despite Options.Cgroups.
+	Cgroup      string `json:"cgroup,omitempty"`
+	CgroupError string `json:"cgroup_error,omitempty"`
 }
 
 // NodeStatus is the state of one node of the lab.

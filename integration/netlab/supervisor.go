@@ -44,14 +44,15 @@ type startReply struct {
 // supervisor is pid 1 of the lab's pid namespace. Its network namespace acts as the switch.
 type supervisor struct {
 	labState
-	userNS   bool
-	machines []*machine // in the order of Options.Nodes
-	client   *machine
-	hosts    []*machine // the machines that are not nodes: the client and, in a routed lab, the router
-	observer *netns
-	oracle   *check.Oracle
-	stopped  chan struct{}
-	stopOnce sync.Once
+	userNS      bool
+	cgroupError string     // see Status.CgroupError
+	machines    []*machine // in the order of Options.Nodes
+	client      *machine
+	hosts       []*machine // the machines that are not nodes: the client and, in a routed lab, the router
+	observer    *netns
+	oracle      *check.Oracle
+	stopped     chan struct{}
+	stopOnce    sync.Once
 
 	mu   sync.Mutex
 	vips map[netip.Addr]bool
@@ -96,7 +97,7 @@ func supervisorMain(log *slog.Logger) error {
 }
 
 // newSupervisor builds the lab and opens its control socket.
-func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener, error) {
+func newSupervisor(h startRequest, log *slog.Logger) (_ *supervisor, _ net.Listener, err error) {
 	if err := os.Chdir(h.Options.Dir); err != nil {
 		return nil, nil, fmt.Errorf("enter the lab directory: %w", err)
 	}
@@ -113,7 +114,6 @@ func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener,
 	s.opt, s.dir, s.log = h.Options, h.Options.Dir, log
 	s.opt.Privileged = s.opt.Privileged || !h.UserNS // the daemons can load eBPF programs in either case
 	s.tools = &netTools{log: os.Stderr}
-	var err error
 	if s.rec, err = check.NewRecorder(recordDir); err != nil {
 		return nil, nil, err
 	}
@@ -126,6 +126,17 @@ func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener,
 	if s.oracle, err = check.NewOracle("shared", s.rec, log); err != nil {
 		return nil, nil, err
 	}
+	if s.opt.Cgroups {
+		s.cgroup, err = createLabCgroup(s.dir, s.userNS)
+		if err != nil {
+			s.cgroupError = err.Error()
+		}
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, s.shutdown())
+		}
+	}()
 	if err := s.startMachines(); err != nil {
 		return nil, nil, err
 	}
@@ -269,8 +280,8 @@ func (s *supervisor) runProber(name string, vip netip.Addr, run func() error) {
 
 func (s *supervisor) requestStop() { s.stopOnce.Do(func() { close(s.stopped) }) }
 
-// shutdown kills the machines and flushes the records to disk. The kernel cleans up everything else when the
-// supervisor exits.
+// shutdown kills the machines, removes their cgroups and flushes the records to disk. The kernel cleans up everything
+// else when the supervisor exits.
 func (s *supervisor) shutdown() error {
 	var wg sync.WaitGroup
 	for _, m := range slices.Concat(s.hosts, s.machines) {
@@ -285,7 +296,7 @@ func (s *supervisor) shutdown() error {
 		})
 	}
 	wg.Wait()
-	err := errors.Join(s.oracle.Close(), s.rec.Flush())
+	err := errors.Join(s.oracle.Close(), s.rec.Flush(), removeCgroup(s.cgroup))
 	if rerr := os.Remove(controlSocket); rerr != nil && !errors.Is(rerr, os.ErrNotExist) {
 		err = errors.Join(err, rerr)
 	}
@@ -303,7 +314,7 @@ func (s *supervisor) findMachine(name string, allowHosts bool) (*machine, error)
 }
 
 func (s *supervisor) status() Status {
-	st := Status{Dir: s.dir, Records: filepath.Join(s.dir, recordDir), UserNS: s.userNS}
+	st := Status{Dir: s.dir, Records: filepath.Join(s.dir, recordDir), UserNS: s.userNS, Cgroup: s.cgroup, CgroupError: s.cgroupError}
 	for _, m := range s.machines {
 		st.Nodes = append(st.Nodes, m.status())
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
@@ -41,10 +42,10 @@ func (s *diskState) readArchiveLedger(v resources.View) archiveLedger {
 }
 
 // updateArchiveLedger changes the ledger, provided that this node is still the primary that disk describes.
-func (d *Database) updateArchiveLedger(ctx context.Context, disk *diskState, change func(*archiveLedger) error) error {
-	d.archiveMu.Lock()
-	defer d.archiveMu.Unlock()
-	v := d.cluster.View()
+func (k *archiveKeeper) updateArchiveLedger(ctx context.Context, disk *diskState, change func(*archiveLedger) error) error {
+	k.ledgerMu.Lock()
+	defer k.ledgerMu.Unlock()
+	v := k.cluster.View()
 	if v.Owner != v.Self || v.Epoch != disk.rec.Epoch || !v.Has(state.RuleWALRequests) || ctx.Err() != nil {
 		return errors.New("this node is not the primary")
 	}
@@ -52,7 +53,7 @@ func (d *Database) updateArchiveLedger(ctx context.Context, disk *diskState, cha
 	if err := change(&l); err != nil || reflect.DeepEqual(l, disk.readArchiveLedger(v)) {
 		return err
 	}
-	return writeAttribute(ctx, d.cluster, disk.id, archiveAttribute, l)
+	return writeAttribute(ctx, k.cluster, disk.id, archiveAttribute, l)
 }
 
 // filesWithStatus lists the files in pg_wal that have the status ".ready" or ".done".
@@ -121,13 +122,13 @@ func (a archiverStatus) problem(earlier bool) string {
 }
 
 // checkArchiver returns the archiver's problem, and updates the ledger on a primary.
-func (d *Database) checkArchiver(ctx context.Context, disk *diskState, previous string) string {
+func (k *archiveKeeper) checkArchiver(ctx context.Context, disk *diskState, previous string) string {
 	a, err := disk.queryArchiver(ctx)
 	if err != nil {
 		return previous
 	}
 	if a.primary {
-		_ = d.updateArchiveLedger(ctx, disk, func(l *archiveLedger) error { return disk.advanceLedger(l, a) }) // An old ledger only overstates a gap.
+		_ = k.updateArchiveLedger(ctx, disk, func(l *archiveLedger) error { return disk.advanceLedger(l, a) }) // An old ledger only overstates a gap.
 	}
 	return a.problem(previous != "")
 }
@@ -156,55 +157,58 @@ func (s *diskState) advanceLedger(l *archiveLedger, a archiverStatus) error {
 	return err
 }
 
-// archiveMonitors holds the background work for the archive.
-type archiveMonitors struct {
-	health periodic[string]
-	repair periodic[repairRound]
-	prune  periodic[error]
+// archiveKeeper watches the archiver and closes gaps in the archive, in the background.
+type archiveKeeper struct {
+	*dbServer
+	// ledgerMu serializes the changes of the archiveLedger.
+	ledgerMu sync.Mutex
+	health   periodic[string]
+	repair   periodic[repairRound]
+	prune    periodic[error]
 	// gapSeenAt is when this primary first saw the current gap.
 	gapSeenAt time.Time
 }
 
-func (m *archiveMonitors) stop() {
-	m.health.stop()
-	m.prune.stop()
-	m.stopRepair()
+func (k *archiveKeeper) stop() {
+	k.health.stop()
+	k.prune.stop()
+	k.stopRepair()
 }
 
 // stopRepair does not wait for the repair, because a hanging archive must not delay a promotion.
-func (m *archiveMonitors) stopRepair() {
-	if t := m.repair.running; t != nil {
+func (k *archiveKeeper) stopRepair() {
+	if t := k.repair.running; t != nil {
 		t.cancel()
 	}
-	m.repair, m.gapSeenAt = periodic[repairRound]{}, time.Time{}
+	k.repair, k.gapSeenAt = periodic[repairRound]{}, time.Time{}
 }
 
-func (d *Database) archiveConditions(v resources.View, st serverStatus) (out []reason.Reason) {
-	disk, m, l := d.diskState, &d.monitors.archive, d.readArchiveLedger(v)
-	if problem := m.health.poll(d.cluster, inspectionInterval, func(ctx context.Context, previous string) string {
-		return d.checkArchiver(ctx, &disk, previous)
+func (k *archiveKeeper) archiveConditions(v resources.View, st serverStatus) (out []reason.Reason) {
+	disk, l := k.diskState, k.readArchiveLedger(v)
+	if problem := k.health.poll(k.cluster, inspectionInterval, func(ctx context.Context, previous string) string {
+		return k.checkArchiver(ctx, &disk, previous)
 	}); problem != "" {
-		out = append(out, d.newReason(v, reason.DatabaseArchiveFailing, "why", problem, "file", d.logFile()))
+		out = append(out, k.newReason(v, reason.DatabaseArchiveFailing, "why", problem, "file", k.logFile()))
 	}
-	if !v.Passive && d.rec.Epoch == v.Epoch && (exists(d.linkedWALDir()) || exists(d.savedWALDir())) {
-		_ = m.prune.poll(d.cluster, inspectionInterval, func(context.Context, error) error { return disk.pruneRetainedWAL(l) })
+	if !v.Passive && k.rec.Epoch == v.Epoch && (exists(k.linkedWALDir()) || exists(k.savedWALDir())) {
+		_ = k.prune.poll(k.cluster, inspectionInterval, func(context.Context, error) error { return disk.pruneRetainedWAL(l) })
 	}
 	if !st.primary || v.Owner != v.Self || !l.hasGap() {
-		m.stopRepair()
+		k.stopRepair()
 		return out
 	}
-	if m.gapSeenAt.IsZero() {
-		m.gapSeenAt = time.Now()
+	if k.gapSeenAt.IsZero() {
+		k.gapSeenAt = time.Now()
 	}
-	round := m.repair.poll(d.cluster, inspectionInterval, func(ctx context.Context, previous repairRound) repairRound {
-		return d.repairArchive(ctx, &disk, previous)
+	round := k.repair.poll(k.cluster, inspectionInterval, func(ctx context.Context, previous repairRound) repairRound {
+		return k.repairArchive(ctx, &disk, previous)
 	})
 	why := "picket is archiving them"
 	if round.err != nil {
 		why = round.err.Error()
 	}
-	if round.number > 1 || time.Since(m.gapSeenAt) > archiveGapGrace {
-		out = append(out, d.newReason(v, reason.DatabaseArchiveGap, "what", l.describeGap(d.walHistory()), "why", why))
+	if round.number > 1 || time.Since(k.gapSeenAt) > archiveGapGrace {
+		out = append(out, k.newReason(v, reason.DatabaseArchiveGap, "what", l.describeGap(k.walHistory()), "why", why))
 	}
 	return out
 }
@@ -215,7 +219,7 @@ func (d *Database) acceptArchiveGap(ctx context.Context, r request) (any, error)
 		return nil, fmt.Errorf("the primary does not respond: %w", err)
 	}
 	var gap string
-	err = d.updateArchiveLedger(ctx, &r.disk, func(l *archiveLedger) error {
+	err = d.monitors.archive.updateArchiveLedger(ctx, &r.disk, func(l *archiveLedger) error {
 		gap = l.describeGap(r.disk.walHistory())
 		if l.MissingSegments, l.MissingHistories = nil, nil; !a.enabled {
 			*l = archiveLedger{}

@@ -37,12 +37,12 @@ type repairRound struct {
 	err  error
 }
 
-func (d *Database) repairArchive(ctx context.Context, disk *diskState, previous repairRound) repairRound {
-	v, h, round := d.cluster.View(), disk.walHistory(), repairRound{number: previous.number + 1}
+func (k *archiveKeeper) repairArchive(ctx context.Context, disk *diskState, previous repairRound) repairRound {
+	v, h, round := k.cluster.View(), disk.walHistory(), repairRound{number: previous.number + 1}
 	asking, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	receipts := append(askOtherNodes[archiveProgress](asking, d.cluster, v, requestArchiveReceipt), disk.rec.Archived)
-	round.err = d.updateArchiveLedger(ctx, disk, func(l *archiveLedger) error {
+	receipts := append(askOtherNodes[archiveProgress](asking, k.cluster, v, requestArchiveReceipt), disk.rec.Archived)
+	round.err = k.updateArchiveLedger(ctx, disk, func(l *archiveLedger) error {
 		if l.Timeline != h.newest {
 			return errors.New("the primary has just changed")
 		}
@@ -54,11 +54,11 @@ func (d *Database) repairArchive(ctx context.Context, disk *diskState, previous 
 	if round.err != nil {
 		return round
 	}
-	l := disk.readArchiveLedger(d.cluster.View())
+	l := disk.readArchiveLedger(k.cluster.View())
 	for f := range l.missingFiles(h) {
 		if round.skip < previous.skip {
 			round.skip++
-		} else if err := d.supplyFile(ctx, disk, l, f); err != nil {
+		} else if err := k.supplyFile(ctx, disk, l, f); err != nil {
 			round.err = cmp.Or(round.err, err)
 			if round.skip++; round.skip == previous.skip+maxRepairFailures {
 				return round
@@ -69,8 +69,8 @@ func (d *Database) repairArchive(ctx context.Context, disk *diskState, previous 
 }
 
 // supplyFile gets one missing file into the archive, and records that in the ledger.
-func (d *Database) supplyFile(ctx context.Context, disk *diskState, l archiveLedger, f walFile) error {
-	v := d.cluster.View()
+func (k *archiveKeeper) supplyFile(ctx context.Context, disk *diskState, l archiveLedger, f walFile) error {
+	v := k.cluster.View()
 	switch {
 	case v.Passive:
 		return errors.New("the group is unmanaged, or the node is in maintenance mode")
@@ -78,25 +78,25 @@ func (d *Database) supplyFile(ctx context.Context, disk *diskState, l archiveLed
 		return fmt.Errorf("archive_mode is off on %s", v.Self)
 	case disk.isInArchive(ctx, l.name(f), l.SegmentSize):
 	case disk.archiverAcceptsDuplicates() && isInside(disk.retainedPath(l, f), disk.walDir()):
-		return d.updateArchiveLedger(ctx, disk, func(now *archiveLedger) error {
+		return k.updateArchiveLedger(ctx, disk, func(now *archiveLedger) error {
 			now.confirm(f)
 			now.awaitArchiver(f)
 			return disk.queueForArchiver(l.name(f))
 		})
 	default:
-		if err := d.archiveFromAnyNode(ctx, disk, v, l, f); err != nil {
+		if err := k.archiveFromAnyNode(ctx, disk, v, l, f); err != nil {
 			return err
 		}
 	}
-	return d.updateArchiveLedger(ctx, disk, func(now *archiveLedger) error { now.confirm(f); return nil })
+	return k.updateArchiveLedger(ctx, disk, func(now *archiveLedger) error { now.confirm(f); return nil })
 }
 
-func (d *Database) archiveFromAnyNode(ctx context.Context, disk *diskState, v resources.View, l archiveLedger, f walFile) error {
+func (k *archiveKeeper) archiveFromAnyNode(ctx context.Context, disk *diskState, v resources.View, l archiveLedger, f walFile) error {
 	done, err := disk.archiveRetainedFile(ctx, l, f)
 	for _, p := range otherNodes(v) {
 		if !done && p.Up {
 			ctx, cancel := context.WithTimeout(ctx, archiveCommandTimeout)
-			out, e := d.cluster.Ask(ctx, p.Name, requestArchiveFile, l.name(f))
+			out, e := k.cluster.Ask(ctx, p.Name, requestArchiveFile, l.name(f))
 			cancel()
 			if done = out == "true"; e != nil {
 				err = cmp.Or(err, fmt.Errorf("on %s, %w", p.Name, e))

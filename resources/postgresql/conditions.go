@@ -17,7 +17,7 @@ const inspectionInterval = 5 * time.Second
 // monitors holds the periodic background checks of a replica.
 type monitors struct {
 	configuration periodic[configurationCheck]
-	archive       archiveMonitors
+	archive       archiveKeeper
 }
 
 // stop ends the checks and discards their results.
@@ -33,7 +33,7 @@ func (d *Database) pollConditions(v resources.View, st serverStatus) []reason.Re
 	}
 	return slices.Concat(
 		d.configurationConditions(v, st),
-		d.archiveConditions(v, st),
+		d.monitors.archive.archiveConditions(v, st),
 	)
 }
 
@@ -43,7 +43,7 @@ func (p instanceConfig) newReason(v resources.View, code reason.Code, args ...st
 }
 
 // tell emits an event with the arguments of newReason.
-func (d *Database) tell(code reason.Code, args ...string) {
+func (d *dbServer) tell(code reason.Code, args ...string) {
 	d.cluster.Tell(d.newReason(d.cluster.View(), code, args...))
 }
 

@@ -44,7 +44,7 @@ type roleConfig struct {
 
 // managedSettings returns the content of confFile: the parameters from the cluster configuration, and those that
 // replication requires.
-func (d *Database) managedSettings(v resources.View, r roleConfig) settings {
+func (d *dbServer) managedSettings(v resources.View, r roleConfig) settings {
 	size, _ := diskSpace(d.dataDir)
 	set := settings{}
 	maps.Copy(set, d.applied.Parameters)
@@ -62,8 +62,8 @@ func (d *Database) managedSettings(v resources.View, r roleConfig) settings {
 }
 
 // configure writes the configuration files for a role, and makes a running server reload them.
-func (d *Database) configure(v resources.View, r roleConfig) error {
-	set, w := d.managedSettings(v, r), configWriter{Database: d}
+func (d *dbServer) configure(v resources.View, r roleConfig) error {
+	set, w := d.managedSettings(v, r), configWriter{dbServer: d}
 	w.writeManagedSettings(set)
 	w.includeManagedSettings(set)
 	w.displaceAlterSystem(set)
@@ -92,7 +92,7 @@ func (d *Database) configure(v resources.View, r roleConfig) error {
 // configWriter changes configuration files. It keeps whatever it replaces, and reports that in events. After an error, it
 // continues with the other files.
 type configWriter struct {
-	*Database
+	*dbServer
 	changed bool
 	err     error
 }

@@ -78,7 +78,7 @@ const rejectionRetryDelay = 10 * time.Second
 
 // applyDeclared makes the declared settings the applied ones if PostgreSQL accepts them. The next call of configure puts
 // them into effect.
-func (d *Database) applyDeclared(ctx context.Context, v resources.View, st serverStatus) {
+func (d *dbServer) applyDeclared(ctx context.Context, v resources.View, st serverStatus, startFailed bool) {
 	if v.Config.Other == nil || v.Passive {
 		return
 	}
@@ -90,7 +90,7 @@ func (d *Database) applyDeclared(ctx context.Context, v resources.View, st serve
 	if err == nil {
 		d.declared = declared
 		parametersErr := d.applyParameters(ctx)
-		hbaErr := d.applyHBA(ctx, v, st) // Rejected parameters must not hold back the access rules.
+		hbaErr := d.applyHBA(ctx, v, st, startFailed) // Rejected parameters must not hold back the access rules.
 		err = cmp.Or(parametersErr, hbaErr)
 	}
 	if ctx.Err() == nil {
@@ -98,7 +98,7 @@ func (d *Database) applyDeclared(ctx context.Context, v resources.View, st serve
 	}
 }
 
-func (d *Database) applyParameters(ctx context.Context) error {
+func (d *dbServer) applyParameters(ctx context.Context) error {
 	if maps.Equal(d.declared.Parameters, d.applied.Parameters) {
 		return nil
 	}
@@ -111,15 +111,15 @@ func (d *Database) applyParameters(ctx context.Context) error {
 
 // applyHBA lets the running server parse the declared rules before it loads them. A server does not start with
 // an invalid rule, so rules that it rejects are taken out again.
-func (d *Database) applyHBA(ctx context.Context, v resources.View, st serverStatus) error {
+func (d *dbServer) applyHBA(ctx context.Context, v resources.View, st serverStatus, startFailed bool) error {
 	remaining := slices.DeleteFunc(slices.Clone(d.applied.HBA), func(rule string) bool { return !slices.Contains(d.declared.HBA, rule) })
-	if !st.isRunning() && d.startErr != nil && len(remaining) < len(d.applied.HBA) { // A removed rule may be what prevents the start.
+	if !st.isRunning() && startFailed && len(remaining) < len(d.applied.HBA) { // A removed rule may be what prevents the start.
 		return d.updateApplied(func(a *appliedSettings) { a.HBA = remaining })
 	}
 	if slices.Equal(d.declared.HBA, d.applied.HBA) || !st.isResponsive() {
 		return nil
 	}
-	w, first := configWriter{Database: d}, len(ownAccessRules(v)[hbaFile])
+	w, first := configWriter{dbServer: d}, len(ownAccessRules(v)[hbaFile])
 	w.writeAccessRules(v, nil, d.declared.HBA)
 	rows, err := d.query(ctx, fmt.Sprintf(`select min(concat('rule ', line_number - %d, ' of pg_hba is invalid: ', error)) from pg_hba_file_rules
 		where type is null and line_number - %[1]d between 1 and %d`, first, len(d.declared.HBA)))
@@ -136,23 +136,23 @@ func (d *Database) applyHBA(ctx context.Context, v resources.View, st serverStat
 
 // dropUnusableSettings resets the inherited settings in offered to their previous values if this node could not start with
 // them. They come from the primary's files, which the primary may not have loaded yet.
-func (d *Database) dropUnusableSettings(offered settings) {
+func (sb *standby) dropUnusableSettings(offered settings) {
 	changed := settings{}
 	for _, name := range inheritedSettings {
-		if name != "port" && offered[name] != "" && offered[name] != d.rec.Settings[name] {
+		if name != "port" && offered[name] != "" && offered[name] != sb.rec.Settings[name] {
 			changed[name] = offered[name]
 		}
 	}
-	if r := d.refusedSettings; r.settings != changed.format() || time.Since(r.at) > rejectionRetryDelay {
+	if r := sb.refusedSettings; r.settings != changed.format() || time.Since(r.at) > rejectionRetryDelay {
 		ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 		defer cancel()
-		if problem, _ := d.validateParameters(ctx, changed); problem == "" {
+		if problem, _ := sb.validateParameters(ctx, changed); problem == "" {
 			return
 		}
-		d.refusedSettings = rejection{settings: changed.format(), at: time.Now()}
+		sb.refusedSettings = rejection{settings: changed.format(), at: time.Now()}
 	}
 	for name := range changed { // The primary reports its own mistake, or else that the nodes differ.
-		offered[name] = d.rec.Settings[name]
+		offered[name] = sb.rec.Settings[name]
 	}
 }
 

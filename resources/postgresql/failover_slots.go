@@ -24,12 +24,12 @@ func (s *diskState) hasLogicalWAL(own settings) bool {
 	return strings.EqualFold(cmp.Or(own["wal_level"], s.rec.Settings["wal_level"]), "logical")
 }
 
-func (d *Database) hasFailoverSlots() bool {
-	return d.Version >= failoverSlotsVersion && slices.ContainsFunc(d.slots.local, func(s userSlot) bool { return s.failover })
+func (d *dbServer) hasFailoverSlots() bool {
+	return d.Version >= failoverSlotsVersion && slices.ContainsFunc(d.userSlots, func(s userSlot) bool { return s.failover })
 }
 
 // allowsFailoverSlots reports whether the server has failover slots, or a client could create one at any time.
-func (d *Database) allowsFailoverSlots() bool {
+func (d *dbServer) allowsFailoverSlots() bool {
 	return d.Version >= failoverSlotsVersion && d.hasLogicalWAL(d.localSettings) || d.hasFailoverSlots()
 }
 
@@ -51,7 +51,7 @@ func (s *diskState) slotSyncObstacle() string {
 }
 
 // addLogicalSettings adjusts the managed settings for logical replication.
-func (d *Database) addLogicalSettings(set settings, v resources.View, r roleConfig) {
+func (d *dbServer) addLogicalSettings(set settings, v resources.View, r roleConfig) {
 	if _, own := d.localSettings["wal_receiver_timeout"]; !own && r.upstream == "" {
 		delete(set, "wal_receiver_timeout") // On a primary it applies only to subscriptions, for which picket's default is too short.
 	}
@@ -69,13 +69,13 @@ func (d *Database) addLogicalSettings(set settings, v resources.View, r roleConf
 		set[standbySlotsParameter] = strings.Join(slices.Compact(names), ",")
 	}
 	// Only the worker can drop a copy, so it keeps running until the last one is gone.
-	ledger, hasCopies := d.readLedger(v), slices.ContainsFunc(d.slots.local, func(s userSlot) bool { return s.synced && s.failover })
+	ledger, hasCopies := d.readLedger(v), slices.ContainsFunc(d.userSlots, func(s userSlot) bool { return s.synced && s.failover })
 	if len(ledger.failoverSlots()) == 0 && !hasCopies || d.slotSyncObstacle() != "" {
 		return
 	}
 	set["hot_standby_feedback"] = cmp.Or(d.localSettings["hot_standby_feedback"], "on")
 	// A worker that fails on a superseded slot is not restarted for 10 seconds.
-	if r.upstream != "" && !slices.ContainsFunc(d.slots.local, ledger.isSuperseded) {
+	if r.upstream != "" && !slices.ContainsFunc(d.userSlots, ledger.isSuperseded) {
 		set["sync_replication_slots"] = cmp.Or(d.localSettings["sync_replication_slots"], "on")
 	}
 }
@@ -86,7 +86,7 @@ func splitSlotNames(list string) []string {
 
 // queryAwaitedStandbys returns the standbys that the primary waits for, and whether it must wait for a standby before that
 // may join the in-sync set. With max_loss 0, these are the syncStandbys. Otherwise only failover slots wait.
-func (d *Database) queryAwaitedStandbys(ctx context.Context, peers []resources.Peer, syncStandbys []ids.Node) (nodes []ids.Node, waits bool, err error) {
+func (d *dbServer) queryAwaitedStandbys(ctx context.Context, peers []resources.Peer, syncStandbys []ids.Node) (nodes []ids.Node, waits bool, err error) {
 	if d.MaxLoss == 0 || !d.hasFailoverSlots() {
 		return syncStandbys, d.MaxLoss == 0, nil
 	}
@@ -111,38 +111,38 @@ func withInSyncStandbys(nodes []ids.Node, v resources.View) []ids.Node {
 }
 
 // prepareSlotsForPromotion runs before the settings of a primary are written.
-func (d *Database) prepareSlotsForPromotion(ctx context.Context, v resources.View, st serverStatus) {
-	if !st.isResponsive() || !d.allowsFailoverSlots() {
+func (k *slotKeeper) prepareSlotsForPromotion(ctx context.Context, v resources.View, st serverStatus) {
+	if !st.isResponsive() || !k.allowsFailoverSlots() {
 		return
 	}
 	// Some minor versions reject a standbySlotsParameter that names a missing slot (validate_sync_standby_slots in slot.c).
-	_, _ = d.reconcileSlots(ctx, otherNodes(v))
+	_, _ = k.reconcileSlots(ctx, otherNodes(v))
 	// The promotion waits for the worker, which may itself be waiting for a response from the dead primary.
-	if pid, _ := d.querySyncWorker(ctx); pid != 0 {
-		d.signalProcesses(unix.SIGTERM, pid)
+	if pid, _ := k.querySyncWorker(ctx); pid != 0 {
+		k.signalProcesses(unix.SIGTERM, pid)
 	}
 }
 
 // promptSlotAdvance helps a standby whose copies are still temporary. A copy becomes usable when the primary's slot has passed
 // a newer record of the running transactions. A busy server writes one every 15 seconds, and an idle one writes none.
-func (d *Database) promptSlotAdvance(ctx context.Context, v resources.View) {
-	if d.hasFailoverSlots() && time.Since(d.slots.promptedAt) >= promptInterval &&
-		slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Up && strings.Contains(p.Copy.Why, warnLacksSlots) }) {
-		d.slots.promptedAt = time.Now()
-		_, _ = d.query(ctx, "select pg_log_standby_snapshot()") // The next Tend tries again.
+func (k *slotKeeper) promptSlotAdvance(ctx context.Context, v resources.View) {
+	if k.hasFailoverSlots() && time.Since(k.promptedAt) >= promptInterval &&
+		slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Up && reportsMissingSlots(p.Copy) }) {
+		k.promptedAt = time.Now()
+		_, _ = k.query(ctx, "select pg_log_standby_snapshot()") // The next Tend tries again.
 	}
 }
 
 // dismissConsumers terminates the WAL senders of logical slots after consumerGrace, unless the returned task is stopped first.
 // The shutdown checkpoint waits until each consumer has confirmed all WAL (WalSndDone in walsender.c), which some never do.
-func (d *Database) dismissConsumers(ctx context.Context) *task[struct{}] {
-	if d.conn != nil && len(d.slots.local) > 0 {
+func (k *slotKeeper) dismissConsumers(ctx context.Context) *task[struct{}] {
+	if k.conn != nil && len(k.userSlots) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, consumerGrace)
 		defer cancel()
-		d.observeSlots(ctx, serverStatus{server: serverResponsive})
+		k.observeSlots(ctx, serverStatus{server: serverResponsive})
 	}
 	var pids []int
-	for _, s := range d.slots.local {
+	for _, s := range k.userSlots {
 		if s.logical && s.pid != 0 {
 			pids = append(pids, s.pid)
 		}
@@ -150,8 +150,8 @@ func (d *Database) dismissConsumers(ctx context.Context) *task[struct{}] {
 	if len(pids) == 0 {
 		return nil
 	}
-	disk := d.diskState
-	return startTask(d.cluster, func(ctx context.Context) (struct{}, error) {
+	disk := k.diskState
+	return startTask(k.cluster, func(ctx context.Context) (struct{}, error) {
 		// A sender whose socket is full blocks while it reports the first signal to its client, and exits at the second.
 		for delay := consumerGrace; ; delay = consumerGrace / 5 {
 			select {

@@ -61,7 +61,7 @@ func (d *Database) excludeStandbysLackingWAL(ctx context.Context, v resources.Vi
 
 // answerReceivedWALRequest handles requestReceived from the owner.
 func (d *Database) answerReceivedWALRequest(ctx context.Context, from ids.Node, v resources.View) (string, error) {
-	s := d.standbySnapshot.Load()
+	s := d.standby.snapshot.Load()
 	if s == nil || from != v.Owner || s.rec.Epoch != v.Epoch {
 		return "", errors.New("the server is not a standby of that primary")
 	}

@@ -52,38 +52,41 @@ type historyCheck struct {
 	began    time.Time
 }
 
-// pollWALDivergence reports whether this standby's WAL differs from the primary's. done is false until that is known; the
+// pollWALDivergence compares this standby's WAL with the primary's. The
 // comparison runs in the background, because the owner may be dead.
-func (d *Database) pollWALDivergence(v resources.View, replayed int64) (differs, done bool) {
+func (sb *standby) pollWALDivergence(v resources.View, replayed int64) walComparison {
 	if !v.Has(state.RuleWALRequests) {
-		return false, true
+		return walMatches
 	}
-	c := d.history
+	c := sb.history
 	if c != nil && c.epoch == v.Epoch && c.position == replayed {
 		switch {
 		case !c.isDone():
-			return false, false
+			return walPending
 		case c.err == nil:
-			d.history = nil
-			return c.value, true
+			sb.history = nil
+			if c.value {
+				return walDiffers
+			}
+			return walMatches
 		case time.Since(c.began) < defaultInterval/2:
-			return false, false
+			return walPending
 		}
-		d.node.Log.Warn("failed to compare the WAL of the standby with that of the primary",
-			"code", reason.ReplicaActionFailed, "resource", d.id, "err", c.err)
+		sb.node.Log.Warn("failed to compare the WAL of the standby with that of the primary",
+			"code", reason.ReplicaActionFailed, "resource", sb.id, "err", c.err)
 	}
-	disk := d.diskState
-	d.history = &historyCheck{epoch: v.Epoch, position: replayed, began: time.Now()}
-	d.history.task = startTask(d.cluster, func(ctx context.Context) (bool, error) {
+	disk := sb.diskState
+	sb.history = &historyCheck{epoch: v.Epoch, position: replayed, began: time.Now()}
+	sb.history.task = startTask(sb.cluster, func(ctx context.Context) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 		defer cancel()
 		own, err := disk.walDigest(ctx, replayed)
 		if err != nil {
 			return false, err
 		}
-		theirs, err := d.cluster.Ask(ctx, v.Owner, requestWALDigest, strconv.FormatInt(replayed, 10))
+		theirs, err := sb.cluster.Ask(ctx, v.Owner, requestWALDigest, strconv.FormatInt(replayed, 10))
 		// A primary that has removed the file cannot send the standby any WAL, unless the position is the end of a segment.
 		return own != "" && theirs != "" && own != theirs, err
 	})
-	return false, false
+	return walPending
 }

@@ -51,7 +51,7 @@ var Kind = kind.Kind{
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		p, err := newInstanceConfig(c, on)
 		declared, _ := decodeDeclared(c) // applyDeclared reports an error, which must not keep the server from being managed.
-		return &Database{diskState: diskState{instanceConfig: p, declared: declared}, cluster: on.Cluster, trackers: map[ids.Node]*standbyTracker{}}, err
+		return newDatabase(diskState{instanceConfig: p, declared: declared}, on.Cluster), err
 	},
 }
 
@@ -195,7 +195,7 @@ func isPrimaryRunning(ctx context.Context, c state.ResourceConfig, on kind.Node)
 	if err != nil {
 		return false, err
 	}
-	d := &Database{diskState: diskState{instanceConfig: p}}
+	d := diskState{instanceConfig: p}
 	if err := d.load(ctx); err != nil {
 		return false, err
 	}

@@ -105,7 +105,7 @@ func lowerLimits(l limits, wanted []limits, declared []string) limits {
 
 // loweredLimits returns the limits for a promotion if any are lower than a hot standby's, and otherwise nil. Only the
 // previous primary lowers its limits, because the additional restart would delay a failover.
-func (d *Database) loweredLimits(ctx context.Context, v resources.View) limits {
+func (d *dbServer) loweredLimits(ctx context.Context, v resources.View) limits {
 	current, wanted := d.standbyLimits(), []limits{d.wantedLimits()}
 	if d.rec.PrimaryEpoch == 0 || d.rec.PrimaryEpoch != d.rec.Epoch || maps.Equal(current, wanted[0]) {
 		return nil
@@ -121,7 +121,7 @@ func (d *Database) loweredLimits(ctx context.Context, v resources.View) limits {
 
 // startWithLoweredLimits starts the server for an immediate promotion. It is still a standby, but PostgreSQL compares the
 // limits with those in pg_control only if hot_standby is on (CheckRequiredParameterValues in xlog.c).
-func (d *Database) startWithLoweredLimits(ctx context.Context, l limits) error {
+func (d *dbServer) startWithLoweredLimits(ctx context.Context, l limits) error {
 	d.disconnect()
 	options := settings{}
 	for name, value := range l {
@@ -147,7 +147,7 @@ func (d *Database) startWithLoweredLimits(ctx context.Context, l limits) error {
 
 // recordLimits writes the previous primary's new limits to pg_control by running it in single-user mode, in which no client can
 // connect. A standby with a logical slot does not start with hot_standby off (RestoreSlotFromDisk in slot.c).
-func (d *Database) recordLimits(ctx context.Context, options settings) error {
+func (d *dbServer) recordLimits(ctx context.Context, options settings) error {
 	if err := d.stopServer(ctx); err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (d *Database) recordLimits(ctx context.Context, options settings) error {
 
 // forgetInheritedLimits drops the previous primary's limits after a promotion. pg_control has those that are in use, and
 // any higher one may be the mistake that kept the previous primary from starting.
-func (d *Database) forgetInheritedLimits() {
+func (d *dbServer) forgetInheritedLimits() {
 	_ = d.updateRecord(func(r *replicaRecord) { // The next promotion tries again.
 		r.Settings = maps.Clone(r.Settings)
 		maps.DeleteFunc(r.Settings, func(name, _ string) bool { return d.control.limits[name] != "" })
@@ -175,7 +175,7 @@ func (d *Database) forgetInheritedLimits() {
 
 // hasInsufficientLimits reports whether the standby has replayed a limit that is higher than its own. It then pauses its
 // replay until it is restarted.
-func (d *Database) hasInsufficientLimits(ctx context.Context, st serverStatus) bool {
+func (d *dbServer) hasInsufficientLimits(ctx context.Context, st serverStatus) bool {
 	if !st.paused || d.refreshControlData(ctx) != nil {
 		return false
 	}

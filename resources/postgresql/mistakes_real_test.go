@@ -64,9 +64,11 @@ func TestPausedReplay(t *testing.T) {
 	})
 	p.tendUntil("the commit", commit.isDone)
 	a.sql("select pg_terminate_backend(pid) from pg_stat_replication")
-	p.tendUntil("b knows that it is disconnected", func() bool { return b.db.info != nil && b.db.info.host != "" && !b.db.info.Connected })
-	b.db.lastProgressAt = time.Now().Add(-time.Hour)
-	if c := b.tend(); c.Why != warnReplayPaused || b.db.resync != nil {
+	p.tendUntil("b knows that it is disconnected", func() bool {
+		return b.db.standby.link.info != nil && b.db.standby.link.info.host != "" && !b.db.standby.link.info.Connected
+	})
+	b.db.standby.machine.starvedSince = time.Now().Add(-time.Hour)
+	if c := b.tend(); c.Why != warnReplayPaused || b.db.standby.resync != nil {
 		t.Fatalf("%+v", c)
 	}
 	b.sql("select pg_wal_replay_resume()")

@@ -180,3 +180,10 @@ func (m *resyncJob) runScript(ctx context.Context, script string, args ...string
 	_, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{"/bin/sh", "-ec", "cd /; " + script, "sh"}, args...)...)
 	return err
 }
+
+// hasForeignData reports whether the data directory contains data that is neither picket's replica of the
+// primary nor an existing standby of the same database.
+func (s *diskState) hasForeignData(o *primaryInfo) bool {
+	return !s.hasNoUserData() && !(s.isManaged() && s.rec.System == o.System) && !s.hasUnfinishedResync() &&
+		(s.control.system != o.System || !exists(filepath.Join(s.dataDir, "standby.signal")))
+}

@@ -56,7 +56,7 @@ func joinOverrides(list []Override) string {
 }
 
 // reportOverrides emits an event for the settings that have become ineffective, or have been changed to no effect.
-func (d *Database) reportOverrides(managed settings) {
+func (d *dbServer) reportOverrides(managed settings) {
 	known := settings{}
 	fresh := slices.DeleteFunc(d.findOverrides(managed), func(o Override) bool {
 		known[o.Name] = digest(o.File + "=" + d.files.last(o.Name).value)

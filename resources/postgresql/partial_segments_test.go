@@ -57,7 +57,7 @@ const (
 
 // newSwitchingStandby returns a standby with segments of 8 bytes, whose timeline 2 begins in the middle of the received one.
 func newSwitchingStandby(t *testing.T, received string) *Database {
-	d := &Database{}
+	d := newDatabase(diskState{}, nil)
 	d.dataDir = writeTree(t, historyOfSwitch+":1\t0/C\tx\n", segmentBeforeSwitch+":abcdefgh", segmentAfterSwitch+":"+received)
 	d.control.timeline, d.rec.Epoch, d.node.Log = 1, 1, slog.New(slog.DiscardHandler)
 	return d
@@ -129,7 +129,7 @@ func TestNeedsRestartWithPartialSegment(t *testing.T) {
 	} {
 		d, events := newSwitchingStandby(t, c.received), &eventRecorder{}
 		d.cluster = events
-		got := d.needsRestart(t.Context(), c.view, serverStatus{streaming: c.streaming}, false)
+		got := d.standby.needsRestart(t.Context(), c.view, serverStatus{streaming: c.streaming}, false)
 		if got != c.want || (events.latest == reason.DatabaseStandbyRestart) != c.want {
 			t.Errorf("%s: got %v and the event %q, want %v", name, got, events.latest, c.want)
 		}

@@ -60,7 +60,8 @@ func TestReplicaWarnings(t *testing.T) {
 		{warnReplayBacklog, serverStatus{received: gib, replayed: 600 * mib}, gib, gib, ""},
 		{"", serverStatus{received: 2 * gib, paused: true}, gib, 0, warnDiskFull + "; " + warnReplayPaused},
 	} {
-		if got := replicaWarnings(c.before, c.st, c.size, c.free, nil); got != c.want || len(got) > state.MaxReason {
+		before := warnings{diskFull: c.before == warnDiskFull, replayBacklog: c.before == warnReplayBacklog}
+		if got := before.update(c.st, c.size, c.free).String(); got != c.want || len(got) > state.MaxReason {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
@@ -134,7 +135,7 @@ func FuzzOffer(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if why, _ := o.divergence(r, 2, 10); why == "" && o.Timeline != 2 && o.Ends[2] < 10 {
+		if cause, _ := o.divergence(r, 2, 10); cause == causeNone && o.Timeline != 2 && o.Ends[2] < 10 {
 			t.Errorf("a replica would follow a primary that lacks its writes: %+v", o)
 		}
 	})

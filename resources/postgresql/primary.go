@@ -28,7 +28,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if v.Epoch != epoch {
 		return errOwnershipEnded
 	}
-	d.applyDeclared(ctx, v, serverStatus{})
+	d.applyDeclared(ctx, v, serverStatus{}, false)
 	if d.needsInitialAdoption(v) {
 		if err := d.adoptExistingDatabase(ctx, v); err != nil {
 			return err
@@ -63,7 +63,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	}
 	d.forgetInheritedLimits()
 	if v = d.cluster.View(); v.Epoch == epoch {
-		d.tendPrimary(ctx, v) // The next Tend reports any problem.
+		d.inSync.tendPrimary(ctx, v) // The next Tend reports any problem.
 	}
 	return nil
 }
@@ -116,17 +116,6 @@ func (d *Database) adoptExistingDatabase(ctx context.Context, v resources.View) 
 	})
 }
 
-// awaitStatus polls the server until wanted accepts its status. It fails if the server exits or ctx ends first.
-func (d *Database) awaitStatus(ctx context.Context, wanted func(serverStatus) bool) (st serverStatus, err error) {
-	if !pollUntil(ctx, func() bool { st = d.queryStatus(ctx); return !st.isRunning() || wanted(st) }) {
-		return st, errors.New("the server did not finish recovery in time: increase start_timeout")
-	}
-	if !st.isRunning() {
-		return st, d.notRunningError()
-	}
-	return st, nil
-}
-
 // promote turns the standby into a primary. With synchronous replication, even its first commit waits for all
 // other nodes of the in-sync set.
 func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoch, st serverStatus) error {
@@ -135,7 +124,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	}
 	for _, p := range otherNodes(v) {
 		if why := unavailableReason(p); p.Complete && why != "" {
-			d.tryExcludeFromInSyncSet(ctx, p.Name, why, 0)
+			d.inSync.tryExcludeFromInSyncSet(ctx, p.Name, why, 0)
 		}
 	}
 	current := d.cluster.View()
@@ -148,7 +137,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 			names = append(names, p.Name)
 		}
 	}
-	d.prepareSlotsForPromotion(ctx, v, st)
+	d.slots.prepareSlotsForPromotion(ctx, v, st)
 	d.takeOverArchiveBacklog(v, st)
 	if err := d.configure(v, roleConfig{syncStandbys: names, slotStandbys: withInSyncStandbys(names, d.cluster.View())}); err != nil {
 		return err
@@ -158,7 +147,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	if lowered != nil && d.startWithLoweredLimits(ctx, lowered) == nil {
 		d.node.Log.Info("restarting the database with lower limits", "code", reason.DatabaseRestarted, "resource", d.id, "settings", lowered)
 	} else if lowered == nil && st.isResponsive() && !d.mayHavePartialSegments() {
-		err = d.awaitSyncStandbyConfig(ctx, names)
+		err = d.inSync.awaitSyncStandbyConfig(ctx, names)
 		// The slots retain the WAL from before the promotion. tendPrimary creates any that are missing.
 		_, _ = d.reconcileSlots(ctx, otherNodes(v))
 	} else if err = d.createStandbySignal(); err == nil {
@@ -211,22 +200,6 @@ func (d *Database) requestPromotion(ctx context.Context) error {
 	return err
 }
 
-// awaitSyncStandbyConfig waits until the server has loaded a configuration in which commits wait for exactly the
-// given nodes.
-func (d *Database) awaitSyncStandbyConfig(ctx context.Context, names []ids.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	if !pollUntil(ctx, func() bool {
-		active, _, err := d.querySyncStandbys(ctx)
-		return err == nil && formatStandbyNames(active) == formatStandbyNames(names)
-	}) {
-		d.reloaded = false // A mistake in any file makes the server ignore a reload, so repeat it until that is corrected.
-		return fmt.Errorf("the server has not applied %s/%s: run 'select * from pg_file_settings' and look for an error or for a "+
-			"later file that overrides it", d.picketDir, confFile)
-	}
-	return nil
-}
-
 // Stop demotes the replica by stopping a server that is a primary or may become one. Tend then starts it again
 // as a standby. The decision to stop does not depend on the view, which names no owner until a restarted daemon
 // has read the log.
@@ -258,7 +231,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 			return nil
 		}
 	}
-	defer d.dismissConsumers(ctx).stop()
+	defer d.slots.dismissConsumers(ctx).stop()
 	d.disconnect()
 	promotedExternally := !d.rec.Promoted && d.isRunningPrimary()
 	if d.isManaged() && d.restoreEvidence() == "" {
@@ -320,13 +293,13 @@ func (d *Database) checkPrimary(ctx context.Context) error {
 	switch {
 	// After startWithLoweredLimits, a server that has crashed into recovery accepts no connections (cannot_connect_now).
 	case err == nil && r[0][0] == "t", sqlState(err) == "57P03" && d.control.state == "in archive recovery":
-		return cmp.Or(d.primaryExitErr, errors.New("the server crashed or was restarted and is now read-only"))
+		return cmp.Or(d.standby.primaryExitErr, errors.New("the server crashed or was restarted and is now read-only"))
 	case err == nil:
 		return nil
 	case sqlState(err) == "53300": // too_many_connections
 		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
-	case d.primaryExitErr != nil:
-		return d.primaryExitErr
+	case d.standby.primaryExitErr != nil:
+		return d.standby.primaryExitErr
 	case postmasterPID(d.processes()) == 0:
 		return d.notRunningError()
 	}
@@ -337,4 +310,12 @@ func (d *Database) checkPrimary(ctx context.Context) error {
 // accept a connection.
 func (d *Database) Checks(context.Context) (every, timeout time.Duration) {
 	return defaultInterval, 2 * queryTimeout
+}
+
+// resetPrimaryState discards the state that is kept for a primary, and stops its background tasks.
+func (d *Database) resetPrimaryState() {
+	d.inSync.reset()
+	d.promotionCheckpoint.stop()
+	d.slots.ledgerWrite.stop()
+	d.slots.ledgerWrite = nil
 }

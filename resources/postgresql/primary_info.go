@@ -60,7 +60,7 @@ const (
 // answerReplicationRequest handles the requests between a primary and its standbys. Only the primary on the owner
 // answers them, except for requestReceived, which is addressed to standbys.
 func (d *Database) answerReplicationRequest(ctx context.Context, from ids.Node, args []string) (string, int, error) {
-	s, v := d.primarySnapshot.Load(), d.cluster.View()
+	s, v := d.inSync.snapshot.Load(), d.cluster.View()
 	switch {
 	case from == "" || v.Node(from).Name == "":
 		return "", 0, errors.New("only nodes of the group may send this request")
@@ -184,25 +184,18 @@ func (o *primaryInfo) connString(etc, serverOptions string, more ...string) stri
 	}, more...), " ")
 }
 
-// The reasons why a standby cannot follow its primary. The primary recognizes them in the standby's status (see
-// unavailableReason).
-const (
-	whyAhead    = "it has writes that the primary has not got"
-	whyDiverged = "it is on a timeline that the primary does not come from"
-)
-
 // divergence explains why a standby that has replayed the given timeline up to position cannot follow the
-// primary, or returns "" if it can. With whyAhead, ahead is the number of WAL bytes that the primary lacks.
+// primary, or returns causeNone if it can. With causeAhead, ahead is the number of WAL bytes that the primary lacks.
 //
 // It also compares the epochs that created the timeline. Two promotions choose the same timeline number if the
 // second does not know of the first, and PostgreSQL cannot distinguish those timelines.
-func (o *primaryInfo) divergence(r replicaRecord, timeline, position int64) (why string, ahead int64) {
+func (o *primaryInfo) divergence(r replicaRecord, timeline, position int64) (cause resyncCause, ahead int64) {
 	end, ancestor := o.Ends[timeline]
 	switch creator := o.Made[timeline]; {
 	case creator != 0 && creator != cmp.Or(r.Made[timeline], r.Epoch), !ancestor && timeline != o.Timeline:
-		return whyDiverged, 0
+		return causeDiverged, 0
 	case ancestor && position > end:
-		return whyAhead, position - end
+		return causeAhead, position - end
 	}
-	return "", 0
+	return causeNone, 0
 }

@@ -37,7 +37,7 @@ func TestStalledOperations(t *testing.T) {
 	t.Log("a standby whose restore hangs is rebuilt from the primary")
 	p.declare(declaredSettings{Parameters: parameters, RestoreBackup: "touch half; sleep 3600"})
 	p.mustStall(&restoreStallLimit, func() error { return p.b.reinit(FromBackup) })
-	p.b.db.resyncEndedAt = time.Time{}
+	p.b.db.standby.machine.repairs.endedAt = time.Time{}
 	p.awaitRows("1")
 
 	t.Log("a recovery whose archive hangs continues to the same target")

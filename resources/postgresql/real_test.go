@@ -259,7 +259,7 @@ func TestStopWithoutLogOrRecord(t *testing.T) {
 	}
 	p.must(os.WriteFile(p.a.db.recordFile(), []byte("{"), 0o600))
 	p.updatePeer("a", func(*resources.Peer) { p.view.Owner = "" })
-	restarted := &Database{diskState: diskState{instanceConfig: p.a.db.instanceConfig}, cluster: p.a}
+	restarted := newDatabase(diskState{instanceConfig: p.a.db.instanceConfig}, p.a)
 	if p.must(restarted.Stop(p.ctx())); len(p.a.db.processes()) > 0 {
 		t.Error("Stop succeeded, but the primary still runs")
 	}

@@ -1,15 +1,18 @@
 package postgresql
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"reflect"
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources"
 )
 
 // replicaRecord is what a node persists about its replica. It is stored outside the data directory, which
@@ -81,3 +84,24 @@ func (s *diskState) updateRecord(change func(*replicaRecord)) error {
 // errRecordUnreadable means that the record exists but cannot be read, so it is unknown whether picket manages
 // the server.
 var errRecordUnreadable = errors.New("cannot be read")
+
+// recordCheckpointPosition saves the position of the latest checkpoint in the record, so that an older copy of the same
+// database can be recognized if it replaces this one.
+func (s *diskState) recordCheckpointPosition(ctx context.Context, v resources.View) error {
+	if exists(filepath.Join(s.dataDir, "backup_label")) { // The first start from a backup returns to an earlier checkpoint.
+		return nil
+	}
+	if s.control.checkpoint != s.rec.Checkpoint {
+		if err := s.refreshControlData(ctx); err != nil {
+			return err
+		}
+		f, err := os.OpenInRoot(s.dataDir, "global/pg_control")
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(f.Sync(), f.Close()); err != nil { // The record must never be ahead of pg_control on disk.
+			return err
+		}
+	}
+	return s.updateRecord(func(r *replicaRecord) { r.Checkpoint, r.Accepted = max(r.Checkpoint, s.control.checkpoint), v.Accepted })
+}

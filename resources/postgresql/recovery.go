@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
@@ -31,6 +32,15 @@ const (
 	replayWatchInterval = 250 * time.Millisecond
 )
 
+// recoveryRunner carries out the recovery that an operator has ordered.
+type recoveryRunner struct {
+	*dbServer
+	order order[RecoveryPlan]
+	task  *task[string]
+	// halted is set while the group is stopped.
+	halted atomic.Bool
+}
+
 var errInterrupted = errors.New("it was interrupted, because the group was started, stopped, moved or made unmanaged")
 
 func (d *Database) requestRecovery(ctx context.Context, r request) (any, error) {
@@ -45,7 +55,7 @@ func (d *Database) requestRecovery(ctx context.Context, r request) (any, error) 
 		return nil, err
 	}
 	plan, err := r.disk.planRecovery(r.view, o)
-	switch running, status := d.recoveryOrder.get(); {
+	switch running, status := d.recovery.order.get(); {
 	case err != nil:
 		return nil, err
 	case status.Running && running.Target != plan.Target:
@@ -55,15 +65,15 @@ func (d *Database) requestRecovery(ctx context.Context, r request) (any, error) 
 	case o.ID == "":
 	case r.view.Owner != "":
 		return nil, errors.New("the group has not stopped")
-	case d.recoveryOrder.place(o.ID, plan):
+	case d.recovery.order.place(o.ID, plan):
 		d.cluster.Wake()
 	}
 	return plan, nil
 }
 
 func (d *Database) recoveryStatus(context.Context, request) (any, error) {
-	_, status := d.recoveryOrder.get()
-	status.Halted = d.halted.Load()
+	_, status := d.recovery.order.get()
+	status.Halted = d.recovery.halted.Load()
 	return status, nil
 }
 
@@ -78,23 +88,23 @@ func checkOrderAllowed(v resources.View) error {
 	return nil
 }
 
-// pollRecovery starts a requested recovery. It returns the replica's status and true while one is in progress.
-func (d *Database) pollRecovery(v resources.View) (resources.ReplicaStatus, bool) {
-	plan, status := d.recoveryOrder.get()
+// poll starts a requested recovery. It returns the replica's status and true while one is in progress.
+func (r *recoveryRunner) poll(v resources.View) (resources.ReplicaStatus, bool) {
+	plan, status := r.order.get()
 	switch {
 	case !status.Running:
 		return resources.ReplicaStatus{}, false
 	case v.Passive || v.Owner != "":
-		d.cancelRecovery()
+		r.cancel()
 		return resources.ReplicaStatus{}, false
-	case d.recovery == nil:
-		worker := &Database{diskState: d.diskState, cluster: d.cluster}
-		d.recovery = startTask(d.cluster, func(ctx context.Context) (string, error) {
-			return worker.recoverData(ctx, v, plan, d.recoveryOrder.setProgress)
+	case r.task == nil:
+		worker := &dbServer{diskState: r.diskState, cluster: r.cluster}
+		r.task = startTask(r.cluster, func(ctx context.Context) (string, error) {
+			return worker.recoverData(ctx, v, plan, r.order.setProgress)
 		})
-	case d.recovery.isDone():
-		d.recoveryOrder.finish(d.recovery.value, d.recovery.err)
-		d.recovery = nil
+	case r.task.isDone():
+		r.order.finish(r.task.value, r.task.err)
+		r.task = nil
 		return resources.ReplicaStatus{}, false
 	}
 	c := busyStatus("the restored data is being recovered to " + plan.Target)
@@ -105,14 +115,14 @@ func (d *Database) pollRecovery(v resources.View) (resources.ReplicaStatus, bool
 	return c, true
 }
 
-func (d *Database) cancelRecovery() {
-	d.recovery.stop()
-	d.recovery = nil
-	d.recoveryOrder.finish("", errInterrupted)
+func (r *recoveryRunner) cancel() {
+	r.task.stop()
+	r.task = nil
+	r.order.finish("", errInterrupted)
 }
 
 // recoverData carries out a plan, leaves the server stopped, and describes where the recovery has ended.
-func (d *Database) recoverData(ctx context.Context, v resources.View, plan RecoveryPlan, progress func(string)) (string, error) {
+func (d *dbServer) recoverData(ctx context.Context, v resources.View, plan RecoveryPlan, progress func(string)) (string, error) {
 	if err := d.stopServer(ctx); err != nil {
 		return "", err
 	}
@@ -152,9 +162,9 @@ func (d *Database) recoverData(ctx context.Context, v resources.View, plan Recov
 }
 
 // prepareRecovery writes the plan into the data directory, so that an interrupted recovery continues to the same target.
-func (d *Database) prepareRecovery(ctx context.Context, v resources.View, plan RecoveryPlan) error {
-	d.applyDeclared(ctx, v, serverStatus{})
-	set, w := d.managedSettings(v, roleConfig{}), configWriter{Database: d}
+func (d *dbServer) prepareRecovery(ctx context.Context, v resources.View, plan RecoveryPlan) error {
+	d.applyDeclared(ctx, v, serverStatus{}, false)
+	set, w := d.managedSettings(v, roleConfig{}), configWriter{dbServer: d}
 	w.writeManagedSettings(set)
 	w.includeManagedSettings(set)
 	if w.err != nil || !w.ok(appendFileIn(d.dataDir, autoConfFile, "\n"+plan.lines)) ||

@@ -43,7 +43,7 @@ func (m *testNode) reinit(from string) error {
 	return m.runOrder(RequestReinit, ReinitOptions{ID: "1", From: from, Force: true}, func() OrderStatus {
 		m.p.a.tend()
 		m.p.b.tend()
-		_, status := m.db.reinitOrder.get()
+		_, status := m.db.standby.reinitOrder.get()
 		return status
 	})
 }
@@ -51,7 +51,7 @@ func (m *testNode) reinit(from string) error {
 func (m *testNode) recoverTo(point, timeline string) error {
 	return m.runOrder(RequestRecover, RecoveryOptions{ID: "1", TargetParameter: "recovery_target_name", Target: point, Timeline: timeline}, func() OrderStatus {
 		m.db.ObserveStopped(m.p.ctx(), m.View())
-		_, status := m.db.recoveryOrder.get()
+		_, status := m.db.recovery.order.get()
 		return status
 	})
 }
@@ -160,7 +160,7 @@ func TestRecoveryBeforeFirstStart(t *testing.T) {
 	}
 	p.must(a.runOrder(RequestRecover, RecoveryOptions{ID: "1"}, func() OrderStatus {
 		a.tend()
-		_, status := a.db.recoveryOrder.get()
+		_, status := a.db.recovery.order.get()
 		return status
 	}))
 	if p.b.tend(); a.tend().Origin == "" {
@@ -194,7 +194,7 @@ func TestRestoredStandby(t *testing.T) {
 		p.acceptLoss()
 		p.must(b.db.CleanUp(p.ctx()))
 		b.awaitConditionText(reason.DatabaseRestored, evidence)
-		if b.db.resync != nil || p.sh("ls -lR --full-time "+dir) != before {
+		if b.db.standby.resync != nil || p.sh("ls -lR --full-time "+dir) != before {
 			t.Fatalf("restored data was changed (%s)", evidence)
 		}
 	}

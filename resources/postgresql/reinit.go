@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
 	"github.com/picket-ha/picket/resources/process"
@@ -20,8 +21,6 @@ const (
 	// RequestReinitStatus returns an OrderStatus.
 	RequestReinitStatus = "reinit-status"
 
-	// whyReinit, in a standby's status, makes the primary remove it from the in-sync set.
-	whyReinit = "an operator has requested its reinitialization"
 	// catchUpPatience is how long a restored backup that accepts no connections yet may go without any new WAL.
 	catchUpPatience = 10 * time.Minute
 )
@@ -88,7 +87,7 @@ func (d *Database) requestReinit(ctx context.Context, r request) (any, error) {
 	default:
 		plan = fmt.Sprintf("turn the restored data in %s into a standby, regardless of its recovery target", dir)
 	}
-	if o.epoch = r.view.Epoch; o.ID != "" && !d.reinitOrder.place(o.ID, o) {
+	if o.epoch = r.view.Epoch; o.ID != "" && !d.standby.reinitOrder.place(o.ID, o) {
 		return nil, fmt.Errorf("%s is already being reinitialized; to see the progress, run: picket why %s", r.view.Self, r.view.Group)
 	}
 	d.cluster.Wake()
@@ -96,7 +95,7 @@ func (d *Database) requestReinit(ctx context.Context, r request) (any, error) {
 }
 
 func (d *Database) reinitStatus(context.Context, request) (any, error) {
-	_, status := d.reinitOrder.get()
+	_, status := d.standby.reinitOrder.get()
 	return status, nil
 }
 
@@ -109,41 +108,36 @@ func restoreBackupCommand(v resources.View) string {
 	return declared.RestoreBackup
 }
 
-// pollReinit returns the replica's status and true while it prepares a requested reinitialization. It is the primary that
-// removes the node from the in-sync set, so a standby whose primary has just died stays eligible for the failover.
-func (d *Database) pollReinit(ctx context.Context, v resources.View) (resources.ReplicaStatus, bool) {
-	request, status := d.reinitOrder.get()
+// pollReinit returns the replica's status and true while it prepares a requested reinitialization.
+func (sb *standby) pollReinit(ctx context.Context, v resources.View) (resources.ReplicaStatus, bool) {
+	request, status := sb.reinitOrder.get()
 	if !status.Running {
 		return resources.ReplicaStatus{}, false
 	}
 	giveUp := func(err error) (resources.ReplicaStatus, bool) {
-		d.reinitOrder.finish("", err)
+		sb.reinitOrder.finish("", err)
 		return resources.ReplicaStatus{}, false
 	}
 	if err := checkReinit(v, true); err != nil || v.Epoch != request.epoch {
 		return giveUp(cmp.Or(err, errInterrupted))
 	}
-	if err := d.load(ctx); err != nil && (d.dataDir == "" || errors.Is(err, errRecordUnreadable)) {
+	if err := sb.load(ctx); err != nil && (sb.dataDir == "" || errors.Is(err, errRecordUnreadable)) {
 		return giveUp(err)
 	}
-	o, _ := d.pollPrimaryInfo(v, false)
-	if o != nil && o.unreachableReason != "" {
-		return giveUp(errors.New(o.unreachableReason))
+	sb.link.poll(sb.dbServer, v, false)
+	f := sb.facts(v)
+	if f.primary != nil && f.primary.unreachableReason != "" {
+		return giveUp(errors.New(f.primary.unreachableReason))
 	}
-	if o == nil || o.host == "" || v.Node(v.Self).Complete {
-		d.reinitOrder.setProgress("waiting for the primary")
-		return busyStatus(whyReinit), true
+	f.order = &reinitOrder{ReinitOptions: request, lacksCluster: sb.dataDir == ""}
+	c := sb.advance(ctx, &f)
+	if c.Is == state.CopyFailed {
+		return giveUp(errors.New(c.Why))
 	}
-	if d.dataDir == "" {
-		if err := d.createPostgresCluster(ctx, o.Port); err != nil {
-			return giveUp(err)
-		}
+	if sb.machine.phase == phaseAwaitingResync {
+		sb.reinitOrder.setProgress("waiting for the primary")
 	}
-	if err := d.applyPrimaryInfo(v, o); err != nil {
-		return giveUp(err)
-	}
-	d.rewound = false
-	return d.launchResync(v, o, whyReinit, 0, request), true
+	return c, true
 }
 
 // rebuildFromBackup makes a standby out of a backup, which it restores first unless the operator has done that.
@@ -230,7 +224,7 @@ func (m *resyncJob) checkRestoredDatabase(ctx context.Context) error {
 // catchUpFromArchive replays the archive along the primary's history, and stops the server. The fetched files stay in
 // pg_wal, so the server then starts and is verified like any other standby.
 func (m *resyncJob) catchUpFromArchive(ctx context.Context, restoreCommand string) error {
-	d := &Database{diskState: m.diskState, cluster: m.cluster}
+	d := &dbServer{diskState: m.diskState, cluster: m.cluster}
 	defer d.disconnect()
 	if err := d.load(ctx); err != nil {
 		return err

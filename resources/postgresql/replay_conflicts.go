@@ -19,7 +19,7 @@ const endConflictsQuery = `with blockers as materialized (
 // endReplayConflicts ends the queries that keep a standby from replaying its WAL, which it must do before it is promoted or
 // attached to a new primary. The server would wait for max_standby_streaming_delay even during a promotion
 // (WaitExceedsMaxStandbyDelay in standby.c). Callers poll, so a failure needs no handling.
-func (d *Database) endReplayConflicts(ctx context.Context, st serverStatus) {
+func (d *dbServer) endReplayConflicts(ctx context.Context, st serverStatus) {
 	if !st.blocked {
 		return
 	}

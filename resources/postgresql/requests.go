@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -122,31 +121,8 @@ func (d *Database) requestRestart(ctx context.Context, r request) (any, error) {
 	case report.Error != "":
 		return nil, errors.New(report.Error)
 	case report.StartedAt == r.args[0]:
-		d.restartInEpoch.Store(uint64(r.view.Epoch))
+		d.standby.restartInEpoch.Store(uint64(r.view.Epoch))
 		d.cluster.Wake()
 	}
 	return nil, nil
-}
-
-// needsRestart reports whether a responsive standby must be restarted now, and emits an event if so. Other changes wait for
-// an operator, because a restart ends the standby's sessions and delays commits. checkSettings enables a costlier check.
-func (d *Database) needsRestart(ctx context.Context, v resources.View, st serverStatus, checkSettings bool) bool {
-	var why string
-	switch epoch := d.restartInEpoch.Swap(0); {
-	case epoch != 0 && epoch == uint64(v.Epoch):
-		why = "an operator has requested it"
-	case d.hasInsufficientLimits(ctx, st):
-		why = "the primary has raised max_connections or a similar limit"
-	case v.Owner != "" && v.Owner != v.Self && d.rec.Epoch != v.Epoch && !st.streaming && d.mayHavePartialSegments():
-		why = "it may have received only part of the first WAL segment of a timeline"
-	case checkSettings:
-		rows, _ := d.query(ctx, "select min(name) from pg_settings where pending_restart and name in ('listen_addresses', 'port')")
-		if len(rows) > 0 && rows[0][0] != "" {
-			why = rows[0][0] + " has changed"
-		}
-	}
-	if why != "" {
-		d.tell(reason.DatabaseStandbyRestart, "why", why)
-	}
-	return why != ""
 }

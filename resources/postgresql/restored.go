@@ -123,19 +123,19 @@ func recoverAdvice(v resources.View) string {
 }
 
 // restoredStatus returns the status of a replica whose data has been restored.
-func (d *Database) restoredStatus(v resources.View, evidence string) resources.ReplicaStatus {
+func (s *diskState) restoredStatus(v resources.View, evidence string) resources.ReplicaStatus {
 	c := resources.ReplicaStatus{
-		Is: state.CopyLost, RefusesClients: true, Primary: d.isManaged() && d.isRunningPrimary(),
+		Is: state.CopyLost, RefusesClients: true, Primary: s.isManaged() && s.isRunningPrimary(),
 		Why: fmt.Sprintf("%s seems to have been restored (%s); to use it on all nodes, run: %s; to move it aside, run: %s",
-			d.dataDir, evidence, recoverAdvice(v), reinitAdvice(v)),
-		Conditions: []reason.Reason{d.newReason(v, reason.DatabaseRestored, "dir", d.dataDir, "why", evidence)},
+			s.dataDir, evidence, recoverAdvice(v), reinitAdvice(v)),
+		Conditions: []reason.Reason{s.newReason(v, reason.DatabaseRestored, "dir", s.dataDir, "why", evidence)},
 	}
 	switch {
 	case !v.Founded && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Copy.Primary }):
 		c.Is = state.CopyBusy
 	case !v.Founded: // A failure delays the first grant, which could otherwise choose an empty database.
 		c.Is = state.CopyFailed
-	case d.control.system == "": // A volume may still be mounted over the files.
+	case s.control.system == "": // A volume may still be mounted over the files.
 		c.Is = state.CopyFailed
 	}
 	return c
@@ -145,8 +145,8 @@ func (d *Database) restoredStatus(v resources.View, evidence string) resources.R
 // in-sync set until the recovery has succeeded, so that the operator can still put the previous directory back.
 func (d *Database) ObserveStopped(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	defer d.publishSnapshot()
-	d.halted.Store(true)
-	if c, working := d.pollRecovery(v); working {
+	d.recovery.halted.Store(true)
+	if c, working := d.recovery.poll(v); working {
 		return c
 	}
 	c := resources.ReplicaStatus{Is: state.CopyStopped}

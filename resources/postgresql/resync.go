@@ -20,134 +20,55 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// resyncRetryDelay is the delay after a failed rewind or reinitialization.
-const resyncRetryDelay = 30 * time.Second
-
-// tendLostReplica is the part of Tend that handles a data directory that does not contain the expected replica,
-// for the reason why. It reinitializes the replica when that is safe.
-func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why string) resources.ReplicaStatus {
-	d.resetPrimaryState()
-	if evidence := d.restoreEvidence(); evidence != "" {
-		return d.restoredStatus(v, evidence)
-	}
-	me := v.Node(v.Self)
-	if me.Complete && d.control.system == "" && !d.hasUnfinishedResync() {
-		// A volume that is not mounted yet looks the same as lost data, so do not report a loss. A running
-		// primary removes the node from the in-sync set anyway.
-		return failedStatus(fmt.Errorf("%s; if the data directory is on a separate volume, mount that volume", why))
-	}
-	if me.Complete {
-		if d.control.system != "" && !d.hasUnfinishedResync() {
-			why += "; to use this data on all nodes, run: " + recoverAdvice(v)
-		}
-		return resources.ReplicaStatus{Is: state.CopyLost, Why: why}
-	}
-	if v.Passive {
-		return busyStatus(why)
-	}
-	o, _ := d.pollPrimaryInfo(v, false)
-	switch {
-	case o == nil && v.Owner == "" && d.rec.System == "" && !d.hasNoUserData() && !d.hasUnfinishedResync():
-		return readyStatus() // The node may have rejoined with its old data, which an operator can choose.
-	case o == nil && v.Owner == "":
-		// An operator can choose this replica too, but the status suggests any other one first.
-		return resources.ReplicaStatus{Is: state.CopyLost, Why: why}
-	case o == nil:
-		return d.notStreamingStatus(o)
-	case d.dataDir == "":
-		if err := d.createPostgresCluster(ctx, o.Port); err != nil {
-			return failedStatus(err)
-		}
-	}
-	if d.hasForeignData(o) && v.Accepted < me.Behind.Since {
-		return failedStatus(fmt.Errorf("%s contains other data, which picket does not overwrite; to move it aside, run: %s",
-			d.dataDir, reinitAdvice(v)))
-	}
-	if err := d.applyPrimaryInfo(v, o); err != nil {
-		return failedStatus(err)
-	}
-	if d.rec.System == "" && d.control.system == o.System && !d.isRunningPrimary() && exists(filepath.Join(d.dataDir, "standby.signal")) &&
-		!d.hasUnfinishedResync() { // Adopt a standby that was set up before picket.
-		if err := d.updateRecord(func(r *replicaRecord) { r.System = o.System }); err != nil {
-			return failedStatus(err)
-		}
-		return d.notStreamingStatus(o)
-	}
-	if d.rec.System == "" {
-		why = "the replica has not been initialized yet"
-	}
-	return d.startResync(v, o, why, 0)
+// runningResync is a resyncJob in the background. Its result is the directory in which old data is kept.
+type runningResync struct {
+	*task[string]
+	plan     resyncPlan
+	epoch    ids.Epoch
+	progress atomic.Pointer[string]
 }
 
-// hasForeignData reports whether the data directory contains data that is neither picket's replica of the
-// primary nor an existing standby of the same database.
-func (s *diskState) hasForeignData(o *primaryInfo) bool {
-	return !s.hasNoUserData() && !(s.isManaged() && s.rec.System == o.System) && !s.hasUnfinishedResync() &&
-		(s.control.system != o.System || !exists(filepath.Join(s.dataDir, "standby.signal")))
-}
-
-// startResync rewinds or reinitializes the replica in the background, after this node has left the in-sync set.
-// It tries a rewind only if why is whyAhead, and not twice in a row. ahead is the number of diverged WAL bytes,
-// for the event.
-func (d *Database) startResync(v resources.View, o *primaryInfo, why string, ahead int64) resources.ReplicaStatus {
-	switch {
-	case v.Node(v.Self).Complete:
-		return busyStatus(why)
-	case o == nil || o.host == "":
-		return d.notStreamingStatus(o)
-	case d.resyncErr != nil && time.Since(d.resyncEndedAt) < resyncRetryDelay:
-		return failedStatus(d.resyncErr)
+func (sb *standby) launchResync(v resources.View, o *primaryInfo, p resyncPlan) {
+	sb.monitors.stop()
+	sb.disconnect()
+	sb.resync = &runningResync{plan: p, epoch: v.Epoch}
+	m := &resyncJob{
+		diskState: sb.diskState, cluster: sb.cluster, view: v, primary: o,
+		why: p.status().Why, request: p.request, progress: &sb.resync.progress,
 	}
-	d.rewound = why == whyAhead && !d.rewound
-	return d.launchResync(v, o, why, ahead, ReinitOptions{})
-}
-
-// launchResync starts a resyncJob, which tries a rewind if d.rewound is set. request is empty unless an operator has made one.
-func (d *Database) launchResync(v resources.View, o *primaryInfo, why string, ahead int64, request ReinitOptions) resources.ReplicaStatus {
-	d.monitors.stop()
-	d.disconnect()
-	m := &resyncJob{diskState: d.diskState, cluster: d.cluster, view: v, primary: o, why: why, request: request, progress: new(atomic.Pointer[string])}
-	rewind := d.rewound
-	d.resync = startTask(d.cluster, func(ctx context.Context) (string, error) {
-		err := m.run(ctx, rewind, ahead)
+	sb.resync.task = startTask(sb.cluster, func(ctx context.Context) (string, error) {
+		err := m.run(ctx, p.rewind, p.ahead)
 		return m.kept, err
 	})
-	d.resyncOrdered = m.isRequested()
-	d.resyncEpoch, d.resyncReason, d.resyncProgress = v.Epoch, why, m.progress
-	return busyStatus(why)
 }
 
-// pollResync returns the replica's status and true while a resync is in progress. It cancels a resync if the
-// epoch has changed, the view is passive, this node is in the in-sync set, or an operator has requested another one.
-func (d *Database) pollResync(v resources.View) (resources.ReplicaStatus, bool) {
-	if d.resync == nil {
+// pollResync returns the replica's status and true while a resync is in progress. It cancels one that is obsolete.
+func (sb *standby) pollResync(v resources.View) (resources.ReplicaStatus, bool) {
+	r := sb.resync
+	if r == nil {
 		return resources.ReplicaStatus{}, false
 	}
-	_, ordered := d.reinitOrder.get()
-	stale := v.Epoch != d.resyncEpoch || v.Passive || v.Node(v.Self).Complete || ordered.Running && !d.resyncOrdered
-	if stale {
-		d.resync.stop()
+	_, ordered := sb.reinitOrder.get()
+	obsolete := r.plan.isObsolete(r.epoch, v, ordered.Running)
+	if obsolete {
+		r.stop()
 	}
-	if !d.resync.isDone() {
-		c := busyStatus(d.resyncReason)
-		if p := d.resyncProgress.Load(); p != nil {
+	if !r.isDone() {
+		c := r.plan.status()
+		if p := r.progress.Load(); p != nil {
 			c.Progress = *p
-			d.reinitOrder.setProgress(*p)
+			sb.reinitOrder.setProgress(*p)
 		}
 		return c, true
 	}
-	if err := d.resync.err; d.resyncOrdered {
-		if err != nil && stale {
+	if r.plan.cause == causeOrdered {
+		err := r.err
+		if err != nil && obsolete {
 			err = errInterrupted
 		}
-		d.reinitOrder.finish(d.resync.value, err)
+		sb.reinitOrder.finish(r.value, err)
 	}
-	if d.resyncErr = d.resync.err; stale {
-		d.resyncErr = nil
-	}
-	d.reinitialized = d.reinitialized && d.resync.err == nil // A failed reinitialization may be repeated.
-	d.resync, d.resyncEndedAt = nil, time.Now()
-	d.startedAt, d.startErr, d.lastProgressAt = time.Time{}, nil, time.Time{}
+	sb.machine, sb.resync = sb.machine.afterResync(r.err, obsolete, time.Now()), nil
 	return resources.ReplicaStatus{}, false
 }
 
@@ -219,9 +140,7 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if m.isRequested() && m.request.From != FromPrimary {
 		return m.rebuildFromBackup(ctx, parseInt(out))
 	}
-	// Before version 16, pg_rewind would use the wrong timeline for a replica that has no checkpoint on its
-	// newest timeline.
-	if c := m.control; rewind && !m.predatesRecovery() && c.rewindable && (m.Version >= 16 || c.minRecoveryTimeline <= c.timeline) {
+	if rewind && m.canRewind() {
 		m.emitResyncEvent("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.FormatBytes(ahead)+" of WAL) are discarded, "+
 			"and later changes are copied")
 		if err = m.rewind(ctx, parseInt(out)); err == nil || ctx.Err() != nil || errors.Is(err, errDataChanged) {

@@ -15,6 +15,13 @@ func rewindPatience(size int64) time.Duration {
 	return max(time.Minute, time.Duration(size/bytesPerSecond)*time.Second)
 }
 
+// canRewind reports whether pg_rewind would give a correct result, and would destroy nothing that must be kept.
+func (m *resyncJob) canRewind() bool {
+	// Before version 16, pg_rewind would use the wrong timeline for a replica that has no checkpoint on its newest one.
+	findsTimeline := m.Version >= 16 || m.control.minRecoveryTimeline <= m.control.timeline
+	return m.control.rewindable && findsTimeline && !m.predatesRecovery()
+}
+
 // rewind runs pg_rewind. size is that of the primary's data.
 func (m *resyncJob) rewind(ctx context.Context, size int64) error {
 	patience, cancel := context.WithTimeout(ctx, rewindPatience(size))

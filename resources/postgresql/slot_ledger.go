@@ -146,31 +146,31 @@ func (l slotLedger) changes(self ledgerEntry, slots userSlots, abandoned []strin
 }
 
 // updateLedger writes the primary's slots to the ledger in the background, and emits an event for each new notice.
-func (d *Database) updateLedger(epoch ids.Epoch) {
-	if w := d.slots.ledgerWrite; w != nil && (!w.isDone() || w.err != nil && time.Since(d.slots.writtenAt) < inspectionInterval) {
+func (k *slotKeeper) updateLedger(epoch ids.Epoch) {
+	if w := k.ledgerWrite; w != nil && (!w.isDone() || w.err != nil && time.Since(k.writtenAt) < inspectionInterval) {
 		return
 	}
-	v, p := d.cluster.View(), d.instanceConfig // The view must include the previous write.
+	v, p := k.cluster.View(), k.instanceConfig // The view must include the previous write.
 	if v.Epoch != epoch || !v.Has(state.RuleSlotLedger) {
 		return
 	}
-	changes := p.readLedger(v).changes(ledgerEntry{System: d.rec.System, Node: v.Self, Epoch: epoch}, d.slots.local, d.rec.AbandonedSlots)
+	changes := p.readLedger(v).changes(ledgerEntry{System: k.rec.System, Node: v.Self, Epoch: epoch}, k.userSlots, k.rec.AbandonedSlots)
 	if len(changes) == 0 {
-		_ = d.updateRecord(func(r *replicaRecord) { r.AbandonedSlots = nil }) // The next Tend tries again.
+		_ = k.updateRecord(func(r *replicaRecord) { r.AbandonedSlots = nil }) // The next Tend tries again.
 		return
 	}
-	d.slots.writtenAt = time.Now()
-	d.slots.ledgerWrite = startTask(d.cluster, func(ctx context.Context) (none struct{}, err error) {
+	k.writtenAt = time.Now()
+	k.ledgerWrite = startTask(k.cluster, func(ctx context.Context) (none struct{}, err error) {
 		for _, c := range changes {
-			if d.cluster.View().Epoch != epoch {
+			if k.cluster.View().Epoch != epoch {
 				break
 			}
-			if err = p.writeLedger(ctx, d.cluster, c); err != nil {
+			if err = p.writeLedger(ctx, k.cluster, c); err != nil {
 				p.node.Log.Warn("failed to record a replication slot", "code", reason.ReplicaActionFailed, "resource", p.id, "err", err)
 				break
 			}
 			if c.entry.Notice != "" {
-				d.cluster.Tell(p.newReason(v, c.entry.Notice, "slots", c.entry.describe(strings.TrimPrefix(c.key, noticeKey))))
+				k.cluster.Tell(p.newReason(v, c.entry.Notice, "slots", c.entry.describe(strings.TrimPrefix(c.key, noticeKey))))
 			}
 		}
 		return none, err

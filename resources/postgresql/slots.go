@@ -59,7 +59,7 @@ func (l userSlots) names(match func(userSlot) bool) (names []string) {
 	return names
 }
 
-// queryFunc is Database.query or diskState.psql.
+// queryFunc is dbServer.query or diskState.psql.
 type queryFunc func(ctx context.Context, sql string) ([][]string, error)
 
 func queryUserSlots(ctx context.Context, query queryFunc, version int) (slots userSlots, err error) {
@@ -103,10 +103,9 @@ func (s *diskState) logicalSlotsOnDisk() []string {
 	return s.slotsOnDisk().names(func(s userSlot) bool { return s.logical })
 }
 
-// slotState is what a replica remembers about the user's slots across calls of Tend.
-type slotState struct {
-	// local is the result of the latest successful query.
-	local userSlots
+// slotKeeper looks after the user's replication slots.
+type slotKeeper struct {
+	*dbServer
 	// promptedAt is when picket last acted to speed up the synchronization.
 	promptedAt time.Time
 
@@ -122,21 +121,21 @@ type slotState struct {
 	lacksCopies  bool
 }
 
-// observeSlots updates d.slots.local. Tend calls it before it writes the configuration, which depends on the result.
-func (d *Database) observeSlots(ctx context.Context, st serverStatus) (ok bool) {
-	if !st.isResponsive() || d.node.Shadow {
+// observeSlots updates k.userSlots. Tend calls it before it writes the configuration, which depends on the result.
+func (k *slotKeeper) observeSlots(ctx context.Context, st serverStatus) (ok bool) {
+	if !st.isResponsive() || k.node.Shadow {
 		return false
 	}
-	slots, err := queryUserSlots(ctx, d.query, d.Version)
+	slots, err := queryUserSlots(ctx, k.query, k.Version)
 	if err != nil {
 		return false
 	}
 	for _, s := range slots {
-		if old, _ := d.slots.local.find(s.name); d.slots.usedAt != nil && (s.pid != 0 || s.position != old.position) {
-			d.slots.usedAt[s.name] = time.Now()
+		if old, _ := k.userSlots.find(s.name); k.usedAt != nil && (s.pid != 0 || s.position != old.position) {
+			k.usedAt[s.name] = time.Now()
 		}
 	}
-	d.slots.local = slots
+	k.userSlots = slots
 	return true
 }
 
@@ -144,41 +143,41 @@ func (d *Database) observeSlots(ctx context.Context, st serverStatus) (ok bool) 
 type findings map[reason.Code][]string
 
 // tendSlots looks after the user's slots, and returns the conditions that concern them. observed is the result of observeSlots.
-func (d *Database) tendSlots(ctx context.Context, v resources.View, st serverStatus, observed bool) (out []reason.Reason) {
+func (k *slotKeeper) tendSlots(ctx context.Context, v resources.View, st serverStatus, observed bool) (out []reason.Reason) {
 	var found findings
 	switch {
-	case d.node.Shadow:
+	case k.node.Shadow:
 	case !st.primary:
-		found = d.tendStandbySlots(ctx, v, st, observed)
-	case v.Owner == v.Self && d.rec.Epoch == v.Epoch:
-		d.slots.usedAt, d.slots.lacksCopies = nil, false
+		found = k.tendStandbySlots(ctx, v, st, observed)
+	case v.Owner == v.Self && k.rec.Epoch == v.Epoch:
+		k.usedAt, k.lacksCopies = nil, false
 		if observed {
-			d.updateLedger(v.Epoch)
-			d.promptSlotAdvance(ctx, v)
+			k.updateLedger(v.Epoch)
+			k.promptSlotAdvance(ctx, v)
 		}
-		d.slots.lagging = laggingSlots(d.slots.local, d.slots.lagging)
-		found = d.primarySlotFindings(v)
+		k.lagging = laggingSlots(k.userSlots, k.lagging)
+		found = k.primarySlotFindings(v)
 	}
 	for _, code := range []reason.Code{reason.DatabaseSlotLost, reason.DatabaseSlotStale, reason.DatabaseSlotInvalid, reason.DatabaseSlotLags,
 		reason.DatabaseSlotNotSynced, reason.DatabaseSlotAbandoned, reason.DatabaseSlotAtRisk} {
 		if len(found[code]) > 0 {
-			out = append(out, d.newReason(v, code, "slots", strings.Join(found[code], ", ")))
+			out = append(out, k.newReason(v, code, "slots", strings.Join(found[code], ", ")))
 		}
 	}
 	return out
 }
 
-func (d *Database) primarySlotFindings(v resources.View) findings {
-	found, obstacle := d.readLedger(v).findings(), d.slotSyncObstacle()
+func (k *slotKeeper) primarySlotFindings(v resources.View) findings {
+	found, obstacle := k.readLedger(v).findings(), k.slotSyncObstacle()
 	if !v.Has(state.RuleSlotLedger) {
 		obstacle = "the upgrade of picket has not been finalized"
 	}
-	found[reason.DatabaseSlotInvalid] = d.slots.local.names(func(s userSlot) bool { return s.invalid })
+	found[reason.DatabaseSlotInvalid] = k.userSlots.names(func(s userSlot) bool { return s.invalid })
 	if len(v.Nodes) > 1 {
-		found[reason.DatabaseSlotAtRisk] = slotsAtRisk(d.slots.local, d.Version, obstacle)
+		found[reason.DatabaseSlotAtRisk] = slotsAtRisk(k.userSlots, k.Version, obstacle)
 	}
-	for _, name := range d.slots.lagging {
-		s, _ := d.slots.local.find(name)
+	for _, name := range k.lagging {
+		s, _ := k.userSlots.find(name)
 		found[reason.DatabaseSlotLags] = append(found[reason.DatabaseSlotLags],
 			fmt.Sprintf("%s (%s of %s)", name, state.FormatBytes(s.retained), state.FormatBytes(s.limit)))
 	}
@@ -212,7 +211,7 @@ func laggingSlots(slots userSlots, previous []string) []string {
 }
 
 // slotAdoptionNotes describes what taking over the running primary means for its slots.
-func (d *Database) slotAdoptionNotes(ctx context.Context) (notes []string) {
+func (d *dbServer) slotAdoptionNotes(ctx context.Context) (notes []string) {
 	slots, _ := queryUserSlots(ctx, d.psql, d.Version) // The caller has reported a failure to log in.
 	if list := slotsAtRisk(slots, d.Version, d.slotSyncObstacle()); len(list) > 0 {
 		notes = append(notes, "a switchover or failover would lose the replication slots "+strings.Join(list, ", "))

@@ -205,7 +205,7 @@ func TestConsumerWaitsForInSyncSet(t *testing.T) {
 	p.failIncludes = true
 	b.boot()
 	p.tendUntil("an Include", func() bool { return p.sawEvent("perhaps") })
-	if w := a.db.trackers["b"]; w.barrier == nil || a.sql("show "+standbySlotsParameter) != "picket_b" {
+	if w := a.db.inSync.trackers["b"]; w.barrier == nil || a.sql("show "+standbySlotsParameter) != "picket_b" {
 		t.Error("the standby was included although the consumer may be ahead of it")
 	}
 	p.failIncludes = false

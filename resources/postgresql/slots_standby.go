@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,44 +22,33 @@ const (
 	// promptInterval is the time between two attempts to speed up the synchronization. They pause when a copy has been
 	// temporary for promptPeriod, because the server logs each attempt that fails.
 	promptInterval, promptPeriod = time.Second, time.Minute
-
-	// warnLacksSlots makes a failover prefer other standbys. The primary recognizes it (see promptSlotAdvance).
-	warnLacksSlots = "the standby has not synchronized all failover slots yet"
 )
 
 // tendStandbySlots checks the copies of the primary's failover slots, and drops or reports the slots that are left over.
-func (d *Database) tendStandbySlots(ctx context.Context, v resources.View, st serverStatus, observed bool) findings {
-	ledger, found := d.readLedger(v), findings{}
+func (k *slotKeeper) tendStandbySlots(ctx context.Context, v resources.View, st serverStatus, observed bool) findings {
+	ledger, found := k.readLedger(v), findings{}
 	// Every server starts as a standby. Its slots are current until it has followed another primary.
-	follows := v.Owner != "" && v.Owner != v.Self && d.rec.Epoch == v.Epoch
+	follows := v.Owner != "" && v.Owner != v.Self && k.rec.Epoch == v.Epoch
 	if follows && observed && !v.Passive {
-		d.dropObsoleteSlots(ctx, v, ledger)
+		k.dropObsoleteSlots(ctx, v, ledger)
 	}
 	if follows {
-		found[reason.DatabaseSlotAbandoned] = d.trackAbandonedSlots(v, ledger, observed)
-		found[reason.DatabaseSlotInvalid] = d.slots.local.names(func(s userSlot) bool { return s.invalid && !s.synced })
+		found[reason.DatabaseSlotAbandoned] = k.trackAbandonedSlots(v, ledger, observed)
+		found[reason.DatabaseSlotInvalid] = k.userSlots.names(func(s userSlot) bool { return s.invalid && !s.synced })
 	}
 	wanted := ledger.failoverSlots()
 	// If the cluster configuration disables the synchronization, the primary reports the slots as being at risk.
-	if len(wanted) == 0 || d.rec.PrimaryEpoch == d.rec.Epoch || slotSyncDisabledBy(d.applied.Parameters) != "" {
-		d.slots.lacksCopies, d.slots.workerSeenAt = false, time.Time{}
+	if len(wanted) == 0 || k.rec.PrimaryEpoch == k.rec.Epoch || slotSyncDisabledBy(k.applied.Parameters) != "" {
+		k.lacksCopies, k.workerSeenAt = false, time.Time{}
 		return found
 	}
-	obstacle := d.slotSyncObstacle()
-	if observed && obstacle == "" && d.Version >= failoverSlotsVersion {
-		obstacle = d.checkSyncWorker(ctx, follows && st.streaming && !v.Passive)
+	obstacle := k.slotSyncObstacle()
+	if observed && obstacle == "" && k.Version >= failoverSlotsVersion {
+		obstacle = k.checkSyncWorker(ctx, follows && st.streaming && !v.Passive)
 	}
-	found[reason.DatabaseSlotNotSynced] = unsyncedSlots(wanted, d.slots.local, obstacle)
-	d.slots.lacksCopies = len(found[reason.DatabaseSlotNotSynced]) > 0
+	found[reason.DatabaseSlotNotSynced] = unsyncedSlots(wanted, k.userSlots, obstacle)
+	k.lacksCopies = len(found[reason.DatabaseSlotNotSynced]) > 0
 	return found
-}
-
-// withSlotWarning adds warnLacksSlots to the warnings of a replica if it applies.
-func (d *Database) withSlotWarning(warnings string) string {
-	if !d.slots.lacksCopies {
-		return warnings
-	}
-	return strings.TrimPrefix(warnings+"; "+warnLacksSlots, "; ")
 }
 
 // unsyncedSlots describes the wanted slots of which a standby has no current copy. obstacle says why it is not
@@ -86,29 +74,29 @@ func unsyncedSlots(wanted []string, local userSlots, obstacle string) (list []st
 
 // checkSyncWorker returns why the server is not synchronizing slots, or "". It also wakes the worker, which otherwise sleeps
 // for up to 30 seconds after an idle period, so that a failover would miss a new slot or repeat that many seconds of changes.
-func (d *Database) checkSyncWorker(ctx context.Context, expected bool) string {
-	pid, level := d.querySyncWorker(ctx)
-	s, now := &d.slots, time.Now()
-	if pid != 0 || !expected || s.workerSeenAt.IsZero() {
-		s.workerSeenAt = now
+func (k *slotKeeper) checkSyncWorker(ctx context.Context, expected bool) string {
+	pid, level := k.querySyncWorker(ctx)
+	now := time.Now()
+	if pid != 0 || !expected || k.workerSeenAt.IsZero() {
+		k.workerSeenAt = now
 	}
-	if s.pendingSince.IsZero() || !slices.ContainsFunc(s.local, func(s userSlot) bool { return s.synced && s.temporary }) {
-		s.pendingSince = now
+	if k.pendingSince.IsZero() || !slices.ContainsFunc(k.userSlots, func(s userSlot) bool { return s.synced && s.temporary }) {
+		k.pendingSince = now
 	}
 	switch {
 	case pid == 0 && level == "replica":
 		return "the standby must be restarted with wal_level = logical"
-	case now.Sub(s.workerSeenAt) > workerTimeout:
+	case now.Sub(k.workerSeenAt) > workerTimeout:
 		return "the synchronization worker keeps failing, see the server's log"
-	case pid != 0 && expected && now.Sub(s.promptedAt) >= promptInterval && now.Sub(s.pendingSince) < promptPeriod:
-		s.promptedAt = now
-		d.signalProcesses(unix.SIGUSR1, pid) // Without a pending request, the signal only sets the process's latch.
+	case pid != 0 && expected && now.Sub(k.promptedAt) >= promptInterval && now.Sub(k.pendingSince) < promptPeriod:
+		k.promptedAt = now
+		k.signalProcesses(unix.SIGUSR1, pid) // Without a pending request, the signal only sets the process's latch.
 	}
 	return ""
 }
 
 // querySyncWorker returns the PID of the slot synchronization worker, or 0, and the server's wal_level.
-func (d *Database) querySyncWorker(ctx context.Context) (pid int, level string) {
+func (d *dbServer) querySyncWorker(ctx context.Context) (pid int, level string) {
 	r, err := d.query(ctx, "select max(pid), current_setting('wal_level') from pg_stat_activity where backend_type = 'slotsync worker'")
 	if err != nil {
 		return 0, ""
@@ -123,25 +111,25 @@ func (l slotLedger) isSuperseded(s userSlot) bool {
 }
 
 // dropObsoleteSlots drops the logical slots that can only do harm on a standby that follows another primary.
-func (d *Database) dropObsoleteSlots(ctx context.Context, v resources.View, ledger slotLedger) {
-	d.slots.local = slices.DeleteFunc(d.slots.local, func(s userSlot) bool {
+func (k *slotKeeper) dropObsoleteSlots(ctx context.Context, v resources.View, ledger slotLedger) {
+	k.userSlots = slices.DeleteFunc(k.userSlots, func(s userSlot) bool {
 		var why string
 		switch {
 		case !s.logical || s.synced || s.pid != 0:
 			return false
-		case d.Version < standbyDecodingVersion:
+		case k.Version < standbyDecodingVersion:
 			why = "a standby cannot read it, and it could return wrong data after another promotion"
-		case s.invalid && (ledger[noticeKey+s.name].Node == v.Self || slices.Contains(d.rec.AbandonedSlots, s.name)):
+		case s.invalid && (ledger[noticeKey+s.name].Node == v.Self || slices.Contains(k.rec.AbandonedSlots, s.name)):
 			why = "it was abandoned, and PostgreSQL has invalidated it"
 		case ledger.isSuperseded(s) && (ledger[slotKey+s.name].Epoch == v.Epoch || !s.isLasting()):
 			why = "it would keep the standby from copying the slots of " + string(v.Owner)
 		default:
 			return false
 		}
-		if _, err := d.query(ctx, "select pg_drop_replication_slot('"+s.name+"')"); err != nil {
+		if _, err := k.query(ctx, "select pg_drop_replication_slot('"+s.name+"')"); err != nil {
 			return false // The slot is reported, and the next Tend tries again.
 		}
-		d.reportRemovedSlot(d.cluster, fmt.Sprintf("%s (database %q, plugin %q, confirmed up to %s)", s.name, s.database, s.plugin, s.position), why)
+		k.reportRemovedSlot(k.cluster, fmt.Sprintf("%s (database %q, plugin %q, confirmed up to %s)", s.name, s.database, s.plugin, s.position), why)
 		return true
 	})
 }
@@ -165,22 +153,22 @@ func (m *resyncJob) reportOverwrittenSlots(before userSlots) {
 
 // trackAbandonedSlots returns the slots that retain WAL on a standby although nobody uses them. It saves them in the
 // record, so that they are recognized after a promotion, together with the copies of slots that the primary has dropped.
-func (d *Database) trackAbandonedSlots(v resources.View, ledger slotLedger, observed bool) []string {
-	if d.slots.usedAt == nil {
-		d.slots.usedAt = map[string]time.Time{}
+func (k *slotKeeper) trackAbandonedSlots(v resources.View, ledger slotLedger, observed bool) []string {
+	if k.usedAt == nil {
+		k.usedAt = map[string]time.Time{}
 	}
-	maps.DeleteFunc(d.slots.usedAt, func(_ string, t time.Time) bool { return time.Since(t) > abandonedAfter })
+	maps.DeleteFunc(k.usedAt, func(_ string, t time.Time) bool { return time.Since(t) > abandonedAfter })
 	isIdle := func(s userSlot) bool {
-		return s.pid == 0 && s.position != "" && !s.invalid && !s.temporary && !ledger.isSuperseded(s) && d.slots.usedAt[s.name].IsZero()
+		return s.pid == 0 && s.position != "" && !s.invalid && !s.temporary && !ledger.isSuperseded(s) && k.usedAt[s.name].IsZero()
 	}
 	if observed {
-		stale := d.slots.local.names(func(s userSlot) bool {
+		stale := k.userSlots.names(func(s userSlot) bool {
 			if _, listed := ledger[slotKey+s.name]; s.synced {
 				return !listed && s.isLasting() && v.Has(state.RuleSlotLedger)
 			}
 			return isIdle(s)
 		})
-		_ = d.updateRecord(func(r *replicaRecord) { r.AbandonedSlots = stale }) // The next Tend tries again.
+		_ = k.updateRecord(func(r *replicaRecord) { r.AbandonedSlots = stale }) // The next Tend tries again.
 	}
-	return d.slots.local.names(func(s userSlot) bool { return !s.synced && isIdle(s) })
+	return k.userSlots.names(func(s userSlot) bool { return !s.synced && isIdle(s) })
 }

@@ -81,7 +81,7 @@ func TestLogicalSettings(t *testing.T) {
 		{17, "wal_level=logical\nsync_replication_slots=false", standby, withSlot, "map[primary_conninfo: dbname=postgres]"},
 		{17, "wal_level=logical\nsynchronized_standby_slots='remote, dr'", primary, resources.View{}, "map[synchronized_standby_slots:dr,picket_b,picket_c,remote]"},
 	} {
-		d, set := &Database{}, settings{}
+		d, set := newDatabase(diskState{}, nil), settings{}
 		d.Version, d.localSettings = c.version, settings{}.addFromText(c.own)
 		if d.addLogicalSettings(set, c.view, c.role); fmt.Sprint(map[string]string(set)) != c.want {
 			t.Errorf("%+v: got %v", c, set)

@@ -98,7 +98,7 @@ func execSQL(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][]string
 
 // query runs SQL over the persistent connection, reconnecting if necessary. It falls back to psql if the server
 // rejects picket's role, which does not exist at first.
-func (d *Database) query(ctx context.Context, sql string) (rows [][]string, err error) {
+func (d *dbServer) query(ctx context.Context, sql string) (rows [][]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if d.conn != nil {
@@ -127,7 +127,7 @@ func (s *diskState) queryOnce(ctx context.Context, sql string) ([][]string, erro
 	return execSQL(ctx, c, sql)
 }
 
-func (d *Database) disconnect() {
+func (d *dbServer) disconnect() {
 	if d.conn != nil {
 		_ = d.conn.Conn().Close()
 		d.conn = nil
@@ -186,7 +186,7 @@ func (s *diskState) checkpointAndSelect(ctx context.Context, selectExpr string) 
 
 // createRoles creates picket's database roles on the primary. Its commits do not wait for standbys, because no
 // standby can log in until the roles exist.
-func (d *Database) createRoles(ctx context.Context) error {
+func (d *dbServer) createRoles(ctx context.Context) error {
 	password, err := d.readPassword()
 	if err == nil && password == "" {
 		password = rand.Text()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -24,6 +25,22 @@ const (
 
 	ownSlotsCondition = `slot_name like 'picket\_%' and slot_type = 'physical'`
 )
+
+// inSyncKeeper maintains the in-sync set while the server is the primary.
+type inSyncKeeper struct {
+	*dbServer
+	trackers map[ids.Node]*standbyTracker
+	snapshot atomic.Pointer[primarySnapshot]
+}
+
+// reset forgets the standbys, and stops the background tasks.
+func (k *inSyncKeeper) reset() {
+	k.snapshot.Store(nil)
+	for _, w := range k.trackers {
+		w.barrier.stop()
+	}
+	clear(k.trackers)
+}
 
 // walSender is the primary's status of one standby. If the standby is not connected, flushed is the position of
 // its slot.
@@ -50,7 +67,7 @@ func unavailableReason(p resources.Peer) string {
 		return "the node is not sending heartbeats"
 	case p.Copy.Is == state.CopyStopped:
 		return "the replica is stopped"
-	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, p.Copy.Why == whyAhead, p.Copy.Why == whyDiverged, p.Copy.Why == whyReinit:
+	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, reportsResync(p.Copy):
 		return p.Copy.Why
 	}
 	return ""
@@ -84,46 +101,46 @@ func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLo
 // synchronous_standby_names before the node joins the set. The name stays there until an Exclude has been
 // committed, even if the node seems never to have joined, because an Include with an unknown outcome may still
 // be committed.
-func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.ReplicaStatus {
+func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	peers := otherNodes(v)
-	senders, err := d.reconcileSlots(ctx, peers)
+	senders, err := k.reconcileSlots(ctx, peers)
 	if err != nil {
 		return failedStatus(fmt.Errorf("cannot maintain the replication slots: %w", err))
 	}
-	active, position, err := d.querySyncStandbys(ctx)
+	active, position, err := k.querySyncStandbys(ctx)
 	if err != nil {
 		return failedStatus(err)
 	}
-	awaited, waits, err := d.queryAwaitedStandbys(ctx, peers, active)
+	awaited, waits, err := k.queryAwaitedStandbys(ctx, peers, active)
 	if err != nil {
 		return failedStatus(err)
 	}
-	d.primarySnapshot.Store(&primarySnapshot{d.diskState, v.Epoch, senders})
+	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders})
 	c := readyStatus()
-	c.Lag, c.Synchronous = map[ids.Node]int64{}, d.MaxLoss == 0
+	c.Lag, c.Synchronous = map[ids.Node]int64{}, k.MaxLoss == 0
 	var names, toInclude []ids.Node
 	for _, p := range peers {
-		w, s := cmp.Or(d.trackers[p.Name], &standbyTracker{}), senders[p.Name]
-		d.trackers[p.Name] = w
+		w, s := cmp.Or(k.trackers[p.Name], &standbyTracker{}), senders[p.Name]
+		k.trackers[p.Name] = w
 		if s.flushed > 0 {
 			c.Lag[p.Name] = max(position-s.flushed, 0)
 		}
-		why, caughtUp := w.evaluate(p, s, position, d.MaxLoss, time.Now())
+		why, caughtUp := w.evaluate(p, s, position, k.MaxLoss, time.Now())
 		named := slices.Contains(awaited, p.Name)
 		if !named {
 			w.barrier.stop()
 			w.barrier = nil
 		}
-		unawaited := p.Complete && !named && d.MaxLoss == 0 || slices.Contains(d.rec.Unawaited, p.Name)
+		unawaited := p.Complete && !named && k.MaxLoss == 0 || slices.Contains(k.rec.Unawaited, p.Name)
 		if unawaited {
 			why = cmp.Or(why, "commits were not configured to wait for this standby")
 		}
 		switch counts := p.Complete || named || unawaited; {
 		case counts && why != "":
-			if !d.tryExcludeFromInSyncSet(ctx, p.Name, why, c.Lag[p.Name]) {
+			if !k.tryExcludeFromInSyncSet(ctx, p.Name, why, c.Lag[p.Name]) {
 				// Omitting the name would release the waiting commits. Without the record, though, the name would hide
 				// that other commits have not waited for the node.
-				if named || unawaited && d.recordUnawaited(p.Name, true) == nil {
+				if named || unawaited && k.recordUnawaited(p.Name, true) == nil {
 					names = append(names, p.Name)
 				}
 			} else if s.connected && named && unavailableReason(p) == "" {
@@ -131,24 +148,24 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 			}
 		case counts || caughtUp:
 			names = append(names, p.Name)
-			if !p.Complete && (!waits && caughtUp || named && d.hasAllEarlierCommits(w, s)) {
+			if !p.Complete && (!waits && caughtUp || named && k.hasAllEarlierCommits(w, s)) {
 				toInclude = append(toInclude, p.Name)
 			}
 		}
 	}
 	for _, n := range active {
 		// Such a node is not in the set, but its addition may still be committed until a removal has been.
-		if v.Node(n).Name == "" && !d.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0) {
+		if v.Node(n).Name == "" && !k.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0) {
 			names = append(names, n)
 		}
 	}
-	slotStandbys := withInSyncStandbys(names, d.cluster.View())
-	if d.MaxLoss > 0 {
+	slotStandbys := withInSyncStandbys(names, k.cluster.View())
+	if k.MaxLoss > 0 {
 		names = nil
 	}
-	if err = d.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
-		if err = d.awaitSyncStandbyConfig(ctx, names); err == nil {
-			d.cluster.Wake()
+	if err = k.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
+		if err = k.awaitSyncStandbyConfig(ctx, names); err == nil {
+			k.cluster.Wake()
 		}
 	}
 	if err != nil {
@@ -157,7 +174,7 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 	if len(toInclude) > 0 { // Include one node at a time, because each Include invalidates the view.
 		ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 		defer cancel()
-		_ = d.cluster.Include(ctx, toInclude[0], v) // The next Tend retries.
+		_ = k.cluster.Include(ctx, toInclude[0], v) // The next Tend retries.
 	}
 	return c
 }
@@ -165,10 +182,10 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 // hasAllEarlierCommits reports whether a standby has all commits that were acknowledged without it. It is the
 // checkpointer that tells backends to wait for standbys, so a new name is known to apply to all backends only
 // after a checkpoint that was requested later.
-func (d *Database) hasAllEarlierCommits(w *standbyTracker, s walSender) bool {
+func (k *inSyncKeeper) hasAllEarlierCommits(w *standbyTracker, s walSender) bool {
 	if w.barrier == nil {
-		disk := d.diskState
-		w.barrier = startTask(d.cluster, func(ctx context.Context) (int64, error) {
+		disk := k.diskState
+		w.barrier = startTask(k.cluster, func(ctx context.Context) (int64, error) {
 			return disk.checkpointAndSelect(ctx, "pg_current_wal_flush_lsn() - '0/0'")
 		})
 	}
@@ -183,22 +200,22 @@ func (d *Database) hasAllEarlierCommits(w *standbyTracker, s walSender) bool {
 }
 
 // tryExcludeFromInSyncSet removes a node from the in-sync set, and reports whether the entry was committed.
-func (d *Database) tryExcludeFromInSyncSet(ctx context.Context, n ids.Node, why string, lacks int64) bool {
+func (k *inSyncKeeper) tryExcludeFromInSyncSet(ctx context.Context, n ids.Node, why string, lacks int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	if d.cluster.Exclude(ctx, n, why, lacks) != nil {
+	if k.cluster.Exclude(ctx, n, why, lacks) != nil {
 		return false
 	}
-	_ = d.recordUnawaited(n, false) // If this fails, the node is excluded once more.
+	_ = k.recordUnawaited(n, false) // If this fails, the node is excluded once more.
 	return true
 }
 
 // recordUnawaited adds a node to replicaRecord.Unawaited, or removes it.
-func (d *Database) recordUnawaited(n ids.Node, unawaited bool) error {
-	if slices.Contains(d.rec.Unawaited, n) == unawaited {
+func (k *inSyncKeeper) recordUnawaited(n ids.Node, unawaited bool) error {
+	if slices.Contains(k.rec.Unawaited, n) == unawaited {
 		return nil
 	}
-	return d.updateRecord(func(r *replicaRecord) {
+	return k.updateRecord(func(r *replicaRecord) {
 		if r.Unawaited = slices.DeleteFunc(slices.Clone(r.Unawaited), func(o ids.Node) bool { return o == n }); unawaited {
 			r.Unawaited = append(r.Unawaited, n)
 		}
@@ -208,8 +225,8 @@ func (d *Database) recordUnawaited(n ids.Node, unawaited bool) error {
 // querySyncStandbys returns the nodes that commits wait for, according to the server. On a primary, it also
 // returns the position up to which WAL has been flushed. A synchronous_commit that picket's session has from a role or
 // a database says nothing about the server's, which confFile determines.
-func (d *Database) querySyncStandbys(ctx context.Context) (nodes []ids.Node, position int64, err error) {
-	r, err := d.query(ctx, `select current_setting('synchronous_standby_names'),
+func (k *inSyncKeeper) querySyncStandbys(ctx context.Context) (nodes []ids.Node, position int64, err error) {
+	r, err := k.query(ctx, `select current_setting('synchronous_standby_names'),
 		case when current_setting('synchronous_commit') in ('on', 'remote_apply') then true else
 			(select source in ('global', 'database', 'user', 'database user') from pg_settings where name = 'synchronous_commit') end,
 		case when not pg_is_in_recovery() then pg_current_wal_flush_lsn() - '0/0' end`)
@@ -224,7 +241,7 @@ func (d *Database) querySyncStandbys(ctx context.Context) (nodes []ids.Node, pos
 
 // reconcileSlots ensures that the given peers, and no other nodes, have a replication slot that retains WAL. It
 // returns the status of the peers that already had one.
-func (d *Database) reconcileSlots(ctx context.Context, peers []resources.Peer) (map[ids.Node]walSender, error) {
+func (d *dbServer) reconcileSlots(ctx context.Context, peers []resources.Peer) (map[ids.Node]walSender, error) {
 	confirmed := "flush_lsn"
 	if d.MaxLoss == 0 && d.localSettings["synchronous_commit"] == "remote_apply" {
 		// Commits wait for the replay. While none is waiting, the replay may rightly stop before an incomplete record.
@@ -259,14 +276,18 @@ func (d *Database) reconcileSlots(ctx context.Context, peers []resources.Peer) (
 	return senders, nil
 }
 
-// resetPrimaryState discards the state that is kept for a primary, and stops its background tasks.
-func (d *Database) resetPrimaryState() {
-	d.primarySnapshot.Store(nil)
-	d.promotionCheckpoint.stop()
-	d.slots.ledgerWrite.stop()
-	d.slots.ledgerWrite = nil
-	for _, w := range d.trackers {
-		w.barrier.stop()
+// awaitSyncStandbyConfig waits until the server has loaded a configuration in which commits wait for exactly the
+// given nodes.
+func (k *inSyncKeeper) awaitSyncStandbyConfig(ctx context.Context, names []ids.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	if !pollUntil(ctx, func() bool {
+		active, _, err := k.querySyncStandbys(ctx)
+		return err == nil && formatStandbyNames(active) == formatStandbyNames(names)
+	}) {
+		k.reloaded = false // A mistake in any file makes the server ignore a reload, so repeat it until that is corrected.
+		return fmt.Errorf("the server has not applied %s/%s: run 'select * from pg_file_settings' and look for an error or for a "+
+			"later file that overrides it", k.picketDir, confFile)
 	}
-	clear(d.trackers)
+	return nil
 }

@@ -22,29 +22,42 @@ const (
 var warnReplayBacklog = "the standby has more than " + state.FormatBytes(maxReplayBacklog) +
 	" of WAL to replay, which would delay a failover"
 
-// replicaWarnings returns the warnings for a working replica, or "" if there are none. size and free describe
-// the file system of the data directory. A warning that appears in previous is cleared only when its value is
-// better than the threshold by a factor of two, so that a value near the threshold does not flood the Raft log.
-func replicaWarnings(previous string, st serverStatus, size, free int64, missingLocales []string) string {
-	hysteresis := func(why string) int64 {
-		if strings.Contains(previous, why) {
-			return 2
-		}
-		return 1
+// warnings lists what is wrong with a replica that still works. A failover prefers a replica that has none.
+type warnings struct {
+	diskFull, replayPaused, replayBacklog, lacksSlots bool
+	missingLocales                                    []string
+}
+
+// update returns the warnings after a poll. size and free describe the file system of the data directory.
+func (w warnings) update(st serverStatus, size, free int64) warnings {
+	w.diskFull = free < min(lowSpaceBytes, size/lowSpaceDivisor)*hysteresis(w.diskFull)
+	w.replayPaused = st.paused
+	w.replayBacklog = !st.paused && (st.received-st.replayed)*hysteresis(w.replayBacklog) > maxReplayBacklog
+	return w
+}
+
+// hysteresis returns the factor by which a value must be better than its threshold. A value near the threshold would
+// otherwise flood the Raft log.
+func hysteresis(isWarning bool) int64 {
+	if isWarning {
+		return 2
 	}
+	return 1
+}
+
+// String describes the warnings, or returns "" if there are none.
+func (w warnings) String() string {
 	var all []string
-	if free < min(lowSpaceBytes, size/lowSpaceDivisor)*hysteresis(warnDiskFull) {
-		all = append(all, warnDiskFull)
+	add := func(applies bool, text string) {
+		if applies {
+			all = append(all, text)
+		}
 	}
-	switch {
-	case st.paused:
-		all = append(all, warnReplayPaused)
-	case (st.received-st.replayed)*hysteresis(warnReplayBacklog) > maxReplayBacklog:
-		all = append(all, warnReplayBacklog)
-	}
-	if len(missingLocales) > 0 {
-		all = append(all, "clients cannot connect to some databases, because this node lacks the locale "+strings.Join(missingLocales, ", ")+
-			"; install it and restart the server")
-	}
+	add(w.diskFull, warnDiskFull)
+	add(w.replayPaused, warnReplayPaused)
+	add(w.replayBacklog, warnReplayBacklog)
+	add(len(w.missingLocales) > 0, "clients cannot connect to some databases, because this node lacks the locale "+
+		strings.Join(w.missingLocales, ", ")+"; install it and restart the server")
+	add(w.lacksSlots, warnLacksSlots)
 	return strings.Join(all, "; ")
 }

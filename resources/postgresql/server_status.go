@@ -1,0 +1,75 @@
+package postgresql
+
+import (
+	"context"
+	"errors"
+)
+
+// serverState describes the availability of the server. Each poll determines it from scratch, so any state can
+// follow any other.
+type serverState uint8
+
+const (
+	// serverDown means that no postmaster is running.
+	serverDown serverState = iota
+	// serverUnresponsive means that a postmaster is running but the status query failed, for example because the server
+	// is still in recovery and does not accept connections yet.
+	serverUnresponsive
+	// serverResponsive means that the server answered the status query.
+	serverResponsive
+)
+
+// serverStatus is the status of the local server at one poll.
+type serverStatus struct {
+	server  serverState
+	primary bool
+	// The following fields describe a standby. drained is set if it has replayed all the WAL that it has, and
+	// streaming if it is receiving WAL. hasSlots is set if it has replication slots left from its time as a
+	// primary, and paused if someone has paused its replay. received and replayed are WAL positions.
+	drained, streaming, hasSlots, paused bool
+	received, replayed                   int64
+	// blocked is set while replay waits for a query.
+	blocked bool
+	// refusal is set if an unresponsive server refuses every session for a reason that waiting does not remove.
+	refusal error
+}
+
+func (st serverStatus) isRunning() bool    { return st.server != serverDown }
+func (st serverStatus) isResponsive() bool { return st.server == serverResponsive }
+
+// queryStatus queries the server for its status. If the query fails, it derives what it can from the process
+// table and the files.
+func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
+	r, err := d.query(ctx, `select pg_is_in_recovery(), pg_last_wal_receive_lsn() - '0/0', pg_last_wal_replay_lsn() - '0/0',
+		exists (select from pg_stat_activity where backend_type = 'startup'
+			and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+		exists (select from pg_stat_wal_receiver where status = 'streaming'),
+		exists (select from pg_replication_slots where `+ownSlotsCondition+`),
+		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end,
+		exists (select from pg_stat_activity where backend_type = 'startup'
+			and (wait_event_type in ('Lock', 'BufferPin') or wait_event like 'RecoveryConflict%'))`)
+	if err != nil {
+		server := serverDown
+		if postmasterPID(d.processes()) != 0 {
+			server = serverUnresponsive
+		}
+		return serverStatus{server: server, primary: d.isRunningPrimary(), refusal: lastingRefusal(err)}
+	}
+	f := r[0]
+	return serverStatus{
+		server: serverResponsive, primary: f[0] == "f",
+		drained: f[3] == "t", streaming: f[4] == "t", hasSlots: f[5] == "t", paused: f[6] == "t", blocked: f[7] == "t",
+		received: max(parseInt(f[1]), parseInt(f[2])), replayed: parseInt(f[2]),
+	}
+}
+
+// awaitStatus polls the server until wanted accepts its status. It fails if the server exits or ctx ends first.
+func (d *dbServer) awaitStatus(ctx context.Context, wanted func(serverStatus) bool) (st serverStatus, err error) {
+	if !pollUntil(ctx, func() bool { st = d.queryStatus(ctx); return !st.isRunning() || wanted(st) }) {
+		return st, errors.New("the server did not finish recovery in time: increase start_timeout")
+	}
+	if !st.isRunning() {
+		return st, d.notRunningError()
+	}
+	return st, nil
+}

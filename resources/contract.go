@@ -5,7 +5,7 @@
 // replicated database, implements [Replica]. The following interfaces are optional, and the daemon detects them
 // by type assertion:
 //
-//   - Before a start: [Examiner], [IdentityReporter], [TimeoutAdvisor], [Preparer] and [Prober].
+//   - Before a start: [Examiner], [IdentityReporter], [TimeoutAdvisor], [Preparer], [Prober] and [Confiner].
 //   - While the resource runs: [Settler], [MonitorAdvisor], [DeepMonitor], [Announcer] and, for replicas,
 //     [Answerer].
 //   - For stops: [OwnStopper], [Cleaner] and [HolderReporter].

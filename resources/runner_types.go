@@ -108,6 +108,8 @@ type StartInfo struct {
 	// Settles is the delay before the first health check, until which the resource does not count as started.
 	// It is zero if the start has already verified that the resource is running (see Settler).
 	Settles time.Duration
+	// Coverage is set only for a resource with a service deadline. Its health checks can set it too.
+	Coverage Coverage
 }
 
 // Phase is the state of a group on this node.

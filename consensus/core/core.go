@@ -58,6 +58,8 @@ type Options struct {
 	// FiltersAddresses is true if the caller performs EnableAddressFilter and SetAddressDeadlines.
 	// InheritsAddressFilter is true if an earlier process of this boot has left the filter installed.
 	FiltersAddresses, InheritsAddressFilter bool
+	// InheritedServiceDeadlines lists the resources whose service deadlines an earlier process of this boot has not lifted.
+	InheritedServiceDeadlines []ids.Resource
 }
 
 // Core is the state machine of one node. It is not safe for concurrent use.

@@ -308,6 +308,7 @@ func (o *owner) stepGroup(l *localGroup) {
 			o.reports.enqueue("started/"+string(l.name),
 				state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch, Restart: g.RestartAt})
 		}
+		o.deadline.services.reportCoverage(l, g)
 		o.restartIfOrdered(l, g)
 		o.stepAddedResources(l, g)
 	}
@@ -393,6 +394,7 @@ func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 			}
 			r.Right = l.right
 			o.deadline.beforeRun(l, &conf, &r)
+			o.deadline.services.beforeRun(l, &conf, &r)
 			o.emit(Run{Serial: l.serial, Resource: conf, Request: r})
 		}
 	}
@@ -408,6 +410,7 @@ func (o *owner) handleRunDone(e RunDone) {
 			l.firstStoppedAt = o.now
 		}
 		o.deadline.afterRun(l, &e.Result)
+		o.deadline.services.afterRun(l, &e.Result)
 		o.measureStart(l, e.Result)
 		o.emitRuns(l, l.runner.HandleResult(o.now, e.Result))
 	}
@@ -445,7 +448,8 @@ func (o *owner) leaseView() *LeaseView {
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
 		out = append(out, LocalGroup{Name: l.name, Phase: l.runner.Phase(), MayRun: l.state.holdsGrant() && !l.isStopped(),
-			Expired: o.areAddressesSilent(l), Resources: l.runner.Resources(), Kept: l.mayBeKept(), Failure: l.runner.Failure()})
+			Expired: o.areAddressesSilent(l) || o.deadline.services.areSilent(l), Resources: l.runner.Resources(),
+			Kept: l.mayBeKept(), Failure: l.runner.Failure()})
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -30,6 +31,10 @@ type SetAddressDeadlines struct {
 	Block       []netip.Addr
 	From, Until time.Duration
 	Clear       []netip.Addr
+	// Retire lists blocked addresses that the machine has given up without a handover. It must not send translated packets from
+	// them either, until they are blocked or cleared again, or until an action sets ClearRetired.
+	Retire       []netip.Addr
+	ClearRetired bool
 }
 
 // SuspendAddressDeadline asks the node to disarm its address deadline for the given time, so that a reload has the whole
@@ -45,8 +50,9 @@ func (SuspendAddressDeadline) event() {}
 // this process (rule 29).
 type addressDeadline struct {
 	*shared
-	owner   *owner
-	reports *reportQueue
+	owner    *owner
+	reports  *reportQueue
+	services *serviceDeadlines
 	// filter has the ID of the newest request, or 0 if the filter is not enabled.
 	filter         AddressFilterState
 	declared       state.AddressDeadline // the newest declaration, which the log may not have yet
@@ -61,6 +67,10 @@ type addressDeadline struct {
 	addrs   map[netip.Addr]*guardedAddress
 	stopped []netip.Addr
 	written deadlineInputs
+	// hasRetired is set if the filter may have retired addresses. rejoinedAt is since when this node has been in the cluster with
+	// them, or 0.
+	hasRetired bool
+	rejoinedAt time.Duration
 	// beneficial caches Config.BenefitsFromAddressDeadline for the configuration with the given revision.
 	beneficial bool
 	revision   uint64
@@ -70,8 +80,9 @@ type addressDeadline struct {
 type guardedAddress struct {
 	group    *localGroup
 	lifetime time.Duration
-	startSeq uint64 // the start that has not returned yet, or 0
-	stopSeq  uint64 // the request that is stopping the address, or 0
+	silentAt time.Duration // when the kernel blocks the address, or 0 if this process has not set that
+	startSeq uint64        // the start that has not returned yet, or 0
+	stopSeq  uint64        // the request that is stopping the address, or 0
 }
 
 // deadlineInputs holds everything whose change requires that all deadlines are written again.
@@ -89,6 +100,7 @@ func newAddressDeadline(o *owner, r *reportQueue) *addressDeadline {
 			}
 		}
 	}
+	d.services = newServiceDeadlines(d)
 	return d
 }
 
@@ -100,8 +112,9 @@ func (d *addressDeadline) handleFilterState(e AddressFilterState) {
 		return
 	}
 	if stopped := slices.DeleteFunc(d.stopped, func(a netip.Addr) bool { return d.addrs[a] != nil }); len(stopped) > 0 {
-		d.emit(SetAddressDeadlines{Clear: stopped})
+		d.emit(SetAddressDeadlines{Retire: stopped})
 	}
+	d.hasRetired = d.hasRetired || d.mustAdopt
 	d.stopped, d.mustAdopt = nil, false
 }
 
@@ -114,10 +127,12 @@ func (d *addressDeadline) suspend(span time.Duration) { d.suspendedUntil = d.now
 // leaseStart is the send time of the newest granted renewal whose preceding entries this node has applied.
 func (d *addressDeadline) step(leaseStart time.Duration, hasLease bool) {
 	d.leaseStart, d.hasLease = leaseStart, hasLease
+	defer d.services.writeDeadlines() // A declaration is sent only at the end of the core's step.
 	if !d.opt.FiltersAddresses {
 		return
 	}
 	d.enableOrRemoveFilter()
+	d.clearRetiredAfterRejoining()
 	n := d.st.Node(d.opt.Self)
 	if d.inc.Gen == 0 || n == nil || n.Up != d.inc {
 		return // Until the announcement, the declaration of the previous process applies.
@@ -158,7 +173,7 @@ func (d *addressDeadline) desired() (after time.Duration, problem string) {
 		return 0, ""
 	case !d.filter.Open || d.filter.Problem != "":
 		return 0, d.filter.Problem
-	case !d.reachedOrWakeAt(d.suspendedUntil), len(d.addrs) > 0 && !d.hasLease:
+	case !d.reachedOrWakeAt(d.suspendedUntil), !d.hasLease && (len(d.addrs) > 0 || d.services.awaitLease()):
 		return 0, "" // Without a lease, the deadline of an inherited address would already have passed.
 	}
 	return d.timing.EffectiveAddressDeadline(), ""
@@ -202,7 +217,7 @@ func (d *addressDeadline) writeDeadlines() {
 		return
 	}
 	in := deadlineInputs{filter: d.filter.ID, gen: d.inc.Gen, enforced: d.enforced}
-	if d.enforced > 0 {
+	if d.enforced > 0 || d.isWanted() {
 		in.leaseStart = d.leaseStart
 	}
 	if in == d.written {
@@ -245,20 +260,33 @@ func (d *addressDeadline) recordDeadline(l *localGroup) {
 }
 
 func (d *addressDeadline) emitDeadline(list []netip.Addr, at, lifetime time.Duration) {
-	if at == 0 {
+	switch {
+	case at != 0:
+	case !d.isWanted():
 		d.emit(SetAddressDeadlines{Clear: list})
 		return
+	case !d.hasLease:
+		return // The deadlines of the previous process apply.
+	default: // The deadline is suspended, but the end of the lifetime alone would not stop translated packets.
+		at = d.leaseStart + lease.SilenceAfter(lifetime, 0)
+	}
+	for _, addr := range list {
+		d.addrs[addr].silentAt = at
 	}
 	d.emit(SetAddressDeadlines{Block: list, From: at, Until: d.now + lease.ExpiryWait(lifetime)})
 }
 
 // beforeRun must be called before each Run action. It gives an address its deadline before the address is added.
 func (d *addressDeadline) beforeRun(l *localGroup, r *state.ResourceConfig, req *resources.Request) {
-	if !d.opt.FiltersAddresses || !r.IsExpiringAddress() {
+	if !d.opt.FiltersAddresses || r.IP == nil {
 		return
 	}
 	addr := r.IP.Prefix.Addr()
 	switch a := d.addrs[addr]; {
+	case !r.IsExpiringAddress():
+		if req.Op == resources.OpStart && a == nil && d.hasRetired && d.filter.Open {
+			d.emit(SetAddressDeadlines{Clear: []netip.Addr{addr}})
+		}
 	case req.Op == resources.OpStop && a == nil && l.state == localStray && d.opt.InheritsAddressFilter:
 		d.addrs[addr] = &guardedAddress{group: l, stopSeq: req.Seq}
 	case req.Op == resources.OpStop && a != nil && a.group == l && a.startSeq == 0:
@@ -299,11 +327,32 @@ func (d *addressDeadline) afterRun(l *localGroup, res *resources.Result) {
 }
 
 func (d *addressDeadline) forget(addr netip.Addr) {
+	a := d.addrs[addr]
 	delete(d.addrs, addr)
+	isHandover := d.now < a.silentAt && d.mayMoveDeadline(a.group)
 	switch {
-	case d.filter.Open:
+	case d.filter.Open && isHandover:
 		d.emit(SetAddressDeadlines{Clear: []netip.Addr{addr}})
+	case d.filter.Open:
+		d.hasRetired, d.rejoinedAt = true, 0
+		d.emit(SetAddressDeadlines{Retire: []netip.Addr{addr}})
 	case d.mustAdopt && !slices.Contains(d.stopped, addr):
 		d.stopped = append(d.stopped, addr)
+	}
+}
+
+// retirementAfterRejoining is how long addresses stay retired on a node that is back in the cluster. The clients that were cut off with
+// it send their packets here until they receive the new owner's announcement, which is repeated every 10 s by default.
+const retirementAfterRejoining = 20 * time.Second
+
+func (d *addressDeadline) clearRetiredAfterRejoining() {
+	if !d.hasRetired || !d.filter.Open || d.leader == "" || d.inc.Gen == 0 {
+		d.rejoinedAt = 0
+		return
+	}
+	d.rejoinedAt = cmp.Or(d.rejoinedAt, d.now)
+	if d.reachedOrWakeAt(d.rejoinedAt + retirementAfterRejoining) {
+		d.hasRetired = false
+		d.emit(SetAddressDeadlines{ClearRetired: true})
 	}
 }

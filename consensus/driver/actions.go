@@ -52,6 +52,10 @@ func (d *Driver) execute(a core.Action) bool {
 			d.machine.Fatal(err)
 			return false
 		}
+	case core.SetServiceDeadline:
+		if d.opts.SetServiceDeadline != nil {
+			d.opts.SetServiceDeadline(a)
+		}
 	case core.Run:
 		d.runResourceOp(a)
 	case core.Prepare:

@@ -27,7 +27,9 @@ type Options struct {
 	Watchdog Watchdog
 	// AddressFilter may be nil. The node then declares no address deadline.
 	AddressFilter AddressFilter
-	Logger        *slog.Logger
+	// SetServiceDeadline must not block. It may be nil if no resource operation reports a coverage.
+	SetServiceDeadline func(core.SetServiceDeadline)
+	Logger             *slog.Logger
 	// Clock reads CLOCK_BOOTTIME.
 	Clock func() time.Duration
 	// Wall returns the wall-clock time in Unix milliseconds.

@@ -97,7 +97,7 @@ type Network interface {
 // Machine performs actions on the local machine, its resources and its fence devices.
 type Machine interface {
 	// RunResource runs one resource operation to completion. It must not mount a disk unless claim has returned
-	// nil for that disk. info is meaningful only for a start.
+	// nil for that disk. Apart from its Coverage, info is meaningful only for a start.
 	RunResource(ctx context.Context, r state.ResourceConfig, req resources.Request, claim Claim) (said resources.StartInfo, err error)
 	// Look identifies the disks of the given resources. It omits devices that are not present.
 	Look(ctx context.Context, list []state.ResourceConfig) []state.Disk

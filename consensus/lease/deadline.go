@@ -41,3 +41,9 @@ func (r ClockReading) Before(age time.Duration) ClockReading {
 func (r ClockReading) Latest(o ClockReading) ClockReading {
 	return ClockReading{max(r.Boot, o.Boot), max(r.Raw, o.Raw)}
 }
+
+// SilenceAfter returns the time from a granted renewal until the kernel must drop the traffic of a resource with the given lifetime.
+// enforced is the address deadline that the node enforces, or 0. Every wait for expiry is longer.
+func SilenceAfter(lifetime, enforced time.Duration) time.Duration {
+	return EnforcedDeadline(ServingWindow(lifetime), enforced)
+}

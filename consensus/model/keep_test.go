@@ -129,17 +129,7 @@ func TestEveryScheduleOfKeep(t *testing.T) {
 		}
 		configs[c[0]] = conf
 	}
-	start := scenario.NewState()
-	for _, line := range []string{"admit n1 member eth0=10.0.0.1", "up n1 boot=a", "", "grant web n1", "started web"} {
-		var cmd state.Command = state.ConfigSet{Config: configs["fencing"]}
-		if line != "" {
-			cmd, _ = scenario.ParseCommand(start, line)
-		}
-		var r state.Result
-		if start, r = state.Apply(start, start.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
-			t.Fatalf("%s: %s", state.DescribeCommand(cmd), r.Refused)
-		}
-	}
+	start := stateWithRunningGroup(t, configs["fencing"])
 	forgetSetting := wrapApply(func(*state.State, state.ConfigSet) func(*state.State) {
 		return func(s *state.State) {
 			s.Groups = slices.Clone(s.Groups)
@@ -181,4 +171,20 @@ func TestEveryScheduleOfKeep(t *testing.T) {
 			}
 		})
 	}
+}
+
+// stateWithRunningGroup returns a state in which node n1 runs group web.
+func stateWithRunningGroup(t *testing.T, c state.Config) state.State {
+	start := scenario.NewState()
+	for _, line := range []string{"admit n1 member eth0=10.0.0.1", "up n1 boot=a", "", "grant web n1", "started web"} {
+		var cmd state.Command = state.ConfigSet{Config: c}
+		if line != "" {
+			cmd, _ = scenario.ParseCommand(start, line)
+		}
+		var r state.Result
+		if start, r = state.Apply(start, start.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
+			t.Fatalf("%s: %s", state.DescribeCommand(cmd), r.Refused)
+		}
+	}
+	return start
 }

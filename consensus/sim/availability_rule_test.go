@@ -59,7 +59,7 @@ func (j *availabilityJudge) isServed(gc *state.GroupConfig) bool {
 	return slices.ContainsFunc(j.machines, func(m *machine) bool {
 		isDown := func(r state.ResourceConfig) bool {
 			run := m.running[r.ID]
-			return run == nil || run.hung || m.isBlocked(r.ID) || r.ID == dataResource && !j.isDatabaseServed()
+			return run == nil || run.hung || m.isBlocked(r.ID) || m.isSilenced(r.ID) || r.ID == dataResource && !j.isDatabaseServed()
 		}
 		return m.isReachable() && !slices.ContainsFunc(gc.Resources, isDown)
 	})

@@ -38,12 +38,14 @@ func lastingOptions(seed uint64, minGroups int) Options {
 	for i := range kinds {
 		kinds[i] = rng.IntN(8)
 	}
+	covers := oneIn(2)
 	o.Adjust = func(c *state.Config) {
 		for i := range c.Groups {
 			if i > 0 || !o.Replicas {
 				shapeGroup(&c.Groups[i], i, kinds[i], c.Timing)
 				keepIfPossible(c, &c.Groups[i], keeps)
 			}
+			coverServices(&c.Groups[i], covers)
 		}
 	}
 	return o
@@ -51,9 +53,7 @@ func lastingOptions(seed uint64, minGroups int) Options {
 
 // shapeGroup gives group number i an address and, depending on kind, a service or a disk, and a proof.
 func shapeGroup(g *state.GroupConfig, i, kind int, t state.Timing) {
-	address := g.Resources[0]
-	unit := string(g.Name) + ".service"
-	service := state.ResourceConfig{ID: ids.Resource("systemd:" + unit), Monitor: time.Second, Systemd: &state.SystemdResource{Unit: unit}}
+	address, service := g.Resources[0], unitResource(g)
 	disk := filesystemResource("/srv/"+string(g.Name), diskDeviceName(i+1, i))
 	lifetime := t.AddressLifetime()
 	switch kind {
@@ -74,6 +74,11 @@ func shapeGroup(g *state.GroupConfig, i, kind int, t state.Timing) {
 	setExpiry(g, lifetime)
 }
 
+func unitResource(g *state.GroupConfig) state.ResourceConfig {
+	unit := string(g.Name) + ".service"
+	return state.ResourceConfig{ID: ids.Resource("systemd:" + unit), Monitor: time.Second, Systemd: &state.SystemdResource{Unit: unit}}
+}
+
 // keepIfPossible sets 'on_quorum_loss' of g to keep if that is wanted and allowed, and otherwise to stop.
 func keepIfPossible(c *state.Config, g *state.GroupConfig, wanted bool) {
 	obstacle, _ := c.KeepObstacle(g)
@@ -92,7 +97,7 @@ func setExpiry(g *state.GroupConfig, lifetime time.Duration) {
 			r.Filesystem = new(*r.Filesystem)
 			r.Filesystem.ReserveLife = lifetime
 		default:
-			r.Twice = lifetime > 0
+			r.Twice, r.NetworkLife = lifetime > 0, 0
 		}
 	}
 }
@@ -296,7 +301,8 @@ func (w *World) reload(m *machine, _ *state.GroupConfig) {
 	})
 }
 
-// reconfigure renames the group, or changes its proof or its response to a loss of quorum. Some of these configurations are rolled back, because nobody confirms them.
+// reconfigure renames the group, or changes its proof, what its deadline covers or its response to a loss of quorum. Some of these
+// configurations are rolled back, because nobody confirms them.
 func (w *lastingWorld) reconfigure(_ *machine, gc *state.GroupConfig) {
 	c := w.ledger.head.Config
 	c.Groups = slices.Clone(c.Groups)
@@ -306,6 +312,9 @@ func (w *lastingWorld) reconfigure(_ *machine, gc *state.GroupConfig) {
 	case !hasData && w.chance(40):
 		setExpiry(g, c.Timing.AddressLifetime()-g.Proof().Lifetime)
 		keepIfPossible(&c, g, w.chance(70))
+		coverServices(g, w.chance(50))
+	case !g.Proof().NeedsFencing() && w.chance(15):
+		coverServices(g, !slices.ContainsFunc(g.Resources, state.ResourceConfig.HasServiceDeadline))
 	case g.KeepWithoutQuorum && w.chance(30):
 		g.KeepWithoutQuorum = false
 	case renamed:

@@ -215,6 +215,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	for _, m := range w.machines {
 		w.checkAnswers(m)
 		w.checkDeclaredDeadline(m)
+		w.checkServiceDeadlines(m)
 	}
 	w.fireEventCallback(fmt.Sprintf("%T", e.Cmd))
 	w.checkReplicaEntry(old, index, e.Cmd)

@@ -12,7 +12,7 @@ import (
 // isBlocked reports whether r is an address whose deadline has passed.
 func (m *machine) isBlocked(r ids.Resource) bool {
 	from, ok := m.addrs.blocks[m.addrs.address[r]]
-	return ok && from <= m.clock()
+	return ok && from <= m.clock() || m.addrs.retired[m.addrs.address[r]]
 }
 
 // enableAddressFilter opens the filter after a delay, or removes it. Until the faults end, some attempts fail.
@@ -21,6 +21,7 @@ func (p *process) enableAddressFilter(a core.EnableAddressFilter) {
 	if p.filter = (core.AddressFilterState{ID: a.ID}); a.ID == 0 {
 		if wasOpen {
 			p.m.addrs.blocks = nil
+			clear(p.m.addrs.retired)
 		}
 		w.checkUnblockedAddresses(p.m)
 		return
@@ -44,6 +45,11 @@ func (p *process) openAddressFilter(id uint64) {
 			kept[m.addrs.address[r]] = from
 		}
 	}
+	for addr := range m.addrs.blocks {
+		if _, present := kept[addr]; !present {
+			m.addrs.retired[addr] = true
+		}
+	}
 	m.addrs.blocks, p.filter.Open = kept, true
 	p.step(p.filter)
 }
@@ -65,9 +71,20 @@ func (p *process) setAddressDeadlines(a core.SetAddressDeadlines) {
 	}
 	for _, addr := range a.Clear {
 		delete(m.addrs.blocks, addr)
+		delete(m.addrs.retired, addr)
+	}
+	for _, addr := range a.Retire {
+		if _, blocked := m.addrs.blocks[addr]; blocked {
+			delete(m.addrs.blocks, addr)
+			m.addrs.retired[addr] = true
+		}
+	}
+	if a.ClearRetired {
+		clear(m.addrs.retired)
 	}
 	for _, addr := range a.Block {
 		m.addrs.blocks[addr] = a.From
+		delete(m.addrs.retired, addr)
 	}
 	m.w.checkUnblockedAddresses(m)
 }

@@ -77,7 +77,7 @@ func TestDeadlineShortensFailover(t *testing.T) {
 	})
 }
 
-// TestDeadlineSparesAHealthyOwner checks that events elsewhere in the cluster, and a reload, never silence the owner's address.
+// TestDeadlineSparesAHealthyOwner checks that events elsewhere in the cluster, and a reload, never silence the owner.
 func TestDeadlineSparesAHealthyOwner(t *testing.T) {
 	events := map[string]func(w *World, owner *machine){
 		"the leader freezes":            func(w *World, _ *machine) { w.leader().pause() },
@@ -92,12 +92,13 @@ func TestDeadlineSparesAHealthyOwner(t *testing.T) {
 		},
 	}
 	forEachDeadlineCluster(t, func(t *testing.T, seed uint64, o Options) {
+		o.Adjust = withCoveredServices
 		for name, event := range events {
 			w, m := newDeadlineWorld(t, seed, o, false)
 			event(w, m)
 			for end := w.now + 8*time.Second; w.now < end && len(w.violations) == 0; w.run(2 * time.Millisecond) {
-				if !m.answersForAddress() {
-					w.violationf("%s: the owner's address is interrupted", name)
+				if !m.answersForAddress() || slices.ContainsFunc(m.runningResources(), m.isSilenced) {
+					w.violationf("%s: the owner's address or service is interrupted", name)
 				}
 			}
 			if len(w.violations) == 0 && w.ledger.head.Node(m.name).AddressDeadline.After == 0 {
@@ -147,7 +148,7 @@ func TestDeadlineWithALaggingVoter(t *testing.T) {
 	}
 }
 
-// TestDeadlineSeeds checks rules 29 and 30 with random faults, and with clocks that are being slewed.
+// TestDeadlineSeeds checks rules 29, 30 and 33 with random faults, and with clocks that are being slewed.
 func TestDeadlineSeeds(t *testing.T) {
 	var mu sync.Mutex
 	var sum Stats
@@ -156,6 +157,9 @@ func TestDeadlineSeeds(t *testing.T) {
 			Hangs: seed%7 == 1, Log: seed%7 == 2, Profile: state.Profiles[seed/4%3]}
 		if seed%4 == 3 {
 			o.Pair, o.Changes, o.Reconfigure = defaultStore, seed%8 == 3, false
+		}
+		if seed%11 < 6 && !o.Log {
+			o.Adjust = withCoveredServices
 		}
 		w := newWorld(seed, o)
 		if seed%2 == 0 {

@@ -19,11 +19,12 @@ type expiringAddresses struct {
 	expired     map[ids.Resource]*runningResource
 	address     map[ids.Resource]netip.Addr
 	blocks      map[netip.Addr]time.Duration // deadlines on the machine's clock; nil unless the filter is installed
+	retired     map[netip.Addr]bool          // addresses that are gone, but from which the machine still sends nothing
 }
 
 func newExpiringAddresses() expiringAddresses {
 	return expiringAddresses{map[ids.Group]time.Duration{}, map[ids.Resource]time.Duration{}, map[ids.Resource]int{},
-		map[ids.Resource]*runningResource{}, map[ids.Resource]netip.Addr{}, nil}
+		map[ids.Resource]*runningResource{}, map[ids.Resource]netip.Addr{}, nil, map[netip.Addr]bool{}}
 }
 
 // forget removes what is left of an earlier instance of a resource that had a lifetime.

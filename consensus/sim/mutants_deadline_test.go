@@ -1,6 +1,6 @@
 package sim
 
-// deadlineMutants each remove a part of rule 29 or rule 30.
+// deadlineMutants each remove a part of rule 29, 30 or 33.
 var deadlineMutants = []mutant{
 	{"deadline: the short wait applies without a declaration", []sourceEdit{
 		{"state/address_deadline.go", "	return n.AddressDeadline.After\n", "	return s.Config.Timing.EffectiveAddressDeadline()\n"},
@@ -19,6 +19,20 @@ var deadlineMutants = []mutant{
 		{"core/owner_deadline.go", "l.deadline = at; d.filter.Open || d.enforced > 0", "l.deadline = at; false"}}, 300, caughtByDeadline},
 	{"deadline: a failed stop lifts the deadline", []sourceEdit{
 		{"core/owner_deadline.go", ` && res.Err == "":`, ":"}}, 300, caughtByDeadline},
+	{"deadline: an isolated node lifts the block of an address that it has stopped", []sourceEdit{
+		{"core/owner_deadline.go", "case d.filter.Open && isHandover:", "case d.filter.Open && (true || isHandover):"}}, 12, caughtByDeadline},
+	{"deadline of services: a failed stop lifts it", []sourceEdit{
+		{"core/owner_service_deadline.go", ` && res.Err == "":`, ":"}}, 300, caughtByDeadline},
+	{"deadline of services: a stop does not lift it", []sourceEdit{
+		{"core/owner_service_deadline.go", "		s.lift(res.Resource)\n", ""}}, 300, caughtByDeadline},
+	{"deadline of services: it moves after the Lapse", []sourceEdit{
+		{"core/owner_service_deadline.go", "s.deadline.hasLease && s.deadline.mayMoveDeadline(x.group)", "s.deadline.hasLease"}}, 300, caughtByDeadline},
+	{"deadline of services: it ignores the shorter address deadline", []sourceEdit{
+		{"core/owner_service_deadline.go", "(x.lifetime, s.deadline.enforced)", "(x.lifetime, 0)"}}, 300, caughtByDeadline},
+	{"deadline of services: a report outlives a restart or a change", []sourceEdit{
+		{"state/service_deadline.go", "if g.RestartAt != 0 || g.Coverage.At <= max(g.HeldAt, g.Owner.Gen) {", "if false {"}}, 300, caughtByAvailability},
+	{"deadline of services: a reload in maintenance mode lets it pass", []sourceEdit{
+		{"core/owner_service_deadline.go", "s.byID[r.ID] = &guardedService{group: l, lifetime: r.NetworkLife}", "_ = l"}}, 1000, caughtByAvailability},
 	{"deadline: the wait does not allow for a slewed clock", []sourceEdit{
 		{"lease/deadline.go", "x := deadline*10/9 + packetAllowance", "x := deadline + packetAllowance"}}, 300, caughtByDeadline},
 	{"deadline: the health endpoint ignores the deadline", []sourceEdit{

@@ -55,6 +55,7 @@ func (op *operation) finish(err string) {
 			Err:       err,
 			Advancing: op.mode == "advance",
 			Unsure:    op.mode == "hang" || op.mode == "once",
+			StartInfo: resources.StartInfo{Coverage: op.p.m.coverageAfter(op.run, err)},
 		},
 	})
 }
@@ -85,6 +86,7 @@ type resourceBehavior struct {
 func (p *process) runOp(a core.Run) {
 	w, m := p.m.w, p.m
 	w.checkRunRequest(p, a)
+	p.attachServiceFilter(a)
 	took := w.randomDuration(time.Millisecond, w.resourceBehavior.maxDuration) + m.cpuQueue.add(w)
 	mode := cmp.Or(m.opFaults[string(a.Request.Op)+" "+string(a.Request.Resource)],
 		m.opFaults[string(a.Request.Op)+" "+string(a.Request.Group)])

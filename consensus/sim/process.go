@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -36,15 +38,17 @@ type process struct {
 	lastNoAnswer   map[*bmc]time.Duration // when each device last failed to answer
 	lastToken      uint64
 	filter         core.AddressFilterState
-	ops            map[opID]*operation
-	claims         map[uint64]*pendingClaim
-	audit          processAudit
-	serving        *core.Serving // what the health endpoint answers from; nil before the first step
-	watchdog       *watchdogLoop
-	startedAt      time.Duration // virtual time
-	runningSince   time.Duration // virtual time since which the process has run without interruption
-	wakeAt         time.Duration // when the core is next woken (machine's clock), or 0
-	inspections    int           // number of calls of inspect
+	// serviceDeadlines holds the deadlines that the core has set, with or without a filter.
+	serviceDeadlines map[ids.Resource]time.Duration
+	ops              map[opID]*operation
+	claims           map[uint64]*pendingClaim
+	audit            processAudit
+	serving          *core.Serving // what the health endpoint answers from; nil before the first step
+	watchdog         *watchdogLoop
+	startedAt        time.Duration // virtual time
+	runningSince     time.Duration // virtual time since which the process has run without interruption
+	wakeAt           time.Duration // when the core is next woken (machine's clock), or 0
+	inspections      int           // number of calls of inspect
 }
 
 type heartbeatPath struct {
@@ -127,11 +131,13 @@ func (m *machine) startDaemon() {
 			Stored:       m.disk.snapIndex + uint64(len(m.disk.log)),
 			WatchdogOpen: p.watchdog.inheritsDescriptor(),
 
-			FiltersAddresses:      w.opt.Deadline,
-			InheritsAddressFilter: m.addrs.blocks != nil,
+			FiltersAddresses:          w.opt.Deadline,
+			InheritsAddressFilter:     m.addrs.blocks != nil,
+			InheritedServiceDeadlines: slices.Sorted(maps.Keys(m.serviceFilters)),
 		},
 	)
 	p.inheritAddresses()
+	p.serviceDeadlines = map[ids.Resource]time.Duration{}
 	p.audit = processAudit{startedAt: m.clock(), renewalSentAt: map[uint64]time.Duration{}}
 	w.tracef("%s starts picket (record: %t, %d groups)", m.name, m.hasRunRecord, len(m.runRecord))
 	p.raft = newRaftServer(p)
@@ -323,6 +329,8 @@ func (p *process) execute(a core.Action) {
 		}
 	case core.EnableAddressFilter:
 		p.enableAddressFilter(a)
+	case core.SetServiceDeadline:
+		p.setServiceDeadline(a)
 	case core.SetAddressDeadlines:
 		p.setAddressDeadlines(a)
 	case core.ExtendAddresses:

@@ -65,6 +65,9 @@ func (cmd Lapsed) event(s *State, _ uint64) Event {
 	if g == nil {
 		return Event{}
 	}
+	if slices.ContainsFunc(s.FormerOwners, func(f FormerOwner) bool { return f.Epoch == cmd.Epoch && f.Silenced }) {
+		return groupEvent(cmd.Group, g.Why, "%s; the group's services on that node are cut off from the network", g.Why.Text())
+	}
 	return groupEvent(cmd.Group, g.Why, "%s", g.Why.Text())
 }
 

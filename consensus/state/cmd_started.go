@@ -22,6 +22,7 @@ func (cmd Started) apply(c applyContext) Result {
 	g := c.mutableGroup(cmd.Group)
 	if c.has(RuleRestartEnd) && cmd.Restart != 0 && g.Phase == PhaseStarted && g.RestartAt == cmd.Restart {
 		g.Restart, g.RestartAt, g.Since = "", 0, c.at
+		c.forgetCoverage(g)
 		c.recordStart(g)
 		return Result{}
 	}

@@ -88,6 +88,7 @@ func sampleCommands(t testing.TB) []state.Command {
 			Claims: []state.Claim{{What: "disk naa.5000c500a0b1c2d3", Shared: true}}, Waits: "db"}}},
 		state.Lapse{Group: "web", Epoch: 9, Why: why},
 		state.Lapsed{Group: "web", Epoch: 9, At: 12, Waited: 5 * time.Second},
+		state.ServicesCovered{Group: "web", Inc: inc, Epoch: 9, Applied: 12, Gap: "none"},
 		state.KeepEnded{Group: "web", Inc: inc, Epoch: 9, Revision: 12},
 		state.FormerOwnerStopped{Inc: inc, Epochs: []ids.Epoch{9, 11}},
 		state.Alert{After: 7, Told: 9, Thread: 7, Well: true, Items: []state.AlertItem{item}, More: 2,

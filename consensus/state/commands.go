@@ -86,6 +86,7 @@ var commands = [...]commandKind{
 	59: kindOf[NodeDeadline](9),
 	60: kindOf[FormerOwnerStopped](10),
 	61: kindOf[KeepEnded](10),
+	62: kindOf[ServicesCovered](10),
 }
 
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.

@@ -219,6 +219,9 @@ type ResourceConfig struct {
 	// ProofLife is Timing.AddressLifetime if the resource is a synchronous primary that its standbys can fence (rule 28,
 	// format 9), and otherwise 0. It limits how long the owner's health endpoint relies on one lease renewal.
 	ProofLife time.Duration `json:"proof_life,omitempty"`
+	// NetworkLife is Timing.AddressLifetime if the resource is a service of a group with 'deadline_covers: services' (rule 33,
+	// format 10), and otherwise 0. It limits how long the service can use the network after one lease renewal.
+	NetworkLife time.Duration `json:"network_life,omitempty"`
 	// OnFail is the response to a failed health check, one of the OnFail constants. The value "" means
 	// OnFailRestart.
 	OnFail string `json:"on_fail,omitempty"`

@@ -185,6 +185,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			if r.ProofLife != 0 {
 				needs(RuleFencingByReplication, "proof: replication")
 			}
+			if r.NetworkLife != 0 {
+				needs(RuleServiceDeadline, "deadline_covers")
+			}
 			if r.Copies != "" {
 				needs(RuleReplicas, "a replicated or cloned resource")
 			}

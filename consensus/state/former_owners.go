@@ -19,6 +19,8 @@ type FormerOwner struct {
 	Claims []string `json:"claims"`
 	// Lasting lists the resources that keep running until the node stops them.
 	Lasting []ids.Resource `json:"lasting,omitempty"`
+	// Silenced is set if the deadline has cut those resources off from the network (rule 33).
+	Silenced bool `json:"silenced,omitempty"`
 }
 
 // maxFormerOwners limits the length of State.FormerOwners. The oldest record is dropped first.
@@ -103,6 +105,7 @@ func (c applyContext) recordFormerOwner(g *Group) {
 		list = slices.Clip(list) // Other states share the array.
 	}
 	f := NewFormerOwner(g.Name, g.Owner, g.Epoch, slices.Concat(g.Held, g.Dropped))
+	f.Silenced = g.VerifiedCoverage().Covered
 	c.s.FormerOwners = keepLast(append(list, f), maxFormerOwners)
 	if c.draft != nil {
 		c.draft.formerOwners = c.s.FormerOwners

@@ -65,7 +65,7 @@ func checkLifetime(g *GroupConfig, r *ResourceConfig) error {
 		return fmt.Errorf("group %s: the lifetime of %s is %v: it must be whole seconds of at most %v", g.Name, r.ID, t,
 			MaxLifetime)
 	}
-	return nil
+	return checkServiceDeadline(g, r)
 }
 
 // checkLapses checks the invariants of groups that are waiting for address expiry.

@@ -27,7 +27,7 @@ const (
 type RequiredProof struct {
 	Kind ProofKind
 	// Lifetime is how long the owner may rely on one lease renewal. It is 0 for ProofFencing, and for a resource
-	// with ProofNone.
+	// with ProofNone that has no service deadline.
 	Lifetime time.Duration
 }
 
@@ -57,7 +57,7 @@ func (r ResourceConfig) Proof() RequiredProof {
 	case r.IP != nil, r.Filesystem != nil: // No setting makes it harmless to have one of these on two nodes.
 		return RequiredProof{Kind: ProofFencing}
 	case r.Twice, r.needsNoProof():
-		return RequiredProof{Kind: ProofNone}
+		return RequiredProof{ProofNone, r.NetworkLife}
 	}
 	return RequiredProof{Kind: ProofFencing}
 }

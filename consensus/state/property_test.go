@@ -66,6 +66,7 @@ func sampleConfig(t *rapid.T, n int) state.Config {
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 /a@/dev/vdb\ngroup web n2,n1 ip1,/b@/dev/vdc1\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 /a@/dev/vdc\ngroup web n2,n1 ip1,/b@/dev/vdb\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 disk1,ip3^\ngroup web n2,n1 ip1^,ip2^,svc^\n",
+		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 disk1,ip3^\ngroup web n2,n1 ip1^,svc^^\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 data1,ip3\ngroup web n2,n1 clone1,ip1\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 data1,ip3\ngroup web n2,n1 ip1 replicaof=db fallback\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2,n3 ip3\ngroup web n2,n1 data1,data2,leader1\n",
@@ -315,6 +316,10 @@ func (g generator) command() state.Command {
 		if i := slices.IndexFunc(g.s.Groups, func(x state.Group) bool { return x.MayBeKept }); i >= 0 && g.oneIn(2) {
 			x := g.s.Groups[i]
 			return state.KeepEnded{Group: x.Name, Inc: x.Owner, Epoch: x.Epoch, Revision: g.s.Revision - uint64(pick(g, 0, 0, 1))}
+		}
+		if i := slices.IndexFunc(g.s.Groups, func(x state.Group) bool { return x.AcceptsCoverage() }); i >= 0 && g.oneIn(2) {
+			x := g.s.Groups[i]
+			return state.ServicesCovered{Group: x.Name, Inc: x.Owner, Epoch: x.Epoch, Applied: pick(g, g.s.Index, 1), Gap: g.text()}
 		}
 		if len(g.s.FormerOwners) > 0 && g.oneIn(2) {
 			f := pick(g, g.s.FormerOwners...)

@@ -199,6 +199,8 @@ const (
 	RuleOnlyListedNodesJoinSync Rule = 10
 	// RuleKeepWithoutQuorum lets a group keep running when its owner loses quorum.
 	RuleKeepWithoutQuorum Rule = 10
+	// RuleServiceDeadline lets the deadline cover a group's services, and records whether it does.
+	RuleServiceDeadline Rule = 10
 	// RuleStuckStartCounts records a failed start even if the stop that follows it fails too.
 	RuleStuckStartCounts Rule = 10
 	// RuleStructuredAlerts stores the parts of an alert item, and not only its sentences.

@@ -224,6 +224,8 @@ type Group struct {
 	// MayBeKept is set while the owner may keep the group running without a lease, so that no proof that depends on time is
 	// accepted (rule 32, format 10). It outlasts GroupConfig.KeepWithoutQuorum until the owner reports KeepEnded.
 	MayBeKept bool `json:"may_be_kept,omitempty"`
+	// Coverage is the owner's latest report on the service deadline (format 10). Read it with [Group.VerifiedCoverage].
+	Coverage ServiceCoverage `json:"coverage,omitzero"`
 	// Stopped is set if an operator or the cluster configuration requires that no node runs the group.
 	Stopped bool `json:"stopped,omitempty"`
 	// StoppedBy names the operator who stopped the group. For a group that the configuration keeps stopped, it

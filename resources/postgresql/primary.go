@@ -246,6 +246,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	if err := d.stopServer(ctx); err != nil {
 		return err
 	}
+	d.unconfine()
 	if handover {
 		d.excludeStandbysLackingWAL(ctx, v)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
@@ -78,6 +79,10 @@ func (b dbusManager) State(ctx context.Context, name string) (p Props, err error
 }
 
 func (b dbusManager) Group(ctx context.Context, name string) (group string, main int, err error) {
+	if strings.HasSuffix(name, ".slice") {
+		err = getProperty(ctx, b, name, "ControlGroup", sliceProperty, &group)
+		return group, 0, err
+	}
 	var pid uint32
 	err = errors.Join(getProperty(ctx, b, name, "ControlGroup", serviceProperty, &group),
 		getProperty(ctx, b, name, "MainPID", serviceProperty, &pid))
@@ -92,6 +97,7 @@ func (b dbusManager) Service(ctx context.Context, name string, p *Props) error {
 		getProperty(ctx, b, name, "Type", serviceProperty, &p.Type),
 		getProperty(ctx, b, name, "Result", serviceProperty, &p.Result),
 		getProperty(ctx, b, name, "Restart", serviceProperty, &p.Restart),
+		getProperty(ctx, b, name, "Slice", serviceProperty, &p.Slice),
 		getProperty(ctx, b, name, "KillMode", serviceProperty, &p.KillMode),
 		getProperty(ctx, b, name, "ExecMainStatus", serviceProperty, &p.Exit),
 		getProperty(ctx, b, name, "RemainAfterExit", serviceProperty, &p.RemainAfterExit),
@@ -121,6 +127,10 @@ var (
 	unitProperty    = (*dbus.Conn).GetUnitPropertyContext
 	serviceProperty = (*dbus.Conn).GetServicePropertyContext
 )
+
+func sliceProperty(c *dbus.Conn, ctx context.Context, name, property string) (*dbus.Property, error) {
+	return c.GetUnitTypePropertyContext(ctx, name, "Slice", property)
+}
 
 func (b dbusManager) Unit(ctx context.Context, name string) (p Props, err error) {
 	// These are the generic unit properties, which are cheap for PID 1 to return.

@@ -92,7 +92,7 @@ func (u *Unit) runtimePath(name string) string {
 func (u *Unit) installDropIns(ctx context.Context, m Manager, f unitFamily) (unitFamily, error) {
 	changed := false
 	for _, p := range f.requiredServices() {
-		wrote, err := writeIfChanged(u.runtimePath(p.ID+".d/"+dropInName), dropInText)
+		wrote, err := writeIfChanged(u.runtimePath(p.ID+".d/"+dropInName), dropInText+u.confinement.dropInLine())
 		if err != nil {
 			return f, fmt.Errorf("cannot disable systemd's automatic restart of %s: %w", p.ID, err)
 		}

@@ -65,7 +65,7 @@ func (u *Unit) waitRunning(ctx context.Context, m Manager, f unitFamily) error {
 		return fmt.Errorf("%s %w, and none of the units that it starts is running: see systemctl list-dependencies %s", u.opt.Unit,
 			errNoOwnProcess, u.opt.Unit)
 	}
-	u.running = running
+	u.running, u.confinement.escape = running, u.findFamilyEscape(f)
 	return nil
 }
 

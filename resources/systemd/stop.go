@@ -72,6 +72,7 @@ func (u *Unit) Stop(ctx context.Context) error {
 			return err
 		}
 		u.clearRunState(f)
+		u.stopSlice(ctx, m, f)
 		return nil
 	})
 	if errors.Is(err, errNoSystemd) {

@@ -33,7 +33,7 @@ type Manager interface {
 	State(ctx context.Context, name string) (Props, error)
 	// Service fills in the properties of p that only services have, except for the cgroup.
 	Service(ctx context.Context, name string, p *Props) error
-	// Group returns the cgroup of a service relative to the root of the hierarchy, or "" if it has none. It
+	// Group returns the cgroup of a service or a slice relative to the root of the hierarchy, or "" if it has none. It
 	// also returns the PID of the main process or, failing that, of the process that is starting the service,
 	// or 0 if there is neither.
 	Group(ctx context.Context, name string) (group string, main int, err error)
@@ -91,6 +91,8 @@ type Props struct {
 	KillMode string
 	// Restart specifies when systemd restarts the service automatically.
 	Restart string
+	// Slice is the slice unit in which the service runs.
+	Slice string
 	// Programs holds the command lines that start and stop the service. Unless RemainAfterExit is set, it holds
 	// only those of ExecStart.
 	Programs [][]string
@@ -128,6 +130,7 @@ type Unit struct {
 	// readiness notification.
 	needsSettling atomic.Bool
 	grace         meter.Grace
+	confinement   confinement
 }
 
 // pollInterval is the time between two queries of a unit's state, for example while the result of its job has

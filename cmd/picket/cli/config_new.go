@@ -122,6 +122,7 @@ func starterConfig(s control.Status, nets []subnet, address, unit string) (strin
   web:
     nodes: [%s] # the most preferred first
     proof: expiry # needs no fence device; only for services without data of their own
+    deadline_covers: services # a failed node's kernel also cuts the services off from the network
     resources: # started in this order, stopped in reverse
       - ip: %s/%d
         interface: %s

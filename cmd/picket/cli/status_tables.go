@@ -200,7 +200,8 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 	if len(g.RunsOn) > 0 {
 		r.groups[0].Owner, r.state, r.reason, ordinary = strings.Join(g.RunsOn, ","), formatGroupState(state.GroupRunning), "the group consists only of clones", true
 	} else if g.Proof != "" {
-		r.reason += "; proof: " + sanitizeLine(g.Proof)
+		r.reason += "; proof: " + sanitizeLine(g.Proof) + formatDeadlineCoverage(g.Deadline)
+		ordinary = ordinary && (g.Deadline == nil || g.Deadline.Cause != control.UncoveredEscapes)
 	}
 	if slices.ContainsFunc(g.Resources, isFailing) {
 		ordinary = false
@@ -349,4 +350,12 @@ func renderReplicas(b *strings.Builder, list []control.CopyStatus) {
 			rows = nil
 		}
 	}
+}
+
+// formatDeadlineCoverage returns the text that follows a group's proof, or "" if the group has no service that a deadline could cover.
+func formatDeadlineCoverage(d *control.DeadlineCoverage) string {
+	if d == nil || d.Cause == control.UncoveredNoServices {
+		return ""
+	}
+	return "; " + sanitizeLine(d.Text())
 }

@@ -77,7 +77,7 @@ func specimens() []specimen {
 		clusterSpecimen(specimenNodes, 0, "connectivity:", "  interface: eth0", "  interval: 200ms", "  timeout: 600ms", "  damping: 1s",
 			"  ping:", "    - name: gw", "      any: [10.0.0.1, 10.0.0.2]"),
 		groupSpecimen("nodes: [node1, node2]", "failback: true", "start: true", "parallel: false", "start_timeout: 30s", "stop_timeout: 30s",
-			"restarts: 3 in 10m", "on_stop_fail: block", "connection_drain: 5s", "connectivity: ignore", "proof: expiry"),
+			"restarts: 3 in 10m", "on_stop_fail: block", "connection_drain: 5s", "connectivity: ignore", "proof: expiry", "deadline_covers: services"),
 		clusterSpecimen(specimenNodes+"groups:\n  db:\n    nodes: [node1, node2]\n    resources: [{postgresql: 15/main}]\n", 4, "proof: replication"),
 		groupSpecimen("nodes: [node1, node2]", "with: [db]", "after: [db]", "beside: [dns]"),
 		clusterSpecimen(specimenNodes+"groups:\n  db: {nodes: [node1, node2], resources: [{postgresql: 17/main}]}\n"+

@@ -39,6 +39,9 @@ func (r *clusterReader) applyExpiryProof() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
 		at := r.astNodes["proof/"+string(g.Name)]
+		if at == nil {
+			r.warnOfDeadlineWithoutProof(g.Name)
+		}
 		if at == nil || r.rejectProofWithoutPrimary(g) || !g.Proof().NeedsFencing() { // A group that has only clones needs no proof.
 			continue
 		}
@@ -72,7 +75,11 @@ func (r *clusterReader) applyExpiryProof() {
 				overlapping = append(overlapping, string(res.ID))
 			}
 		}
-		switch overlap := describeOverlap(overlapping, stateful, reserved); {
+		coverage := r.applyServiceDeadline(g)
+		switch overlap := describeOverlap(overlapping, stateful, reserved) + coverage; {
+		case r.proofs[g.Name] == proofReplication && r.coversServices(g.Name):
+			r.warn(at, "see docs/how-to/postgresql-without-fencing.md",
+				"group %s has 'proof: replication', so a failover can lose commits that do not wait for a standby%s", g.Name, overlap)
 		case r.proofs[g.Name] == proofReplication:
 			r.warn(at, "see docs/how-to/postgresql-without-fencing.md",
 				"group %s has 'proof: replication', so after a failover the old primary may still serve outdated reads, and "+

@@ -23,7 +23,8 @@ const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 
 var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
-		"parallel", "restarts", "on_stop_fail", "on_quorum_loss", "connection_drain", "proof", "start", "beside", "checks", "client_check", "replica_of"},
+		"parallel", "restarts", "on_stop_fail", "on_quorum_loss", "connection_drain", "proof", "deadline_covers", "start",
+		"beside", "checks", "client_check", "replica_of"},
 	planned: []string{"failure_limit", "managed"},
 	hints: map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint,
 		"max_lag": replicaOfHint, "spread": replicaOfHint},
@@ -99,6 +100,8 @@ func (r *clusterReader) readGroup(f field) {
 			g.KeepWithoutQuorum = r.readOnQuorumLoss(subject, g.Name, k)
 		case "proof":
 			r.readProof(subject, g.Name, k)
+		case "deadline_covers":
+			r.readDeadlineCovers(subject, g.Name, k)
 		case "resources":
 			g.Resources = r.readResources(subject, k)
 		case "checks":

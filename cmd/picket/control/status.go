@@ -438,6 +438,8 @@ type GroupStatus struct {
 	// Proof is "expiry" if the group can fail over by address expiry, without its active node being confirmed
 	// down, and "replication" if a standby must also detach from its primary.
 	Proof string `json:"proof,omitempty"`
+	// Deadline says what the kernel of the active node silences if the node fails. It is nil unless Proof is set.
+	Deadline *DeadlineCoverage `json:"deadline,omitempty"`
 	// ClientCheck is the state of the group's client check, or nil if it has none.
 	ClientCheck *ClientCheckStatus `json:"client_check,omitempty"`
 	// Since is when the group entered State, or the zero time if that is unknown.

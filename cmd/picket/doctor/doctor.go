@@ -93,7 +93,8 @@ type Facts struct {
 	Disk      *DiskFacts
 	NoDisk    string
 	Fence     []FenceFacts
-	NoFence   string // the reason why Fence is unknown
+	NoFence   string                              // the reason why Fence is unknown
+	Deadlines map[string]control.DeadlineCoverage // by group; unknown if NoFence is set
 	Watchdog  WatchdogFacts
 	UUID      bool // whether this process can read the DMI UUID; Daemon.UUID takes precedence
 	// HealthFirewall is like Firewall for the port of the health endpoint, if node.yaml enables that.

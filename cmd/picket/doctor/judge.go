@@ -52,6 +52,7 @@ var checks = []struct {
 	{"uuid", (*checker).checkUUID},
 	{"fence-devices", (*checker).checkFenceDevices},
 	{"address-deadline", (*checker).checkAddressDeadline},
+	{"service-deadline", (*checker).checkServiceDeadline},
 	{"passwords", (*checker).checkPasswords},
 	{"bmc-network", (*checker).checkBMCNetwork},
 	{"watchdog", (*checker).checkWatchdog},

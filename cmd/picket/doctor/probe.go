@@ -127,7 +127,7 @@ func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
 		return
 	}
 	f.Timing = &cl.Config.Timing
-	f.Fence = collectFenceFacts(cl, s)
+	f.Fence, f.Deadlines = collectFenceFacts(cl, s), collectDeadlineCoverage(s)
 	f.Service = probeVIPInterfaces(cl, l.Node)
 	f.ServicePorts = servicePorts(cl.Config.Groups, l.Node)
 }

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -174,10 +175,14 @@ func (d *AddressDeadlines) Set(a core.SetAddressDeadlines) error {
 	for i, addr := range a.Block {
 		blocks[i], d.guarded[addr] = addrfilter.Block{Addr: addr, From: a.From, Until: a.Until}, true
 	}
-	for _, addr := range a.Clear {
+	for _, addr := range slices.Concat(a.Clear, a.Retire) {
 		delete(d.guarded, addr)
 	}
-	if err := errors.Join(d.filter.Clear(a.Clear), d.filter.Set(blocks)); err != nil {
+	err := errors.Join(d.filter.Clear(a.Clear), d.filter.Retire(a.Retire), d.filter.Set(blocks))
+	if a.ClearRetired {
+		err = errors.Join(err, d.filter.ClearRetired())
+	}
+	if err != nil {
 		return fmt.Errorf("cannot update the address deadline: %w", err)
 	}
 	return nil

@@ -134,9 +134,11 @@ func (insp *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *res
 	}
 	defer done()
 	if insp, ok := x.(resources.Examiner); ok {
-		return insp.Examine(ctx)
+		if obstacle := insp.Examine(ctx); obstacle != nil {
+			return withServiceDeadlineWarning(c, obstacle)
+		}
 	}
-	return nil
+	return withServiceDeadlineWarning(c, nil)
 }
 
 // Probe tries a built-in health check once. It returns why the check fails, or "" if it passes or the result is

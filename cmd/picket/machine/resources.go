@@ -39,8 +39,9 @@ type ResourceOptions struct {
 	Ask cluster.CallFunc
 	// Shadow is true in shadow mode. It is passed to resources as kind.Node.Shadow.
 	Shadow bool
-	// Deadlines may be nil.
-	Deadlines *AddressDeadlines
+	// Deadlines and ServiceDeadlines may be nil.
+	Deadlines        *AddressDeadlines
+	ServiceDeadlines *ServiceDeadlines
 }
 
 // Resources runs the resources of this node. Unlike an Inspector, it keeps each resource that it creates and

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/deadline"
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
@@ -45,7 +46,7 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 		begun, done = reason.ResourceReleasing, reason.ResourceReleased
 		run = func() error { return r.stop(ctx, x, req) }
 	default:
-		return info, flattenError(runHealthCheck(ctx, x.resource, req.Depth))
+		return r.monitor(ctx, x, req)
 	}
 	if c.RunsEverywhere() { // Such a resource does not start or stop with the group, so there are no events.
 		return info, run()
@@ -119,6 +120,7 @@ func (r *Resources) collectStartInfo(ctx context.Context, c state.ResourceConfig
 	if s, ok := x.(resources.Settler); ok {
 		info.Settles = s.Settles()
 	}
+	info.Coverage = r.opts.ServiceDeadlines.checkCoverage(ctx, c, x)
 	return info
 }
 
@@ -136,7 +138,23 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 	if err := claimBeforeStart(ctx, x.config, claim); err != nil {
 		return err
 	}
+	if err := r.opts.ServiceDeadlines.attach(ctx, req.Group, x.config, x.resource); err != nil {
+		return err
+	}
 	return x.resource.Start(ctx, req.Epoch, req.Adopt)
+}
+
+// monitor runs a health check. A failure does not count if the deadline has kept the group's services from answering.
+func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Request) (info resources.StartInfo, err error) {
+	services, began := r.opts.ServiceDeadlines, deadline.Now()
+	err = flattenError(runHealthCheck(ctx, x.resource, req.Depth))
+	switch {
+	case err == nil:
+		info.Coverage = services.checkCoverage(ctx, x.config, x.resource)
+	case x.config.Filesystem == nil && services.wasSilentSince(req.Group, began):
+		err = fmt.Errorf("%w while the lease renewal was overdue: %w", resources.ErrNotAsked, err)
+	}
+	return info, err
 }
 
 // runHealthCheck runs a health check of the given depth, or the basic check if the resource has no deeper one.

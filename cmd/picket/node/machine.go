@@ -59,19 +59,20 @@ type machineParts struct {
 	resources resourceRunner
 	inspector resourceInspector
 	// runProgram runs programs that do not belong to a resource. It is nil in a shadow cluster.
-	runProgram    func(context.Context, process.Job) (process.Outcome, error)
-	duplicates    *machine.DuplicateDetector // finds local duplicates of resources that other nodes own; nil in a shadow cluster
-	deadlines     *machine.AddressDeadlines  // nil in a shadow cluster
-	realResources *machine.Resources         // nil in a shadow cluster
-	failedActions *machine.FailedActions     // nil in a shadow cluster
-	inherited     []core.RunEntry            // the groups that an earlier process may have left running
-	wasKilled     bool                       // whether a deadline has killed the previous process
-	repairs       *status.Repairs
-	clientNetwork *machine.ClientNetwork
-	links         *machine.Links
-	fences        *machine.FenceDevices
-	voteStores    *machine.VoteStores
-	kernelProber  *cluster.KernelProber
+	runProgram       func(context.Context, process.Job) (process.Outcome, error)
+	duplicates       *machine.DuplicateDetector // finds local duplicates of resources that other nodes own; nil in a shadow cluster
+	serviceDeadlines *machine.ServiceDeadlines  // nil in a shadow cluster
+	deadlines        *machine.AddressDeadlines  // nil in a shadow cluster
+	realResources    *machine.Resources         // nil in a shadow cluster
+	failedActions    *machine.FailedActions     // nil in a shadow cluster
+	inherited        []core.RunEntry            // the groups that an earlier process may have left running
+	wasKilled        bool                       // whether a deadline has killed the previous process
+	repairs          *status.Repairs
+	clientNetwork    *machine.ClientNetwork
+	links            *machine.Links
+	fences           *machine.FenceDevices
+	voteStores       *machine.VoteStores
+	kernelProber     *cluster.KernelProber
 }
 
 // createMachineComponents creates the components that act on this machine. It chooses between them and their shadow
@@ -101,7 +102,7 @@ func (n *Node) createMachineComponents() {
 			n.log.Warn("the previous daemon ended during an operation that its lease limits; the kernel kills a daemon that stalls there",
 				"code", reason.EventLoopStalled)
 		}
-		o.Deadlines = n.deadlines
+		o.Deadlines, o.ServiceDeadlines = n.deadlines, n.serviceDeadlines
 		r := machine.NewResources(o)
 		n.failedActions = r.FailedActions
 		r.Inherit(n.inherited)

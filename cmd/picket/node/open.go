@@ -125,6 +125,9 @@ func (n *Node) openCore() error {
 		n.deadlines = machine.NewAddressDeadlines(n.opt.StateDir, n.host.Boot, n.log, func(e core.Event) { n.driver.Post(e) })
 		o.AddressFilter, o.Core.InheritsAddressFilter = n.deadlines, n.deadlines.IsInherited()
 		n.lifecycle.OnStop("address filter", n.deadlines.Close)
+		n.serviceDeadlines = machine.NewServiceDeadlines(n.opt.StateDir, n.host.Boot)
+		o.SetServiceDeadline, o.Core.InheritedServiceDeadlines = n.serviceDeadlines.Set, n.serviceDeadlines.Inherited()
+		n.lifecycle.OnStop("service filters", n.serviceDeadlines.Close)
 	}
 	n.driver = driver.New(o)
 	return nil

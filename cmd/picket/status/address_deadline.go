@@ -1,6 +1,8 @@
 package status
 
 import (
+	"slices"
+
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/state"
@@ -24,6 +26,27 @@ func renderAddressDeadline(s *state.State, n *state.Node) *control.AddressDeadli
 		out.Why = d.Problem
 	default:
 		out.Why = "its daemon is starting, reloading or not running"
+	}
+	return out
+}
+
+// renderDeadlineCoverage says what the deadline covers in group g, or returns nil if the group has no 'proof' key.
+func renderDeadlineCoverage(g *state.Group, conf *state.GroupConfig) *control.DeadlineCoverage {
+	if proof := conf.Proof(); proof.NeedsFencing() || proof.Kind == state.ProofNone {
+		return nil
+	}
+	out := &control.DeadlineCoverage{Covers: control.CoversAddresses}
+	switch c := g.VerifiedCoverage(); {
+	case c.Covered:
+		out.Covers = control.CoversServices
+	case !slices.ContainsFunc(conf.Resources, state.ResourceConfig.IsService):
+		out.Cause, out.Why = control.UncoveredNoServices, "the group has no services"
+	case !slices.ContainsFunc(conf.Resources, state.ResourceConfig.HasServiceDeadline):
+		out.Cause, out.Why = control.UncoveredNotEnabled, "the group does not have 'deadline_covers: services'"
+	case c.Gap != "":
+		out.Cause, out.Why = control.UncoveredEscapes, c.Gap
+	default:
+		out.Cause, out.Why = control.UncoveredUnverified, "the services are checked when picket has started or adopted all of them"
 	}
 	return out
 }

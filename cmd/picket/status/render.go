@@ -320,7 +320,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	}
 	conf := v.State.Config.Group(g.Name)
 	if conf != nil {
-		out.Proof = proofName(conf.Proof().Kind)
+		out.Proof, out.Deadline = proofName(conf.Proof().Kind), renderDeadlineCoverage(g, conf)
 	}
 	if v.Leader == "" && g.Epoch != 0 {
 		st, why := groupStateWithoutLeader(v, g)

@@ -121,6 +121,8 @@ func ParseResource(w string) state.ResourceConfig {
 	if w, ok := strings.CutSuffix(w, "^"); ok {
 		r := ParseResource(w)
 		switch {
+		case r.Twice || r.ProofLife > 0: // A second mark adds a service deadline.
+			r.NetworkLife = 3 * time.Second
 		case r.IP != nil:
 			r.IP.Lifetime = 3 * time.Second
 		case r.Filesystem != nil:

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A direction is one of the two tcx attachment points of an interface.
+// A direction is one of the two attachment points of an interface or a cgroup.
 type direction struct {
 	name    string // identifies the program to other versions of picket, so it must never change
 	point   ebpf.AttachType

@@ -16,7 +16,6 @@ import (
 // BenchmarkRoundTrip compares one-byte TCP exchanges over a veth pair with and without the filter, which has 1,000 other
 // addresses. It alternates between the two on one connection and reports medians, so that other load affects both alike.
 func BenchmarkRoundTrip(b *testing.B) {
-	const exchanges = 2000
 	for _, c := range []struct {
 		name string
 		addr netip.Addr
@@ -26,38 +25,46 @@ func BenchmarkRoundTrip(b *testing.B) {
 			f := open(b)
 			must(b, f.Set(append(manyBlocks(1000), blocks(time.Hour, 2*time.Hour)...)))
 			client, server := n.dial(c.addr)
-			buf := make([]byte, 1)
-			perPacket := func() float64 {
-				times := make([]float64, exchanges)
-				for i := range times {
-					start := time.Now()
-					for _, ends := range [][2]net.Conn{{client, server}, {server, client}} {
-						_, err := ends[0].Write(buf)
-						if err == nil {
-							_, err = io.ReadFull(ends[1], buf)
-						}
-						if err != nil {
-							b.Fatal(err)
-						}
-					}
-					times[i] = float64(time.Since(start)) / 2
-				}
-				return median(times)
-			}
-			var plain, added, ratios []float64
-			for b.Loop() {
+			compareRoundTrips(b, func() (without, with float64) {
 				must(b, eachInterface(detachAll))
-				without := perPacket()
+				without = timePerPacket(b, client, server)
 				must(b, eachInterface(f.Cover))
-				with := perPacket()
-				plain, added, ratios = append(plain, without), append(added, with-without), append(ratios, with/without)
-			}
-			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(median(plain), "plain-ns/packet")
-			b.ReportMetric(median(added), "added-ns/packet")
-			b.ReportMetric(median(ratios), "ratio")
+				return without, timePerPacket(b, client, server)
+			})
 		})
 	}
+}
+
+func timePerPacket(b *testing.B, client, server net.Conn) float64 {
+	const exchanges = 2000
+	buf := make([]byte, 1)
+	times := make([]float64, exchanges)
+	for i := range times {
+		start := time.Now()
+		for _, ends := range [][2]net.Conn{{client, server}, {server, client}} {
+			_, err := ends[0].Write(buf)
+			if err == nil {
+				_, err = io.ReadFull(ends[1], buf)
+			}
+			if err != nil {
+				b.Fatal(err)
+			}
+		}
+		times[i] = float64(time.Since(start)) / 2
+	}
+	return median(times)
+}
+
+func compareRoundTrips(b *testing.B, measure func() (without, with float64)) {
+	var plain, added, ratios []float64
+	for b.Loop() {
+		without, with := measure()
+		plain, added, ratios = append(plain, without), append(added, with-without), append(ratios, with/without)
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(median(plain), "plain-ns/packet")
+	b.ReportMetric(median(added), "added-ns/packet")
+	b.ReportMetric(median(ratios), "ratio")
 }
 
 func median(values []float64) float64 {

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A Block drops the packets of Addr from the time From on. After Until, it drops only those that this machine itself sends
-// from Addr. The times are readings of CLOCK_BOOTTIME in the calling process.
+// A Block drops the packets of Addr from the time From on. After Until, it drops only those that this machine sends from Addr,
+// or translates so that they come from it. The times are readings of CLOCK_BOOTTIME in the calling process.
 type Block struct {
 	Addr        netip.Addr
 	From, Until time.Duration
@@ -32,7 +32,7 @@ type Filter struct {
 }
 
 // Open loads and tests the programs, and attaches them to every interface. The blocks of an earlier process in this
-// network namespace remain in effect, even if Open fails, unless the machine no longer has their addresses. The
+// network namespace remain in effect, even if Open fails. They are retired if the machine no longer has their addresses. The
 // error explains to an administrator why the filter is unavailable.
 //
 // Open waits for the network configuration lock, and for two RCU grace periods per interface that has no program yet.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net"
 	"net/netip"
@@ -39,6 +38,12 @@ func TestMain(m *testing.M) {
 		fmt.Println("result:", err)
 		_ = unix.Kill(os.Getpid(), unix.SIGKILL)
 	}
+	if len(os.Args) > 1 && os.Args[1] == argSendSockets {
+		if err := sendSockets(); err != nil {
+			panic(err)
+		}
+		return
+	}
 	os.Exit(m.Run())
 }
 
@@ -68,13 +73,14 @@ func TestDeadline(t *testing.T) {
 	n.assertSilent("after Until, because the kernel has not removed the addresses")
 }
 
-// TestOpenLiftsBlocksOfRemovedAddresses checks that a new process keeps exactly the blocks that are still needed.
+// TestOpenLiftsBlocksOfRemovedAddresses checks that a new process lets an administrator use an address that had been removed.
 func TestOpenLiftsBlocksOfRemovedAddresses(t *testing.T) {
 	n := newNetwork(t)
 	must(t, open(t).Set(blocks(0, 0)))
 	run(t, "ip", "addr", "del", vip4.String()+"/24", "dev", "eth0")
-	open(t)
+	f := open(t)
 	n.addVIPs()
+	f.table.tendRetired()
 	if a := n.probe(n.eth0); !a[vip4].Any() || a[vip6].Any() {
 		t.Errorf("got %+v, want an answer only for %v", a, vip4)
 	}
@@ -133,24 +139,11 @@ func TestEstablishedConnection(t *testing.T) {
 		client, server := n.dial(vip)
 		ends := []net.Conn{client, server}
 		must(t, f.Set(blocks(0, time.Hour)))
-		buf := make([]byte, 1)
-		for _, c := range ends {
-			_, err := c.Write(buf)
-			must(t, err)
-		}
-		for _, c := range ends {
-			must(t, c.SetReadDeadline(time.Now().Add(20*time.Millisecond)))
-			if _, err := c.Read(buf); !errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatalf("%s read from a blocked connection: %v", c.LocalAddr(), err)
-			}
-		}
+		send(t, ends...)
+		receiveNothing(t, ends...)
 		// A late renewal must not cost the clients their connections.
 		must(t, f.Set(blocks(time.Minute, time.Hour)))
-		for _, c := range ends {
-			must(t, c.SetReadDeadline(time.Now().Add(patience)))
-			_, err := io.ReadFull(c, buf)
-			must(t, err)
-		}
+		receive(t, ends...)
 	}
 }
 

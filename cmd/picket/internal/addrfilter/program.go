@@ -18,7 +18,12 @@ const (
 	skbLen            = 0
 	skbProtocol       = 16
 	skbIngressIfindex = 36
+	skbTCIndex        = 44
 )
+
+// arrivedBit is set in tc_index of a packet that already had a blocked source address when it arrived. The packet then comes from the
+// address's next owner, and was not translated on this machine.
+const arrivedBit = 1 << 15
 
 // Offsets, sizes and values in packets.
 const (
@@ -222,14 +227,42 @@ func (b *builder) readNeighborTarget(icmpType int32, other string) {
 	b.read(stackKey, neighborTarget, 16, other)
 }
 
-// dropIfBlocked drops the packet if the address on the stack is blocked now, and otherwise jumps to pass. Before the
-// deadline it takes no lock, so processors do not contend for the entry of a healthy address.
-func (b *builder) dropIfBlocked(addr int32, pass string) {
+// completeIPv4Key puts the prefix ::ffff:0:0/96 before stackKeyIPv4.
+func (b *builder) completeIPv4Key() {
+	b.emit(
+		asm.StoreImm(asm.RFP, stackKey, 0, asm.Word),
+		asm.StoreImm(asm.RFP, stackKey+4, 0, asm.Word),
+		asm.Mov.Imm(asm.R0, 0xffff), asm.HostTo(asm.BE, asm.R0, asm.Word),
+		asm.StoreMem(asm.RFP, stackKey+8, asm.R0, asm.Word),
+	)
+}
+
+// lookUp leaves the window of the address on the stack in R0, or jumps to absent.
+func (b *builder) lookUp(addr int32, absent string) {
 	b.emit(
 		asm.LoadMapPtr(asm.R1, b.mapFD),
 		asm.Mov.Reg(asm.R2, asm.RFP), asm.Add.Imm(asm.R2, addr),
 		asm.FnMapLookupElem.Call(),
-		asm.JEq.Imm(asm.R0, 0, pass),
+		asm.JEq.Imm(asm.R0, 0, absent),
+	)
+}
+
+// markIfListed sets arrivedBit if the address on the stack has an entry. done labels the next instruction.
+func (b *builder) markIfListed(addr int32, done string) {
+	b.lookUp(addr, done)
+	b.emit(
+		asm.LoadMem(asm.R0, regPacket, skbTCIndex, asm.Word),
+		asm.Or.Imm(asm.R0, arrivedBit),
+		asm.StoreMem(regPacket, skbTCIndex, asm.R0, asm.Word),
+	)
+	b.label(done)
+}
+
+// dropIfBlocked drops the packet if the address on the stack is blocked now, and otherwise jumps to pass. Before the
+// deadline it takes no lock, so processors do not contend for the entry of a healthy address.
+func (b *builder) dropIfBlocked(addr int32, pass string) {
+	b.lookUp(addr, pass)
+	b.emit(
 		asm.Mov.Reg(regWindow, asm.R0),
 		asm.FnKtimeGetBootNs.Call(),
 		asm.Mov.Reg(regCount, asm.R0),
@@ -246,8 +279,8 @@ func (b *builder) dropIfBlocked(addr int32, pass string) {
 		asm.JLT.Reg(regCount, regOffset, pass),
 		asm.JLT.Reg(regCount, regWindow, "drop"),
 	)
-	if b.egress { // Until does not apply to this machine's own packets
-		b.emit(asm.LoadMem(asm.R0, regPacket, skbIngressIfindex, asm.Word), asm.JEq.Imm(asm.R0, 0, "drop"))
+	if b.egress { // Until does not apply to the packets that this machine has created or translated
+		b.emit(asm.LoadMem(asm.R0, regPacket, skbTCIndex, asm.Word), asm.And.Imm(asm.R0, arrivedBit), asm.JEq.Imm(asm.R0, 0, "drop"))
 	}
 	b.emit(asm.Ja.Label(pass))
 }
@@ -255,17 +288,20 @@ func (b *builder) dropIfBlocked(addr int32, pass string) {
 // finish adds the checks of the addresses at the given offsets in the IP headers, and the exits.
 func (b *builder) finish(ipv4Addr, ipv6Addr int32) asm.Instructions {
 	b.label("ipv6 header")
+	if !b.egress {
+		b.markIfListed(stackIPv6+ipv6Source, "ipv6 marked")
+	}
 	b.dropIfBlocked(stackIPv6+ipv6Addr, "next")
 
 	b.label("ipv4")
+	if !b.egress {
+		b.read(stackKeyIPv4, ipv4Source, 4, "next")
+		b.completeIPv4Key()
+		b.markIfListed(stackKey, "ipv4 marked")
+	}
 	b.read(stackKeyIPv4, ipv4Addr, 4, "next")
 	b.label("ipv4 key")
-	b.emit( // the prefix ::ffff:0:0/96
-		asm.StoreImm(asm.RFP, stackKey, 0, asm.Word),
-		asm.StoreImm(asm.RFP, stackKey+4, 0, asm.Word),
-		asm.Mov.Imm(asm.R0, 0xffff), asm.HostTo(asm.BE, asm.R0, asm.Word),
-		asm.StoreMem(asm.RFP, stackKey+8, asm.R0, asm.Word),
-	)
+	b.completeIPv4Key()
 	b.dropIfBlocked(stackKey, "next")
 
 	b.label("next")

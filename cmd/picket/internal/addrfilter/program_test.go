@@ -92,7 +92,8 @@ func TestVerdicts(t *testing.T) {
 		{"tagged solicitation", priorityTags(2, ndp(neighborSolicitation, other6, vip6)), in},
 		{"LLDP", []byte{0x88, 0xcc, 50: 0}, 0},
 	} {
-		for from, want := range map[time.Duration]int{0: c.dropped, time.Minute: 0, -time.Hour: c.dropped & out} {
+		// A bridged packet that has not passed the ingress program counts as translated; see TestRoutingToTheNextOwner.
+		for from, want := range map[time.Duration]int{0: c.dropped, time.Minute: 0, -time.Hour: c.dropped &^ in} {
 			must(t, f.Clear(vips))
 			must(t, f.Set(blocks(from, from+time.Hour)))
 			got := 0

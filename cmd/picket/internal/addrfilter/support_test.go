@@ -36,3 +36,21 @@ func TestClockSaturates(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckHierarchies(t *testing.T) {
+	const hybrid = "4:net_cls,net_prio:/\n1:name=systemd:/a\n0::/a\n"
+	for _, c := range []struct {
+		release, own string
+		isUsable     bool
+	}{
+		{"5.14.0-427.el9.x86_64", "0::/a\n", true},
+		{"5.14.21-default", hybrid, false},
+		{"5.15.0", hybrid, true},
+		{"6.1.0", hybrid, true},
+		{"6.1.0", "10:name=systemd:/a\n", false},
+	} {
+		if err := checkHierarchies(c.release, c.own); (err == nil) != c.isUsable {
+			t.Errorf("%s with %q: %v", c.release, c.own, err)
+		}
+	}
+}

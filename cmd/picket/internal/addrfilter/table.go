@@ -3,9 +3,7 @@ package addrfilter
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -41,6 +39,8 @@ type table struct {
 
 	mu    sync.Mutex
 	until map[key]time.Duration // for every key that may be in the kernel's map; nil after close
+	// hasConnections is set if a retired address may still have translated connections.
+	hasConnections bool
 }
 
 // mapSpec describes the map. The kernel finds the spin lock through the type information.
@@ -87,32 +87,42 @@ func openTable() (*table, error) {
 	return t, nil
 }
 
-// load reads the existing blocks, and removes those of addresses that the machine no longer has.
+// load reads the existing blocks, and retires those of addresses that the machine no longer has.
 func (t *table) load() error {
 	var (
 		k key
 		w window
 	)
-	gone := map[netip.Addr]bool{}
 	entries := t.kernel.Iterate()
 	for entries.Next(&k, &w) {
-		t.until[k], gone[netip.AddrFrom16(k)] = w.Until, true
+		t.until[k] = w.Until
 	}
-	if err := entries.Err(); err != nil || len(gone) == 0 {
+	if err := entries.Err(); err != nil || len(t.until) == 0 {
 		return err
 	}
-	present, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-	for attempt := 1; errors.Is(err, netlink.ErrDumpInterrupted) && attempt < listAttempts; attempt++ {
-		present, err = netlink.AddrList(nil, netlink.FAMILY_ALL)
-	}
+	present, err := localAddresses()
 	if err != nil {
 		return err
 	}
-	for _, a := range present {
-		addr, _ := netip.AddrFromSlice(a.IP.To16())
-		delete(gone, addr)
+	var gone []netip.Addr
+	for k := range t.until {
+		if !present[k] {
+			gone = append(gone, netip.AddrFrom16(k))
+		}
 	}
-	return t.clear(slices.Collect(maps.Keys(gone)))
+	return t.retire(gone)
+}
+
+func localAddresses() (map[key]bool, error) {
+	list, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	for attempt := 1; errors.Is(err, netlink.ErrDumpInterrupted) && attempt < listAttempts; attempt++ {
+		list, err = netlink.AddrList(nil, netlink.FAMILY_ALL)
+	}
+	present := map[key]bool{}
+	for _, a := range list {
+		present[key(a.IP.To16())] = true
+	}
+	return present, err
 }
 
 func (t *table) set(blocks []Block) error {
@@ -144,6 +154,10 @@ func (t *table) set(blocks []Block) error {
 func (t *table) clear(addrs []netip.Addr) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.clearLocked(addrs)
+}
+
+func (t *table) clearLocked(addrs []netip.Addr) error {
 	if t.until == nil {
 		return errClosed
 	}

@@ -41,6 +41,7 @@ func (f *Filter) watch(ctx context.Context, interval time.Duration, report func(
 			failing = err != nil
 			report(err)
 		}
+		f.table.tendRetired()
 		time.Sleep(checkPause)
 		select {
 		case <-ctx.Done():

@@ -1,0 +1,32 @@
+package control
+
+// DeadlineCoverage says what the kernel of a group's active node cuts off from the network before another node takes over.
+type DeadlineCoverage struct {
+	// Covers is [CoversAddresses] or [CoversServices].
+	Covers string `json:"covers"`
+	// Cause is one of the Uncovered constants, and Why explains it. Both are empty if the services are covered.
+	Cause string `json:"cause,omitempty"`
+	Why   string `json:"why,omitempty"`
+}
+
+// The values of DeadlineCoverage.Covers.
+const (
+	CoversAddresses = "addresses"
+	CoversServices  = "services" // in addition to the addresses
+)
+
+// The values of DeadlineCoverage.Cause.
+const (
+	UncoveredNoServices = "no_services"
+	UncoveredNotEnabled = "not_enabled"
+	UncoveredUnverified = "unverified"
+	UncoveredEscapes    = "escapes"
+)
+
+// Text describes the coverage for people.
+func (d DeadlineCoverage) Text() string {
+	if d.Covers == CoversServices {
+		return "the deadline covers its addresses and services"
+	}
+	return "the deadline covers only its addresses: " + d.Why
+}

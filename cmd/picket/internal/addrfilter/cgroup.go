@@ -1,0 +1,206 @@
+package addrfilter
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/link"
+	"golang.org/x/sys/unix"
+)
+
+// Never is the deadline of a CgroupFilter that drops nothing.
+const Never time.Duration = math.MaxInt64
+
+// cgroupMapName identifies the map to other versions of picket, so neither the name nor the layout must ever change.
+const cgroupMapName = "picket_service"
+
+// The results of a cgroup program.
+const (
+	cgroupDrop = 0
+	cgroupPass = 1
+	// cgroupDiscard drops an outgoing packet as a full queue would. After cgroupDrop, sendto(2) fails with EPERM, which some
+	// programs treat as fatal.
+	cgroupDiscard = 2
+)
+
+var cgroupDirections = []direction{
+	{"picket_svc_in", ebpf.AttachCGroupInetIngress, cgroupProgram(cgroupDrop)},
+	{"picket_svc_out", ebpf.AttachCGroupInetEgress, cgroupProgram(cgroupDiscard)},
+}
+
+func cgroupProgram(afterDeadline int32) func(mapFD int) asm.Instructions {
+	return func(mapFD int) asm.Instructions {
+		return asm.Instructions{
+			asm.FnKtimeGetBootNs.Call(),
+			asm.LoadMapValue(asm.R1, mapFD, 0),
+			asm.LoadMem(asm.R1, asm.R1, 0, asm.DWord),
+			asm.JGE.Reg(asm.R0, asm.R1, "late"),
+			asm.Mov.Imm(asm.R0, cgroupPass), asm.Return(),
+			asm.Mov.Imm(asm.R0, afterDeadline).WithSymbol("late"), asm.Return(),
+		}
+	}
+}
+
+// A CgroupFilter drops, from a deadline on, the IP packets of every socket that was created in a cgroup or below it. The kernel keeps
+// the filter for as long as the cgroup or one of those sockets exists. Close must not overlap with SetDeadline or Deadline.
+type CgroupFilter struct {
+	dir    string
+	cgroup os.FileInfo
+	kernel *ebpf.Map
+	memory []byte // the map's value, which is the deadline
+	clock  clock
+}
+
+// AdoptCgroupFilter returns the filter of the cgroup with the given directory, or nil if there is no such cgroup or it has no filter.
+func AdoptCgroupFilter(dir string) (*CgroupFilter, error) {
+	f, err := openCgroupFilter(dir, false)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	return f, explain(err)
+}
+
+// AttachCgroupFilter returns the filter of a cgroup. If there is none, it attaches one whose deadline is Never. The error explains to an
+// administrator why that is impossible.
+func AttachCgroupFilter(dir string) (*CgroupFilter, error) {
+	if err := CheckCgroupSupport(); err != nil {
+		return nil, err
+	}
+	f, err := openCgroupFilter(dir, true)
+	return f, explain(err)
+}
+
+func openCgroupFilter(dir string, create bool) (*CgroupFilter, error) {
+	cgroup, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer cgroup.Close()
+	info, err := cgroup.Stat()
+	if err != nil {
+		return nil, err
+	}
+	m, missing, err := findCgroupPrograms(cgroup)
+	if err != nil || m == nil && !create {
+		return nil, err
+	}
+	f, err := newCgroupFilter(m)
+	if err != nil {
+		return nil, err
+	}
+	f.dir, f.cgroup = dir, info
+	for _, d := range missing {
+		if err := f.attach(cgroup, d); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+	}
+	return f, nil
+}
+
+// findCgroupPrograms returns the map of picket's programs on a cgroup, or nil, and the directions that have no such program.
+func findCgroupPrograms(cgroup *os.File) (m *ebpf.Map, missing []direction, err error) {
+	for _, d := range cgroupDirections {
+		found := false
+		ids, err := d.attached(int(cgroup.Fd()))
+		if err == nil {
+			err = d.eachOwn(ids, func(_ *ebpf.Program, info *ebpf.ProgramInfo) (err error) {
+				found = true
+				if m == nil {
+					m, err = programMap(info, cgroupMapName)
+				}
+				return err
+			})
+		}
+		if err != nil {
+			return nil, nil, errors.Join(err, m.Close())
+		}
+		if !found {
+			missing = append(missing, d)
+		}
+	}
+	return m, missing, nil
+}
+
+// newCgroupFilter takes over m, or creates a map if m is nil. The map is shared memory, so that a deadline changes atomically, and
+// without a system call that could fail.
+func newCgroupFilter(m *ebpf.Map) (*CgroupFilter, error) {
+	c, err := readClock()
+	if err == nil && m == nil {
+		m, err = ebpf.NewMap(&ebpf.MapSpec{Name: cgroupMapName, Type: ebpf.Array, Flags: unix.BPF_F_MMAPABLE, MaxEntries: 1, KeySize: 4, ValueSize: 8,
+			Contents: []ebpf.MapKV{{Key: uint32(0), Value: int64(Never)}}})
+	}
+	var memory []byte
+	if err == nil {
+		memory, err = unix.Mmap(m.FD(), 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("cannot open the eBPF map: %w", err), m.Close())
+	}
+	return &CgroupFilter{kernel: m, memory: memory, clock: c}, nil
+}
+
+func (f *CgroupFilter) load(d direction) (*ebpf.Program, error) {
+	return ebpf.NewProgram(&ebpf.ProgramSpec{Name: d.name, Type: ebpf.CGroupSKB, AttachType: d.point, Instructions: d.program(f.kernel.FD())})
+}
+
+// attach uses BPF_F_ALLOW_MULTI, so that the program of a cgroup further down runs in addition to this one, and not instead.
+func (f *CgroupFilter) attach(cgroup *os.File, d direction) error {
+	p, err := f.load(d)
+	if err == nil {
+		defer p.Close()
+		err = link.RawAttachProgram(link.RawAttachProgramOptions{Target: int(cgroup.Fd()), Attach: d.point, Program: p, Flags: unix.BPF_F_ALLOW_MULTI})
+	}
+	if err != nil {
+		return fmt.Errorf("cannot attach the eBPF program to %s: %w", f.dir, err)
+	}
+	return nil
+}
+
+func (f *CgroupFilter) value() *atomic.Int64 { return (*atomic.Int64)(unsafe.Pointer(&f.memory[0])) }
+
+// SetDeadline sets the deadline to a reading of CLOCK_BOOTTIME in the calling process, or to Never.
+func (f *CgroupFilter) SetDeadline(at time.Duration) {
+	if at != Never {
+		at = f.clock.toKernel(at)
+	}
+	f.value().Store(int64(at))
+}
+
+// Deadline returns the deadline that this process or an earlier one has set.
+func (f *CgroupFilter) Deadline() time.Duration {
+	at := time.Duration(f.value().Load())
+	if at == Never {
+		return at
+	}
+	return at + f.clock.offset
+}
+
+// IsCgroupGone reports whether the cgroup has been removed. A new cgroup with the same name does not have the filter.
+func (f *CgroupFilter) IsCgroupGone() bool {
+	now, err := os.Stat(f.dir)
+	return errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(now, f.cgroup)
+}
+
+// IsAttached reports whether the cgroup still has both programs.
+func (f *CgroupFilter) IsAttached() (bool, error) {
+	if f.IsCgroupGone() {
+		return false, nil
+	}
+	cgroup, err := os.Open(f.dir)
+	if err != nil {
+		return false, err
+	}
+	defer cgroup.Close()
+	m, missing, err := findCgroupPrograms(cgroup)
+	return len(missing) == 0, errors.Join(err, m.Close())
+}
+
+// Close releases this process's references. The filter and its deadline stay in the kernel.
+func (f *CgroupFilter) Close() error { return errors.Join(unix.Munmap(f.memory), f.kernel.Close()) }

@@ -23,6 +23,9 @@ type streamLayer struct {
 	mesh *mesh.Mesh
 	name ids.Node
 
+	ctx    context.Context // ends when the layer is closed
+	cancel context.CancelFunc
+
 	mu     sync.Mutex
 	closed bool
 	conns  map[*trackedConn]struct{}
@@ -49,7 +52,8 @@ func newStreamLayer(m *mesh.Mesh, name ids.Node) (*streamLayer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &streamLayer{Listener: ln, mesh: m, name: name, conns: map[*trackedConn]struct{}{}}, nil
+	ctx, cancel := context.WithCancel(context.Background())
+	return &streamLayer{Listener: ln, ctx: ctx, cancel: cancel, mesh: m, name: name, conns: map[*trackedConn]struct{}{}}, nil
 }
 
 func (l *streamLayer) track(c net.Conn) (net.Conn, error) {
@@ -74,17 +78,15 @@ func (l *streamLayer) Accept() (net.Conn, error) {
 }
 
 // Dial connects to a node. The address is the node's name, optionally followed by linkSeparator and the link to
-// use.
-func (l *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
+// use. Only the mesh's time limits apply, because Raft's would abandon every handshake of a busy machine.
+func (l *streamLayer) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	name, link, pinned := strings.Cut(string(address), linkSeparator)
 	var c net.Conn
 	var err error
 	if pinned {
-		c, err = l.mesh.DialLink(ctx, ids.Node(name), link, mesh.ALPNRaft)
+		c, err = l.mesh.DialLink(l.ctx, ids.Node(name), link, mesh.ALPNRaft)
 	} else {
-		c, err = l.mesh.Dial(ctx, ids.Node(name), mesh.ALPNRaft)
+		c, err = l.mesh.Dial(l.ctx, ids.Node(name), mesh.ALPNRaft)
 	}
 	if err != nil {
 		return nil, err
@@ -97,6 +99,7 @@ func (l *streamLayer) Addr() net.Addr { return nameAddr(l.name) }
 
 // Close stops accepting connections and closes all Raft connections.
 func (l *streamLayer) Close() error {
+	l.cancel()
 	l.mu.Lock()
 	l.closed = true
 	all := make([]*trackedConn, 0, len(l.conns))

@@ -113,8 +113,8 @@ func (m *Mesh) LinksTo(peer ids.Node) (links []string, alive int) {
 }
 
 // Dial connects to a peer with one of the mutually authenticated protocols, over the best link that responds.
-// Each link gets a head start of Options.Stagger before the next one is tried in parallel. Each path has
-// DialTimeout to connect and then HandshakeTimeout to authenticate, and ctx bounds the whole call. The error
+// Each link gets a head start of Options.Stagger before the next one is tried in parallel. DialTimeout
+// and HandshakeTimeout apply to each path, and ctx bounds the whole call. The error
 // wraps ErrUnknownPeer, ErrNotAdmitted, ErrClosed, or the socket and TLS errors.
 func (m *Mesh) Dial(ctx context.Context, peer ids.Node, alpn string) (net.Conn, error) {
 	return m.dial(ctx, peer, alpn, m.sortedPaths(peer))
@@ -255,19 +255,26 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, onConnected fun
 		return nil, err
 	}
 	onConnected()
+	endTurn, err := m.awaitHandshakeTurn(ctx, p)
+	if err != nil {
+		raw.Close()
+		return nil, err
+	}
+	defer endTurn()
 	m.trackHandshake(raw, path{peer: p.peer, link: p.link})
 	defer m.untrackHandshake(raw)
-	// The handshake has its own, longer timeout. An abandoned handshake wastes the work of both sides and is
-	// retried at once, so with a short timeout two busy machines would do nothing else.
-	handshakeCtx, cancel := context.WithTimeout(ctx, m.opts.HandshakeTimeout)
+	handshakeCtx, cancel := context.WithTimeout(ctx, m.peerHandshakeTimeout())
 	defer cancel()
 	id := m.creds.Load().id
 	conf := id.ClientConfig(p.peer, alpn)
 	if p.peer == anyPeer {
 		conf = id.AnyPeerConfig(alpn)
 	}
-	t := tls.Client(raw, conf)
-	if err := t.HandshakeContext(handshakeCtx); err != nil {
+	paced := &throttledConn{Conn: raw, ctx: handshakeCtx, slots: m.peerHandshakeSlot}
+	t := tls.Client(paced, conf)
+	err = t.HandshakeContext(handshakeCtx)
+	paced.stopThrottling()
+	if err != nil {
 		raw.Close()
 		m.demoteLinkOnTimeout(p.peer, p.link, err)
 		m.reportForeignCluster(p.to, err)

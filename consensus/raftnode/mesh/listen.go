@@ -181,11 +181,11 @@ func (m *Mesh) handleInbound(l *localLink, raw socket) {
 	m.mu.Lock()
 	known := m.peerAddrs[from.Addr()]
 	m.mu.Unlock()
-	pending, slots := &m.pendingStrangers, m.handshakeSlots
+	pending, slots, timeout := &m.pendingStrangers, m.handshakeSlots, m.opts.HandshakeTimeout
 	if known {
-		pending, slots = &m.pendingPeers, nil
+		pending, slots, timeout = &m.pendingPeers, m.peerHandshakeSlot, m.peerHandshakeTimeout()
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.opts.HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	entry := &pendingConn{from: from, close: func() { cancel(); raw.Close() }}
 	if evicted := pending.add(entry); evicted != nil {
 		evicted.close()
@@ -225,7 +225,7 @@ func isEarlyClose(err error) bool {
 	return errors.Is(err, net.ErrClosed) || err.Error() == "EOF"
 }
 
-// serverHandshake authenticates and registers an inbound connection. If slots is not nil, the handshake uses
+// serverHandshake authenticates and registers an inbound connection. The handshake uses
 // the CPU only while it holds one of the slots.
 func (m *Mesh) serverHandshake(ctx context.Context, c *Conn, slots chan struct{}) error {
 	if err := c.raw.SetUserTimeout(m.opts.DeadAfter); err != nil {

@@ -39,6 +39,7 @@ type Mesh struct {
 
 	pendingPeers, pendingStrangers pendingSet
 	handshakeSlots                 chan struct{} // semaphore for handshakes from unknown addresses
+	peerHandshakeSlot              chan struct{} // semaphore for all other handshakes
 	counts                         counters
 	warnLimiter                    logLimiter
 
@@ -57,6 +58,8 @@ type Mesh struct {
 	investigating map[path]bool // links that Suspect is examining; path.to is unset
 	health        map[path]*pathHealth
 	checkWake     chan struct{} // signals to Watch that a check is due
+
+	handshakeQueues map[path]*handshakeQueue // path.peer is unset
 }
 
 // path is a route to a peer, identified by the name of the local link and the peer's address.
@@ -99,6 +102,7 @@ func New(o Options) (*Mesh, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &Mesh{opts: o, log: o.Logger, ctx: ctx, cancel: cancel, start: time.Now(),
 		pendingPeers: pendingSet{capacity: o.MaxPeers}, pendingStrangers: pendingSet{capacity: o.MaxStrangers}, handshakeSlots: make(chan struct{}, maxStrangerHandshakes),
+		peerHandshakeSlot: make(chan struct{}, 1), handshakeQueues: map[path]*handshakeQueue{},
 		peers: map[ids.Node][]PeerLink{}, peerAddrs: map[netip.Addr]bool{}, conns: map[*Conn]struct{}{}, handshakes: map[socket]path{},
 		connCount: map[ids.Node]int{}, closedAt: map[ids.Node]time.Time{}, listeners: map[string]*protocolListener{},
 		dialResults: map[path]dialResult{}, suspectUntil: map[path]time.Time{}, investigating: map[path]bool{}, health: map[path]*pathHealth{}, checkWake: make(chan struct{}, 1)}

@@ -93,8 +93,9 @@ type Options struct {
 	// Stagger is the head start that a link gets before the next one is dialed in parallel. The default is 50
 	// ms.
 	Stagger time.Duration
-	// HandshakeTimeout bounds the TLS handshake on both sides, counted from accept for an inbound connection.
-	// The default is 4 s, because a machine that is short of CPU time needs seconds.
+	// HandshakeTimeout bounds the TLS handshake of a connection from an unknown address, counted from accept, and
+	// a dial's wait for earlier handshakes over its path. Other handshakes get four times as long, because a machine
+	// that is short of CPU time needs seconds. The default is 4 s.
 	HandshakeTimeout time.Duration
 	DeadAfter        time.Duration // DeadAfter sets TCP_USER_TIMEOUT and the keepalive interval (see tcp(7)). The default is 1 s.
 	// MaxPeers limits the connections from addresses of known peers that have neither authenticated nor sent a

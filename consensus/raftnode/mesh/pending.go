@@ -66,7 +66,7 @@ const maxStrangerHandshakes = 16
 type throttledConn struct {
 	net.Conn
 	ctx     context.Context
-	slots   chan struct{} // nil for a peer, and after the handshake
+	slots   chan struct{} // nil after the handshake
 	hasSlot bool
 }
 

@@ -27,9 +27,10 @@ type conn struct {
 	peer          *conn
 	readable      *sync.Cond
 
-	received bytes.Buffer
-	eof      bool  // whether the peer has closed its end
-	err      error // why this end can no longer be used
+	received            bytes.Buffer
+	hasRead, hasReplied bool
+	eof                 bool  // whether the peer has closed its end
+	err                 error // why this end can no longer be used
 
 	unacked      []segment
 	transmitting bool // whether a call to transmit is scheduled
@@ -55,6 +56,14 @@ func (c *conn) opError(op string, err error) error {
 }
 
 func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.awaitData(b)
+	if n > 0 {
+		c.chargeRead()
+	}
+	return n, err
+}
+
+func (c *conn) awaitData(b []byte) (int, error) {
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
 	for ; ; c.readable.Wait() {
@@ -74,6 +83,7 @@ func (c *conn) Read(b []byte) (int, error) {
 }
 
 func (c *conn) Write(b []byte) (int, error) {
+	c.chargeHandshake()
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
 	switch {

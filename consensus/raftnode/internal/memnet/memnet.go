@@ -31,11 +31,15 @@ type Network struct {
 	conns     map[*conn]struct{}
 	cutAt     map[netip.Addr]time.Time
 	dials     int
+
+	processors map[netip.Addr]processor
+	handshakes int
 }
 
 // New returns an empty network.
 func New() *Network {
-	return &Network{listeners: map[netip.AddrPort]*listener{}, conns: map[*conn]struct{}{}, cutAt: map[netip.Addr]time.Time{}}
+	return &Network{listeners: map[netip.AddrPort]*listener{}, conns: map[*conn]struct{}{}, cutAt: map[netip.Addr]time.Time{},
+		processors: map[netip.Addr]processor{}}
 }
 
 // Cut silently drops every packet from or to addr until Restore is called.

@@ -183,11 +183,16 @@ func (m *Mesh) recordCheck(p path, result TCP) (changed bool) {
 		return false
 	}
 	w, prev := m.healthLocked(p), TCPUnknown
+	requestedAgain := w.checking && w.nextCheck.IsZero()
 	prev, w.checking = w.state, false
 	if result == TCPOK || result == TCPRefused {
 		w.state, w.failures, w.timedOut, w.nextCheck, w.backoff = result, 0, false, now.Add(slowRetryInterval), 0
 		if result == TCPOK {
 			w.lastOK, w.nextCheck = now, now.Add(healthyCheckInterval)
+		}
+		if requestedAgain { // The result may be older than the reason for the request.
+			w.nextCheck = time.Time{}
+			m.wakeLinkChecker()
 		}
 		return w.state != prev
 	}

@@ -289,3 +289,19 @@ func TestBlockedWhileOthersDial(t *testing.T) {
 		}
 	})
 }
+
+// TestCheckRequestedDuringCheck checks that the result of a check does not cancel a later request for another.
+func TestCheckRequestedDuringCheck(t *testing.T) {
+	withNetwork(t, func(t *testing.T, network *memnet.Network) {
+		a := newLab(t, network, nil).peers["node1"]
+		a.claimDueChecks(time.Now())
+		running := a.claimDueChecks(time.Now().Add(2 * firstCheckDelay))
+		a.CheckSoon("node2", "a")
+		for _, p := range running {
+			a.recordCheck(p, TCPOK)
+		}
+		if due := a.claimDueChecks(time.Now()); len(running) != 2 || len(due) != 1 || due[0].link != "a" {
+			t.Errorf("after the checks %v, the checks %v are due, want only link a", running, due)
+		}
+	})
+}

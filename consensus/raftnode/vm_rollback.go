@@ -110,6 +110,9 @@ func (t *transport) checkNotRolledBack(peer ids.Node) bool {
 		r := t.acks.addWaiter(peer, (*b).Mark())
 		defer t.acks.removeWaiter(r)
 		(*b).Ask()
+		// After a lost packet, the next regular heartbeat would come too late for an election.
+		askAgain := time.AfterFunc(electionGrace(t.timing.Load())/3, (*b).Ask)
+		defer askAgain.Stop()
 		timeout := time.NewTimer(interval + interval/4)
 		defer timeout.Stop()
 		select {

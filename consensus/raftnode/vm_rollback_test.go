@@ -67,3 +67,20 @@ func TestRolledBackNodeDoesNotVote(t *testing.T) {
 		}
 	})
 }
+
+// TestRollbackCheckSurvivesLostHeartbeat checks that one lost packet does not delay a vote until the next election.
+func TestRollbackCheckSurvivesLostHeartbeat(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 2, 1)
+		c.bootstrap()
+		e := c.startHeartbeats(c.timing.Interval)
+		time.Sleep(3*c.timing.Interval + time.Millisecond)
+		sent := 0
+		e.setDropFilter(func(_, _ ids.Node) bool { sent++; return sent == 1 })
+		start := time.Now()
+		c.members[1].node.trans.checkNotRolledBack("node1")
+		if d := time.Since(start); d == 0 || d >= electionGrace(&c.timing)/2 {
+			t.Errorf("the check took %v, want it to wait, but for less than half of the election grace", d)
+		}
+	})
+}

@@ -184,3 +184,18 @@ func TestRejectionClosesStream(t *testing.T) {
 		}
 	})
 }
+
+// TestFailedPipelineWakesReplication checks that followers need not wait for CommitTimeout if no stream can be opened.
+func TestFailedPipelineWakesReplication(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c, _ := newProfileCluster(t, "default", 2)
+		time.Sleep(time.Second)
+		leader := c.members[0].node
+		before := leader.LastIndex()
+		_, err := leader.trans.AppendEntriesPipeline("node2", "node2"+linkSeparator+"missing")
+		time.Sleep(commitTimeout / 2)
+		if err == nil || leader.LastIndex() == before {
+			t.Errorf("got error %v and %d new entries, want an error and a barrier", err, leader.LastIndex()-before)
+		}
+	})
+}

@@ -222,6 +222,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	}
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, t.connectedAddress(target))
 	if err != nil {
+		t.wakeReplication() // Without a stream, the follower would not learn of the latest commit until CommitTimeout.
 		return nil, err
 	}
 	return t.newPipeline(ids.Node(id), p), nil

@@ -21,7 +21,7 @@ import (
 // election is beginning, or after several elections in quick succession.
 func (n *Node) Stand(minSilence time.Duration) bool {
 	return n.canStand(minSilence) &&
-		(minSilence == 0 || n.trans.elections.tryCampaign(time.Now(), n.trans.timing.Load(), n.opts.Name)) && n.spawn(n.campaign)
+		(minSilence == 0 || n.trans.elections.tryCampaign(time.Now(), n.trans.timing.Load(), n.opts.Name)) && n.spawn(n.prepareCampaign())
 }
 
 // canStand reports whether this node is a follower that could lead, and has not heard from a leader for minSilence.
@@ -34,22 +34,42 @@ func (n *Node) canCampaign() bool {
 	return slices.Contains(n.voters(), n.opts.Name) && !n.VotesHeld() && !n.trans.isUnfitToLead()
 }
 
-// campaign makes Raft request votes in a new term.
+// campaignPollInterval is how often a campaign that waits for Raft's main goroutine checks that it is still needed.
+const campaignPollInterval = 2 * time.Millisecond
+
+// prepareCampaign returns a function that makes Raft request votes in a new term. The function gives up if a later
+// term or another leader has appeared since prepareCampaign was called, because it would depose the winner.
 //
 // Only a follower acts on TimeoutNow. A candidate is therefore first sent a vote request for the next term, which
 // makes any Raft server a follower. The request names an empty log, so it gets no vote.
-func (n *Node) campaign() {
-	deliver := func(request any) {
-		n.trans.deliverToRaft(raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
+func (n *Node) prepareCampaign() func() {
+	formerLeader, term := n.Leader()
+	isOutdated := func() bool {
+		leader, _ := n.Leader()
+		return n.IsLeader() || leader != "" && leader != formerLeader || n.trans.storedTerm.Load() > term
 	}
-	switch n.raft.State() {
-	case raft.Leader:
-		return // It has won since the decision, and TimeoutNow would depose it.
-	case raft.Candidate:
-		n.log.Info("skipping a term to start the election", "skipped_term", n.Term()+1)
-		deliver(&raft.RequestVoteRequest{RPCHeader: n.trans.ownHeader(), Term: n.Term() + 1, LeadershipTransfer: true})
+	deliver := func(request any) bool {
+		for !isOutdated() {
+			select {
+			case n.trans.requests <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
+				return true
+			case <-n.trans.done:
+				return false
+			case <-time.After(campaignPollInterval):
+			}
+		}
+		return false
 	}
-	deliver(&raft.TimeoutNowRequest{RPCHeader: n.trans.ownHeader()})
+	return func() {
+		if n.raft.State() == raft.Candidate {
+			if !deliver(&raft.RequestVoteRequest{RPCHeader: n.trans.ownHeader(), Term: term + 1, LeadershipTransfer: true}) {
+				return
+			}
+			term++
+			n.log.Info("skipping a term to start the election", "skipped_term", term)
+		}
+		deliver(&raft.TimeoutNowRequest{RPCHeader: n.trans.ownHeader()})
+	}
 }
 
 // ownHeader returns the header of this node's requests.

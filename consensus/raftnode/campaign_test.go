@@ -30,3 +30,20 @@ func TestCampaign(t *testing.T) {
 		wait.Until(t, 10*time.Second, "the heir leads", successor.node.IsLeader)
 	})
 }
+
+// TestDelayedCampaignSparesNewLeader checks that a campaign is dropped if another node has won since the decision.
+func TestDelayedCampaignSparesNewLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c, _ := newProfileCluster(t, "default", 3)
+		campaign, before := c.members[2].node.prepareCampaign(), c.members[0].node.Term()
+		c.members[1].node.Stand(0)
+		winner := c.awaitLeaderAfter(before).node
+		term := winner.Term()
+		time.Sleep(time.Second)
+		campaign()
+		time.Sleep(time.Second)
+		if winner.leaderTerm() != term {
+			t.Errorf("the leader of term %d was deposed", term)
+		}
+	})
+}

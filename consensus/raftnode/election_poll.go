@@ -77,8 +77,9 @@ func (n *Node) pollWhileLeaderless() {
 		// Before the timeout, any voter that withholds its support may be a leader that has yet to reach this process.
 		leaderless := unanimous || silence >= leaderlessTimeout(t)
 		if leaderless && support > len(voters)/2 && clock.tryCampaign(now, t, n.opts.Name) {
+			campaign := n.prepareCampaign()
 			n.log.Info("starting an election, because a quorum has no leader", "for", silence.Round(time.Millisecond))
-			n.campaign()
+			campaign()
 		}
 	}
 }

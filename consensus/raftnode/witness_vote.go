@@ -81,7 +81,7 @@ func (n *Node) recheckWitnessVote() {
 	h.mu.Unlock()
 	if n.Holds() && n.canStand(n.trans.timing.Load().Dead/2) {
 		n.trans.elections.recordElection(time.Now(), n.Term()+1)
-		n.spawn(n.campaign)
+		n.spawn(n.prepareCampaign())
 	}
 }
 

@@ -68,9 +68,10 @@ func (ks *KeyManager) handleGetKeys(context.Context, cluster.Call) ([]byte, erro
 
 // rotationProgress is the leader's record of the key rotation in progress.
 type rotationProgress struct {
-	stepIndex  uint64    // log index of the current step
-	stepSeenAt time.Time // when this leader first saw the step
-	readySince time.Time // when all nodes became ready for the next step
+	stepIndex  uint64     // log index of the current step
+	stepSeenAt time.Time  // when this leader first saw the step
+	readySince time.Time  // when all nodes became ready for the next step
+	confirmed  []ids.Node // nodes that had reported their readiness at readySince
 	// waitingFor lists the nodes that hold up the next step.
 	waitingFor []ids.Node
 }
@@ -283,11 +284,16 @@ func (ks *KeyManager) advanceRotation(ctx context.Context, s state.State, queryH
 			r.waitingFor = append(r.waitingFor, x.Name)
 		}
 	}
+	// A node never returns to an older key, so a report that is merely missing does not revoke its confirmation.
+	mayUseOldKey := func(n ids.Node) bool {
+		_, reported := reports[n]
+		return reported || !slices.Contains(r.confirmed, n)
+	}
 	switch {
-	case len(r.waitingFor) > 0:
-		r.readySince = time.Time{}
+	case slices.ContainsFunc(r.waitingFor, mayUseOldKey):
+		r.readySince, r.confirmed = time.Time{}, nil
 	case r.readySince.IsZero():
-		r.readySince = time.Now()
+		r.readySince, r.confirmed = time.Now(), cmd.Held
 	}
 	ks.setProgress(r)
 	if len(r.waitingFor) > 0 {

@@ -269,3 +269,25 @@ func FuzzMemory(f *testing.F) {
 }
 
 func (*fakeVoteLog) Holds() bool { return false }
+
+// TestKeyRotationOutlastsLateReports checks that a node that has confirmed the new key does not restart the wait for
+// the removal of the old key whenever one of its reports is late.
+func TestKeyRotationOutlastsLateReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, polls := newTrustFixture(t), 0
+		held := func(context.Context) map[ids.Node]HeldKeys {
+			keys := HeldKeys{Opens: []uint32{1, 2}, Seals: f.Keys.Ring().SealingKeyID()}
+			polls++
+			if polls%3 == 0 {
+				return map[ids.Node]HeldKeys{"node1": keys}
+			}
+			return map[ids.Node]HeldKeys{"node1": keys, "node2": keys}
+		}
+		go func() { _ = f.Keys.Run(t.Context(), held) }()
+		a, err := f.Keys.Rotate(t.Context(), "root")
+		s := f.State()
+		if err != nil || s.Keys.Rotating() {
+			t.Errorf("Rotate = %q, %v; want a finished rotation", a.Text, err)
+		}
+	})
+}

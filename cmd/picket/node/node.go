@@ -411,7 +411,7 @@ func (n *Node) Shutdown(ctx context.Context) (isClean bool) {
 		if n.raft.IsLeader() {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 			defer cancel()
-			if err := n.raftLog().StepDown(ctx, ""); err != nil {
+			if err := stepDownWithRetries(ctx, n.cluster, n.raftLog().StepDown); err != nil {
 				n.log.Info("leadership was not transferred", "err", err)
 			}
 		}

@@ -408,7 +408,7 @@ func (n *Node) createOperationHandlers() {
 		LastAnswer: n.mesh.SinceKernelResponse,
 	}
 	signs.Register(n.handlers)
-	stepDown := func(ctx context.Context) error { return log.StepDown(ctx, "") }
+	stepDown := func(ctx context.Context) error { return stepDownWithRetries(ctx, n.cluster, log.StepDown) }
 	drills := &machine.WatchdogDrills{
 		Cluster:  n.cluster,
 		Guard:    n.watchdogGuard,

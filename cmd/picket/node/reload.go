@@ -19,7 +19,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
@@ -27,10 +26,6 @@ import (
 
 // reloadStepTimeout limits each step of a reload that waits for the cluster.
 const reloadStepTimeout = 5 * time.Second
-
-// A leadership transfer that times out is repeated only a few times, and after a pause, because Raft accepts no
-// entries during a transfer.
-const transferRetries, transferRetryDelay = 2, 500 * time.Millisecond
 
 // ReloadTrial runs the binary that a reload would start, to test whether it could run this node, and returns
 // the binary's version. logKinds is the number of kinds of entries that the Raft log may contain.
@@ -270,22 +265,10 @@ func (r *Reloader) transferLeadership(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reloadStepTimeout)
 	defer cancel()
-	err := r.StepDown(ctx, "")
-	// Raft allows a transfer only one election timeout, which a busy successor can miss. It may still take over
-	// afterward, so wait for that before trying again.
-	mayBeBusy := func(err error) bool {
-		return errors.Is(err, raftnode.ErrUnknown) || errors.Is(err, raftnode.ErrTransferNotStarted)
-	}
-	for retries := 0; mayBeBusy(err) && retries < transferRetries && ctx.Err() == nil; retries++ {
-		if r.awaitOtherLeader(ctx, transferRetryDelay) {
-			return nil
-		}
-		if err = nil; r.Leads() {
-			err = r.StepDown(ctx, "")
-		}
-	}
+	err := retryTransfer(ctx, r.Cluster, r.StepDown, r.StepDown(ctx, ""))
 	if err == nil {
-		if r.awaitOtherLeader(ctx, reloadStepTimeout) {
+		if awaitOtherLeader(ctx, r.Cluster, reloadStepTimeout) {
+			r.Log.Info("transferred leadership before reloading", "to", r.Leader())
 			return nil
 		}
 		err = errors.New("no other node became the leader")
@@ -295,23 +278,6 @@ func (r *Reloader) transferLeadership(ctx context.Context) error {
 		"this node is the leader and could not transfer leadership: "+err.Error(),
 		"check picket status, and try again when another voter is healthy",
 	)
-}
-
-// awaitOtherLeader reports whether another node becomes the leader within the given time.
-func (r *Reloader) awaitOtherLeader(ctx context.Context, limit time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for {
-		if leader := r.Leader(); leader != "" && leader != r.Self() {
-			r.Log.Info("transferred leadership before reloading", "to", leader)
-			return true
-		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
 }
 
 // announceLinks announces the addresses that this node will have after the reload and waits until they are in

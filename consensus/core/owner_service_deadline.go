@@ -100,6 +100,8 @@ func (s *serviceDeadlines) lift(id ids.Resource) {
 // beforeRun must be called before each Run action. It gives a service its deadline before the service is started.
 func (s *serviceDeadlines) beforeRun(l *localGroup, r *state.ResourceConfig, req *resources.Request) {
 	switch {
+	case req.Op == resources.OpStop && s.byID[r.ID] != nil:
+		req.Right = resources.RightOwner // picket has started this service, and a lesser stop could succeed without stopping it.
 	case req.Op != resources.OpStart:
 	case r.HasServiceDeadline():
 		x, at := &guardedService{group: l, lifetime: r.NetworkLife, startSeq: req.Seq}, s.now

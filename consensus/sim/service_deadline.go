@@ -29,6 +29,9 @@ func (p *process) setServiceDeadline(a core.SetServiceDeadline) {
 
 // attachServiceFilter is the first step of a start. It sometimes fails, and the service then runs without a deadline.
 func (p *process) attachServiceFilter(a core.Run) {
+	if _, attached := p.m.serviceFilters[a.Resource.ID]; attached && a.Request.Op == resources.OpStop && a.Request.Right != resources.RightOwner {
+		p.m.w.violationf("rule 33: %s treats %s, which has a deadline, as someone else's service", p.m.name, a.Resource.ID)
+	}
 	if a.Request.Op != resources.OpStart || !a.Resource.HasServiceDeadline() {
 		return
 	}

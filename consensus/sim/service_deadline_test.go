@@ -54,6 +54,9 @@ func TestDeadlineSilencesAServiceThatCannotStop(t *testing.T) {
 	if m.running[service] == nil || !m.isSilenced(service) {
 		w.violationf("the service is not both running and silent")
 	}
+	m.killDaemon()
+	m.runRecord, m.hasRunRecord = nil, false // as after "systemctl stop picket"
+	m.startDaemon()
 	clear(m.opFaults)
 	w.runUntil("the deadline is lifted", func() bool { return len(m.serviceFilters) == 0 })
 	w.reportViolations(t, seed)

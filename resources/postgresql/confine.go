@@ -3,6 +3,7 @@ package postgresql
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/picket-ha/picket/resources"
 )
@@ -34,9 +35,17 @@ func (d *Database) Escape(context.Context) (string, error) {
 	return "picket did not start this server, so it runs outside picket's cgroup; use 'picket group restart'", nil
 }
 
-// unconfine lets the next server start in a new cgroup, apart from the closed sockets of a former primary.
-func (d *Database) unconfine() {
-	if programs, err := d.node.Programs(); err == nil {
-		programs.Unconfine(d.id)
+// leftoverTimeout limits the wait for the processes that outlive a server.
+const leftoverTimeout = 2 * time.Second
+
+// unconfine removes the cgroup of a stopped primary. If the next server shared it, lifting the deadline would release the closed sockets
+// of the former one, and whatever its archive_command has left running.
+func (d *Database) unconfine(ctx context.Context) {
+	programs, err := d.node.Programs()
+	if err != nil || !d.hasServiceDeadline {
+		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, leftoverTimeout)
+	defer cancel()
+	_ = programs.TerminateAll(ctx, d.id) // The server itself has stopped, so this must not get the node fenced.
 }

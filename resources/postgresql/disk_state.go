@@ -32,10 +32,11 @@ type instanceConfig struct {
 	id   ids.Resource
 	node kind.Node
 	layout
+	hasServiceDeadline bool
 }
 
 func newInstanceConfig(c state.ResourceConfig, on kind.Node) (instanceConfig, error) {
-	p := instanceConfig{id: c.ID, node: on}
+	p := instanceConfig{id: c.ID, node: on, hasServiceDeadline: c.HasServiceDeadline()}
 	err := c.Other.DecodeOptions(&p.options)
 	p.layout = detectLayout(p.options, "/")
 	return p, err

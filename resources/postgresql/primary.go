@@ -246,7 +246,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	if err := d.stopServer(ctx); err != nil {
 		return err
 	}
-	d.unconfine()
+	d.unconfine(ctx)
 	if handover {
 		d.excludeStandbysLackingWAL(ctx, v)
 	}

@@ -21,8 +21,8 @@ func (sv *Supervisor) Confine(r ids.Resource) (dir string, err error) {
 	return dir, createCgroup(dir)
 }
 
-// Unconfine removes the cgroup of r's service if it is empty, so that the next program does not inherit its packet filter.
-func (sv *Supervisor) Unconfine(r ids.Resource) { sv.removeCgroups(r, classService) }
+// unconfine removes the cgroup of r's service if it is empty, so that the next program does not inherit its packet filter.
+func (sv *Supervisor) unconfine(r ids.Resource) { sv.removeCgroups(r, classService) }
 
 // Escape implements resources.Confiner for the service of r.
 func (sv *Supervisor) Escape(r ids.Resource) (string, error) {

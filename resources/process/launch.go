@@ -171,7 +171,7 @@ func (sv *Supervisor) startJob(ctx context.Context, j Job) (*execution, error) {
 		req.Group = sv.cgroupDir(j.Resource, j.class())
 	}
 	if j.Service && j.Action == actionStop {
-		sv.Unconfine(j.Resource) // A stop action may need the network, which a service deadline would deny it forever.
+		sv.unconfine(j.Resource) // A stop action may need the network, which a service deadline would deny it forever.
 	}
 	files := [3]*os.File{null, r.stdout.childEnd, r.stderr.childEnd}
 	if sv.baseCgroup != "" && !j.Service {

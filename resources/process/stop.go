@@ -66,6 +66,7 @@ const (
 // terminateLeftovers). Only when the time is nearly over does StopService terminate all processes with SIGTERM
 // and SIGKILL, after which it runs the stop action once more to clean up.
 func (sv *Supervisor) StopService(ctx context.Context, s Stopping) error {
+	defer sv.unconfine(s.Resource)
 	failed, staleErr := sv.inspectBeforeStop(ctx, s)
 	if staleErr != nil {
 		s.Stop = func(context.Context) error { return NotRunError{staleErr} }

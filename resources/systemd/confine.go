@@ -31,21 +31,37 @@ func (c confinement) dropInLine() string {
 	return "# The packet filter on this slice enforces the service deadline.\nSlice=" + c.slice + "\n"
 }
 
+const slicePrefix = "picket_"
+
 // sliceSuffix returns the last component of the name of the unit's slice. It has no hyphen, which would add a level to the hierarchy.
 func (u *Unit) sliceSuffix() string {
 	sum := sha256.Sum256([]byte(u.opt.Unit))
-	return fmt.Sprintf("picket_%x.slice", sum[:6])
+	return fmt.Sprintf("%s%x.slice", slicePrefix, sum[:6])
 }
 
 // sliceBelow returns the unit's slice, given its Slice property. It is a child of the configured slice, whose limits thus still apply.
 func (u *Unit) sliceBelow(current string) string {
-	switch {
-	case strings.HasSuffix(current, u.sliceSuffix()):
-		return current
-	case current == "-.slice":
-		return u.sliceSuffix()
+	levels := strings.Split(strings.TrimSuffix(cmp.Or(current, "system"), ".slice"), "-")
+	levels = slices.DeleteFunc(levels, func(level string) bool { return level == "" || strings.HasPrefix(level, slicePrefix) })
+	return strings.Join(append(levels, u.sliceSuffix()), "-")
+}
+
+// releaseFormerParts takes the units that have left the family out of the slice, and reports whether there were any.
+func (u *Unit) releaseFormerParts(f unitFamily) (changed bool) {
+	if u.confinement.slice == "" {
+		return false
 	}
-	return strings.TrimSuffix(cmp.Or(current, "system"), ".slice") + "-" + u.sliceSuffix()
+	files, _ := filepath.Glob(u.runtimePath("*.service.d/" + dropInName))
+	for _, file := range files {
+		name := strings.TrimSuffix(filepath.Base(filepath.Dir(file)), ".d")
+		text, _ := os.ReadFile(file)
+		isMember := slices.ContainsFunc(f.requiredServices(), func(p familyMember) bool { return p.ID == name })
+		if !isMember && strings.Contains(string(text), u.sliceSuffix()) {
+			wrote, _ := writeIfChanged(file, dropInText) // The unit can start regardless.
+			changed = changed || wrote
+		}
+	}
+	return changed
 }
 
 // Confine implements [resources.Confiner]. It starts a slice, in which Start then places the required services.
@@ -124,22 +140,37 @@ func (u *Unit) findFamilyEscape(f unitFamily) string {
 	return ""
 }
 
-// Escape implements [resources.Confiner]. It does not query systemd.
-func (u *Unit) Escape(ctx context.Context) (string, error) {
-	if err := u.lock(ctx); err != nil {
-		return "", err
-	}
-	defer u.mu.Unlock()
+// Escape implements [resources.Confiner]. It queries systemd only about a service that someone has restarted.
+func (u *Unit) Escape(ctx context.Context) (escape string, err error) {
+	err = u.withLock(ctx, func(m *reconnectingManager) error {
+		for i, r := range u.running {
+			if r.mainPID == 0 || u.processStartTime(r.mainPID) != "" {
+				continue
+			}
+			cgroup, mainPID, err := m.Group(ctx, r.name)
+			if err != nil || mainPID == 0 {
+				return cmp.Or(err, fmt.Errorf("%s is being restarted", r.name))
+			}
+			u.running[i].cgroup, u.running[i].mainPID = cgroup, mainPID
+		}
+		escape, err = u.findEscape()
+		return err
+	})
+	return escape, err
+}
+
+func (u *Unit) findEscape() (string, error) {
 	if u.confinement.escape != "" {
 		return u.confinement.escape, nil
 	}
 	inside, hasProcesses := u.confinement.cgroup+"/", false
 	for _, r := range u.running {
 		main, err := os.ReadFile(fmt.Sprintf("%s/proc/%d/cgroup", u.opt.Root, r.mainPID))
+		sessions := u.scanForSessions(r.cgroup, r.mainPID, map[int]string{}, u.recordedSessions(r.name))
 		switch {
 		case r.cgroup != "" && !strings.HasPrefix(r.cgroup, inside):
-			return r.name + " runs outside " + u.confinement.slice + "; remove any later Slice= setting, and use 'picket group restart'", nil
-		case len(u.recordedSessions(r.name)) > 0, err == nil && !strings.Contains(string(main), inside):
+			return r.name + " runs outside " + u.confinement.slice + "; remove its own Slice= setting, and use 'picket group restart'", nil
+		case len(sessions) > 0, err == nil && !strings.Contains(string(main), inside):
 			return "processes of " + r.name + " have left its cgroup; use User= instead of su, runuser or PAMName=", nil
 		}
 		hasProcesses = hasProcesses || r.mainPID != 0 || r.requiresProcesses

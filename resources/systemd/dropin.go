@@ -90,7 +90,7 @@ func (u *Unit) runtimePath(name string) string {
 // family. It reloads systemd only if something has changed, which normally happens only at the first start
 // after a boot.
 func (u *Unit) installDropIns(ctx context.Context, m Manager, f unitFamily) (unitFamily, error) {
-	changed := false
+	changed := u.releaseFormerParts(f)
 	for _, p := range f.requiredServices() {
 		wrote, err := writeIfChanged(u.runtimePath(p.ID+".d/"+dropInName), dropInText+u.confinement.dropInLine())
 		if err != nil {

@@ -180,7 +180,7 @@ func (d *AddressDeadlines) Set(a core.SetAddressDeadlines) error {
 	}
 	err := errors.Join(d.filter.Clear(a.Clear), d.filter.Retire(a.Retire), d.filter.Set(blocks))
 	if a.ClearRetired {
-		err = errors.Join(err, d.filter.ClearRetired())
+		d.filter.ClearRetired()
 	}
 	if err != nil {
 		return fmt.Errorf("cannot update the address deadline: %w", err)

@@ -120,7 +120,9 @@ func (r *Resources) collectStartInfo(ctx context.Context, c state.ResourceConfig
 	if s, ok := x.(resources.Settler); ok {
 		info.Settles = s.Settles()
 	}
-	info.Coverage = r.opts.ServiceDeadlines.checkCoverage(ctx, c, x)
+	if c.Copies == "" { // A replica is busy after its promotion, and the rest of the group must not wait for it.
+		info.Coverage = r.opts.ServiceDeadlines.checkCoverage(ctx, c, x)
+	}
 	return info
 }
 

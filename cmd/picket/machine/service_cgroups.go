@@ -45,6 +45,7 @@ func (r *cgroupRecord) add(id ids.Resource, cgroup string) error {
 		return nil
 	}
 	next := maps.Clone(r.cgroups)
+	maps.DeleteFunc(next, func(_ ids.Resource, other string) bool { return other == cgroup }) // The resource had another ID.
 	next[id] = cgroup
 	var text []byte
 	for id, cgroup := range next {

@@ -26,7 +26,7 @@ const (
 	cgroupDrop = 0
 	cgroupPass = 1
 	// cgroupDiscard drops an outgoing packet as a full queue would. After cgroupDrop, sendto(2) fails with EPERM, which some
-	// programs treat as fatal.
+	// programs treat as fatal. It is not for TCP, which would retry without backoff, and give up after 8 s (tcp_send_probe0).
 	cgroupDiscard = 2
 )
 
@@ -35,15 +35,27 @@ var cgroupDirections = []direction{
 	{"picket_svc_out", ebpf.AttachCGroupInetEgress, cgroupProgram(cgroupDiscard)},
 }
 
-func cgroupProgram(afterDeadline int32) func(mapFD int) asm.Instructions {
+// Offsets in struct __sk_buff and struct bpf_sock.
+const skbSocket, socketType = 168, 8
+
+func cgroupProgram(lateDatagram int32) func(mapFD int) asm.Instructions {
 	return func(mapFD int) asm.Instructions {
 		return asm.Instructions{
+			asm.Mov.Reg(regPacket, asm.R1),
 			asm.FnKtimeGetBootNs.Call(),
 			asm.LoadMapValue(asm.R1, mapFD, 0),
 			asm.LoadMem(asm.R1, asm.R1, 0, asm.DWord),
 			asm.JGE.Reg(asm.R0, asm.R1, "late"),
 			asm.Mov.Imm(asm.R0, cgroupPass), asm.Return(),
-			asm.Mov.Imm(asm.R0, afterDeadline).WithSymbol("late"), asm.Return(),
+
+			asm.LoadMem(asm.R1, regPacket, skbSocket, asm.DWord).WithSymbol("late"),
+			asm.JEq.Imm(asm.R1, 0, "drop"),
+			asm.FnSkFullsock.Call(),
+			asm.JEq.Imm(asm.R0, 0, "drop"),
+			asm.LoadMem(asm.R0, asm.R0, socketType, asm.Word),
+			asm.JNE.Imm(asm.R0, unix.SOCK_DGRAM, "drop"),
+			asm.Mov.Imm(asm.R0, lateDatagram), asm.Return(),
+			asm.Mov.Imm(asm.R0, cgroupDrop).WithSymbol("drop"), asm.Return(),
 		}
 	}
 }

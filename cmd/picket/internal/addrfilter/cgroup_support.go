@@ -65,7 +65,7 @@ func testCgroupProgram() error {
 		return err
 	}
 	defer p.Close()
-	for left, want := range map[time.Duration]uint32{time.Hour: cgroupPass, 0: cgroupDiscard} {
+	for left, want := range map[time.Duration]uint32{time.Hour: cgroupPass, 0: cgroupDrop} {
 		f.SetDeadline(deadline.Now() + left)
 		got, err := p.Run(&ebpf.RunOptions{Data: make([]byte, 64)})
 		if err != nil {

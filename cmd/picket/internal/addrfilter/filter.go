@@ -97,6 +97,8 @@ func (f *Filter) Remove() error {
 	if f.hooks == nil {
 		return errClosed
 	}
+	f.ClearRetired()
+	f.table.tendRetired()
 	// An interface that has moved to another namespace keeps its programs, and with them the map.
 	return errors.Join(f.table.clearAll(), eachInterface(detachAll), f.closeHooks(), f.table.close())
 }

@@ -11,12 +11,15 @@ import (
 )
 
 // Retire reduces the blocks of addresses that the machine has given up to what they are after their Until. It ignores an address without a
-// block. Watch then deletes the connections that the machine forwards for a retired address, and lifts the block if an administrator
-// adds the address again.
+// block. Watch lifts the block if an administrator adds the address again.
 func (f *Filter) Retire(addrs []netip.Addr) error { return f.table.retire(addrs) }
 
-// ClearRetired removes the blocks of all retired addresses.
-func (f *Filter) ClearRetired() error { return f.table.clearRetired(func(key) bool { return true }) }
+// ClearRetired has Watch remove the blocks of all retired addresses, after it has deleted the connections that the machine forwards for them.
+func (f *Filter) ClearRetired() {
+	f.table.mu.Lock()
+	defer f.table.mu.Unlock()
+	f.table.ending = f.table.retiredLocked()
+}
 
 // retire stores the zero window, by which the next process recognizes a retired address too.
 func (t *table) retire(addrs []netip.Addr) error {
@@ -29,45 +32,53 @@ func (t *table) retire(addrs []netip.Addr) error {
 		if err := t.kernel.Update(a.As16(), window{}, ebpf.UpdateLock); err != nil {
 			return fmt.Errorf("cannot store a retired address in the eBPF map: %w", err)
 		}
-		t.until[a.As16()], t.hasConnections = 0, true
+		t.until[a.As16()] = 0
+		delete(t.ending, a.As16())
 	}
 	return nil
 }
 
-func (t *table) clearRetired(selected func(key) bool) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var addrs []netip.Addr
-	for k, until := range t.until {
-		if until == 0 && selected(k) {
-			addrs = append(addrs, netip.AddrFrom16(k))
-		}
-	}
-	return t.clearLocked(addrs)
-}
-
-// tendRetired does the slow part of a retirement.
-func (t *table) tendRetired() {
-	t.mu.Lock()
-	retired, hasConnections := map[key]bool{}, t.hasConnections
+func (t *table) retiredLocked() map[key]bool {
+	retired := map[key]bool{}
 	for k, until := range t.until {
 		if until == 0 {
 			retired[k] = true
 		}
 	}
-	t.hasConnections = false
+	return retired
+}
+
+// tendRetired ends the retirements that are due. It can take long, so it holds no lock while it queries the kernel.
+func (t *table) tendRetired() {
+	t.mu.Lock()
+	retired, hasEnding := t.retiredLocked(), len(t.ending) > 0
 	t.mu.Unlock()
 	if len(retired) == 0 {
 		return
 	}
-	if present, err := localAddresses(); err == nil {
-		_ = t.clearRetired(func(k key) bool { return retired[k] && present[k] }) // The next call repeats it.
+	present, _ := localAddresses() // The next call repeats whatever fails.
+	if hasEnding {
+		t.deleteForwardedConnections()
 	}
-	// Without this file, the kernel tracks no connections, and the request would load the module.
-	if _, err := os.Stat("/proc/sys/net/netfilter/nf_conntrack_count"); err == nil && hasConnections {
-		for _, family := range []netlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
-			_, _ = netlink.ConntrackDeleteFilters(netlink.ConntrackTable, family, forwardedConnections{t})
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var due []netip.Addr
+	for k := range t.retiredLocked() {
+		if retired[k] && (present[k] || hasEnding && t.ending[k]) {
+			due = append(due, netip.AddrFrom16(k))
 		}
+	}
+	if t.clearLocked(due) == nil && hasEnding {
+		t.ending = nil
+	}
+}
+
+func (t *table) deleteForwardedConnections() {
+	if _, err := os.Stat("/proc/sys/net/netfilter/nf_conntrack_count"); err != nil {
+		return // The kernel tracks no connections, and the request would load the module.
+	}
+	for _, family := range []netlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
+		_, _ = netlink.ConntrackDeleteFilters(netlink.ConntrackTable, family, forwardedConnections{t})
 	}
 }
 

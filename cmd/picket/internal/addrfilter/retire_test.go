@@ -64,7 +64,7 @@ func TestForwardedPort(t *testing.T) {
 		func() { must(t, f.Set(blocks(0, 0))); n.removeVIPs() },
 		func() { must(t, f.Retire(vips)) },
 		func() { f = open(t) },
-		func() { f.table.tendRetired(); must(t, f.ClearRetired()) },
+		func() { f.ClearRetired(); f.table.tendRetired() },
 	}
 	// Each stage has its own connections, because TCP would delay its next packet after a loss.
 	clients, servers := make([][]net.Conn, len(stages)), make([][]net.Conn, len(stages))

@@ -39,8 +39,8 @@ type table struct {
 
 	mu    sync.Mutex
 	until map[key]time.Duration // for every key that may be in the kernel's map; nil after close
-	// hasConnections is set if a retired address may still have translated connections.
-	hasConnections bool
+	// ending holds the retired addresses whose blocks Watch is to remove.
+	ending map[key]bool
 }
 
 // mapSpec describes the map. The kernel finds the spin lock through the type information.

@@ -40,6 +40,13 @@ type Answerer interface {
 	Answer(ctx context.Context, from ids.Node, args []string) (out string, code int, err error)
 }
 
+// StopReporter is implemented by a Replica that refuses a promotion if its data precedes View.Stop.
+type StopReporter interface {
+	// StopPosition is called after a successful Stop. It returns a position that every node in the in-sync set has durably
+	// reached, as close to the last acknowledged write as is known, or the zero Position.
+	StopPosition() state.Position
+}
+
 // ReplicaStatus is the status of the local replica, as returned by Replica.Tend. Every change of a field that
 // precedes Progress is written to the Raft log.
 type ReplicaStatus struct {
@@ -48,6 +55,8 @@ type ReplicaStatus struct {
 	// Why explains the state. For a ready replica, it warns of what will go wrong unless someone acts. It must
 	// not contain values that keep changing, because each new text causes a log entry.
 	Why string
+	// Cause is set if other nodes must react to the reason for the state.
+	Cause state.CopyCause
 	// Primary is set if the replica is promoted.
 	Primary bool
 	// Origin and Score are as in state.Copy. Origin identifies the data, and is needed until View.Founded is
@@ -106,6 +115,10 @@ type View struct {
 	// Version is the version of the in-sync set. Accepted is the log index at which an operator last accepted
 	// data loss, or 0 if that has never happened.
 	Version, Accepted uint64
+	// Stop is state.Replica.Stop.
+	Stop state.Position
+	// Revision is that of the cluster configuration.
+	Revision uint64
 	// Passive is set if nothing may be started, stopped or copied on this node, because an operator or another
 	// cluster manager is in control. An owner must still maintain the in-sync set, or its writes would wait
 	// forever.
@@ -133,6 +146,8 @@ type Peer struct {
 	// Up is set if the node's daemon is sending heartbeats, and the node has neither left the cluster nor been
 	// marked for fencing.
 	Up bool
+	// Silent is set if the node's heartbeats have stopped although it has not announced a shutdown.
+	Silent bool
 	// Complete is set if the node is in the in-sync set. Otherwise Behind records when and why it left the set.
 	Complete bool
 	Behind   state.OutOfSyncNode

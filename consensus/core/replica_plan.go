@@ -170,6 +170,9 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 	if c.Detached && p.View.Deposed {
 		w.Detached = p.View.Epoch
 	}
+	if s.Has(state.RuleReplicaCauses) {
+		w.Cause = c.Cause
+	}
 	w = w.Clipped()
 	was, x := now.LatestReplicaReport(p.id, self), now.Replica(p.id)
 	// A node may have been added to the in-sync set after it reported that its data is lost.
@@ -208,6 +211,15 @@ func (p ReplicaPlan) LagReports(c resources.ReplicaStatus) (out []state.ReplicaS
 // ExcludeEntry returns the entry that removes a node from the in-sync set.
 func (p ReplicaPlan) ExcludeEntry(n ids.Node, why string, lacks int64) state.ReplicaSet {
 	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(p.View.Self).Up, Epoch: p.View.Epoch, Node: n, Why: why, Bytes: lacks}
+}
+
+// StopEntry returns the entry that records the result of resources.StopReporter. The result is false if there is nothing to record.
+func (p ReplicaPlan) StopEntry(at state.Position) (state.ReplicaSet, bool) {
+	v := p.View
+	if !v.Has(state.RuleStopPosition) || v.Owner != v.Self || at.Offset <= v.Stop.Offset {
+		return state.ReplicaSet{}, false
+	}
+	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(v.Self).Up, Epoch: v.Epoch, Node: v.Self, Stop: at}, true
 }
 
 // IncludeEntry returns the entry that adds a node to the in-sync set, provided that the set has not changed since the given view.

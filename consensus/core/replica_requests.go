@@ -83,7 +83,7 @@ func (r *replicaRequests) abandon(token uint64) {
 
 // asNeededInSyncRemoval reports whether a command removes a node from an in-sync set of a group that this process still
 // owns. The removal matters even if the node is outside the set, because it invalidates an Include that is
-// still in flight.
+// still in flight. An entry that records where the primary has stopped is treated like a removal.
 func (r *replicaRequests) asNeededInSyncRemoval(c state.Command) (state.ReplicaSet, bool) {
 	cmd, ok := c.(state.ReplicaSet)
 	if !ok || cmd.Complete {

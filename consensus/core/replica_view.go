@@ -84,6 +84,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 		v.Deposed = h.LapseAt != 0
 	}
 	v.Founded, v.Version, v.Accepted = x.Version != 0, x.Version, x.Accepted
+	v.Stop, v.Revision = x.Stop, s.Revision
 	// A group that was added in the stopped state may still be run by another cluster manager.
 	v.Passive = s.Restrictions(me, g).Forbids(state.ActManage) || g.Stopped && g.LastEpoch == 0
 	v.Standby = s.Restrictions(me, g).Forbids(state.ActRunClones)
@@ -125,6 +126,7 @@ func replicaPeer(s *state.State, x *state.Replica, n *state.Node, silent []ids.N
 	p := resources.Peer{
 		Name:     n.Name,
 		Up:       !n.Up.IsZero() && !n.Left && !s.IsMarkedForFencing(n.Name, n.Up.Boot) && !slices.Contains(silent, n.Name),
+		Silent:   slices.Contains(silent, n.Name) && !n.Left && !n.Leaving,
 		Complete: slices.Contains(x.Complete, n.Name),
 	}
 	if !p.Complete {

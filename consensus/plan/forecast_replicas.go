@@ -23,6 +23,9 @@ func (w *world) failLostReplicas() {
 				}
 			}
 		}
+		if why := describeBlockedWrites(&w.s, &gc, w.assume.Lost...); why != "" && len(w.assume.Lost) > 0 && !w.s.Group(gc.Name).Stopped {
+			w.addStep(Step{Kind: StepChange, Group: gc.Name, Text: why})
+		}
 	}
 }
 

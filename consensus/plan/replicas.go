@@ -215,16 +215,21 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.Gr
 		return state.GroupStarting, reason.New(reason.CopyUnheard, "node", string(fallbacks[i].behind.Node), "resource", string(resource))
 	}
 	nodes, unreported := s.PromotionCandidates(p.conf, resource)
-	lossID, cost := s.DataLoss(resource, best.behind.Node)
-	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(best.behind.Node),
+	choice := p.leastLossNode(s, views, best)
+	lossID, cost := s.DataLoss(resource, choice)
+	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(choice),
 		"loss", strconv.FormatUint(lossID, 10), "cost", cost}
 	if len(nodes)+len(unreported) == 0 {
 		return state.GroupHeld, reason.New(reason.DataUnknown, append(args, "why", p.describeUnknownData(s, resource)+caution)...)
 	}
 	for _, n := range nodes {
+		x, c := views.get(n), s.LatestReplicaReport(resource, n)
+		if x == nil || !x.present || x.lost || x.isMarkedForFencing() {
+			continue
+		}
 		// This node is up and has all the data, so no loss needs to be accepted. The real cause is whatever
 		// excludes the node.
-		if x := views.get(n); x != nil && x.present && !x.lost && !x.isMarkedForFencing() && HasUsableReplicas(s, p.conf, n) {
+		if HasUsableReplicas(s, p.conf, n) || c != nil && c.Cause == state.CauseSettings {
 			if slices.Contains(p.conf.Nodes, n) {
 				return "", reason.Reason{}
 			}

@@ -105,6 +105,21 @@ func (p *placement) bestFallback(list []fallback) (best *fallback, maybeBetter [
 	return best, maybeBetter
 }
 
+// leastLossNode returns the node of best, unless the last node of the in-sync set has been restored too and has newer data.
+func (p *placement) leastLossNode(s *state.State, views nodeViews, best *fallback) ids.Node {
+	for _, n := range p.conf.Nodes {
+		x := views.get(n)
+		if x == nil || !x.present || x.lost || x.isMarkedForFencing() || s.ResourceBehindStop(p.conf, n) != best.resource {
+			continue
+		}
+		other := s.LatestReplicaReport(best.resource, best.behind.Node)
+		if other != nil && other.Position.Known() && s.LatestReplicaReport(best.resource, n).Position.Compare(other.Position) > 0 {
+			return n
+		}
+	}
+	return best.behind.Node
+}
+
 // uncertaintyNote returns a message suffix that names the replicas that might be better than the recommended
 // one, or "" if there are none.
 func uncertaintyNote(best *fallback, maybeBetter []ids.Node) string {

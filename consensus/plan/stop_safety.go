@@ -194,6 +194,9 @@ func (p *placement) currentStopObstacle(s *state.State, v nodeViews, views []Gro
 		root.Reason.Code == reason.ReadSourceStopped {
 		return reason.Reason{}
 	}
+	if why := describeBlockedWrites(s, p.conf, q.Node); why != "" {
+		return unsafeGroupReason(q.Node, g.Name, why)
+	}
 	switch {
 	case view.Is(state.GroupStarting, state.GroupStopping):
 		return reason.New(reason.UnsafeMoving, "group", string(g.Name), "why", view.Reason.Text())

@@ -44,6 +44,7 @@ var troubleRules = []func(*troubleCase) *Trouble{
 	(*troubleCase).hasUnheardOwner,
 	(*troubleCase).hasExpiredLease,
 	(*troubleCase).failoverAwaitsDependent,
+	(*troubleCase).lacksStandbys,
 	(*troubleCase).isUnreachableForClients,
 	(*troubleCase).isCutOffFromClients,
 	(*troubleCase).failsRepeatedly,

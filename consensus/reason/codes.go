@@ -372,6 +372,7 @@ const (
 	CopyBusy         Code = "COPY_BUSY"
 	CopyUnheard      Code = "COPY_UNHEARD"
 	CopyFailed       Code = "COPY_FAILED"
+	TooFewStandbys   Code = "TOO_FEW_STANDBYS"
 	CopyAils         Code = "COPY_AILS"
 	CopyBehind       Code = "COPY_BEHIND"
 	CopyFirst        Code = "COPY_FIRST"

@@ -8,9 +8,11 @@ const (
 	DatabaseRestartPending    Code = "DATABASE_RESTART_PENDING"
 	DatabaseSessionsEnded     Code = "DATABASE_SESSIONS_ENDED"
 	DatabaseSettingOverridden Code = "DATABASE_SETTING_OVERRIDDEN"
+	DatabaseSettingRaised     Code = "DATABASE_SETTING_RAISED"
 	DatabaseSettingRemoved    Code = "DATABASE_SETTING_REMOVED"
 	DatabaseSettingsRejected  Code = "DATABASE_SETTINGS_REJECTED"
 	DatabaseStandbyRestart    Code = "DATABASE_STANDBY_RESTART"
+	DatabaseStatementTimeout  Code = "DATABASE_STATEMENT_TIMEOUT"
 )
 
 var databaseCatalogue = []definition{
@@ -30,6 +32,9 @@ var databaseCatalogue = []definition{
 	{DatabaseSettingOverridden, Warning, NeedsRepair,
 		"settings of {resource} on {node} have no effect: {settings}",
 		Remedy{Do("set parameters for all nodes under 'parameters' in the cluster configuration")}},
+	{DatabaseSettingRaised, Warning, NeedsRepair | Standing,
+		"{resource} cannot use a value of the cluster configuration on {node}: {what}",
+		Remedy{Do("finish the prepared transactions or drop the slots, or declare the higher value")}},
 	{DatabaseSettingRemoved, Warning, NeedsRepair,
 		"{settings} was removed from {file} on {node}, because replication or the cluster configuration requires other values; the lines are kept in {copy}",
 		Remedy{Do("set parameters for all nodes under 'parameters' in the cluster configuration")}},
@@ -37,4 +42,8 @@ var databaseCatalogue = []definition{
 		"{resource} keeps its previous settings on {node}, because PostgreSQL rejects those of the cluster configuration: {what}",
 		Remedy{Do("correct the cluster configuration, or install what is missing on {node}")}},
 	{DatabaseStandbyRestart, Info, Informs, "the standby of {resource} on {node} is being restarted, because {why}", nil},
+	{DatabaseStatementTimeout, Info, Informs,
+		"{resource} has a statement_timeout for {what}, so a COMMIT PREPARED or a commit in a procedure can succeed without the standbys, " +
+			"and be lost in a failover",
+		Remedy{Do("set statement_timeout to 0 in the sessions that finish prepared transactions, or that commit in CALL or DO")}},
 }

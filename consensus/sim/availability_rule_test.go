@@ -28,7 +28,8 @@ type availabilityJudge struct {
 	unexcused map[ids.Group]time.Duration
 	// lastUnexcusedAt is when a group was last found in that situation, and longest is the largest sum so far.
 	lastUnexcusedAt, longest time.Duration
-	keptEpochs               map[ids.Epoch]bool // see noteIfKept
+	keptEpochs               map[ids.Epoch]bool   // see noteIfKept
+	beforeRestore            map[*machine]history // see restoreSnapshots
 }
 
 // noteDisturbance gives the cluster a new allowance of time.
@@ -86,7 +87,7 @@ func (j *availabilityJudge) mustBeServed(gc *state.GroupConfig) bool {
 	st := &j.ledger.head
 	g := st.Group(gc.Name)
 	switch {
-	case g.Stopped:
+	case g.Stopped, j.lacksStandbys(gc):
 		return false
 	case j.countParticipants() < 2:
 		return j.isKept(g, gc)
@@ -231,7 +232,7 @@ func (j *availabilityJudge) couldRun(m *machine, gc *state.GroupConfig) bool {
 	n, g := st.Node(m.name), st.Group(gc.Name)
 	isAllowed := slices.Contains(gc.Nodes, m.name) && !n.Standby && !n.Maintenance && g.BanFrom(m.name) == nil && j.constraintsAllow(m, gc)
 	return m.takesPart() && isAllowed && !m.failsToStart(gc) && !m.cannotStopAnyOf(gc.Resources) && !j.isBackingOff(m, g) &&
-		!st.HasPendingPowerOff(m.name) && (gc.Resource(dataResource) == nil || j.isInSync(m))
+		!st.HasPendingPowerOff(m.name) && (gc.Resource(dataResource) == nil || j.isInSync(m) && !j.isStillRestored(m))
 }
 
 // isBackingOff reports whether the documented delay after a failure of the group on m is still running. Only another attempt

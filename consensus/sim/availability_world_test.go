@@ -152,6 +152,9 @@ func (w *lastingWorld) disturb() {
 	}
 	events := []func(*machine, *state.GroupConfig){w.breakNode, w.breakNode, w.breakNodeBriefly, w.breakResource, w.breakResource,
 		w.setMode, w.setMode, w.reload, w.reconfigure, w.moveOrRestart, w.moveToVictim}
+	if w.opt.Durability {
+		events = append(events, w.restoreSnapshots, w.restoreSnapshots, w.changeMinStandbys, w.changeMinStandbys)
+	}
 	events[w.rng.IntN(len(events))](m, gc)
 }
 

@@ -55,6 +55,14 @@ func (h history) commonPrefix(other history) history {
 	return h.upTo(n)
 }
 
+// end returns the position after the last write.
+func (h history) end() state.Position {
+	if len(h) == 0 {
+		return state.Position{Offset: 1}
+	}
+	return state.Position{Epoch: h[len(h)-1].epoch, Offset: int64(len(h)) + 1}
+}
+
 // database is one machine's data disk and the server that runs on it. Like a real server, it outlives the daemon.
 type database struct {
 	data history
@@ -95,6 +103,10 @@ type primary struct {
 	data     history
 	answered int // The writes before this position need no acknowledgement.
 	peers    map[ids.Node]*standby
+	// blocked is set while too few standbys are in sync.
+	blocked bool
+	// promised is the min_standbys of the configuration when the daemon last looked. Only the checker uses it.
+	promised int
 }
 
 // standby is what a primary knows about another node.
@@ -184,8 +196,9 @@ func (p *primary) acknowledgeReplicatedWrites() {
 	if p.m.db.damage != "" && copies == 0 {
 		return // Without a disk or a standby, nothing is stored anywhere.
 	}
-	for ; p.answered < safe; p.answered++ {
+	for ; p.answered < safe && !p.blocked; p.answered++ {
 		if !p.byHand {
+			p.checkCopies(p.data[p.answered])
 			w.recordAcknowledgement(p.data[p.answered])
 		}
 	}

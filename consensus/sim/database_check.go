@@ -25,6 +25,7 @@ type clients struct {
 	switchover ids.Epoch
 	demotedBy  *process
 	drained    bool
+	wasDeposed bool // before that release, so that the log may have refused its stop position
 	// writtenAtLapse holds the value of written at the moment at which each epoch lapsed.
 	writtenAtLapse map[ids.Epoch]int
 }
@@ -38,6 +39,19 @@ func (w *World) recordAcknowledgement(x write) {
 	w.stats.Acknowledged++
 	w.checkFormerPrimaryAcknowledgement(x)
 	w.clients.mustSurvive, w.clients.lastAcknowledgedAt = append(w.clients.mustSurvive, acknowledgement{x, w.now}), w.now
+}
+
+// checkCopies checks that a write that is being acknowledged is on the disks of enough standbys.
+func (p *primary) checkCopies(x write) {
+	copies := 0
+	for _, m := range p.m.w.machines {
+		if m != p.m && m.db.data.contains(x) {
+			copies++
+		}
+	}
+	if copies < p.promised {
+		p.m.w.violationf("UNPROTECTED WRITE: %s acknowledges a write that %d standbys have, and min_standbys is %d", p.m.name, copies, p.promised)
+	}
 }
 
 // missingWrites returns the acknowledged writes that a machine's disk lacks.
@@ -91,10 +105,11 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 	}
 	switch cmd := cmd.(type) {
 	case state.Released:
-		if cmd.Group == dataGroup && cmd.Epoch == w.clients.switchover && !old.IsMarkedForFencing(cmd.Inc.Node, cmd.Inc.Boot) &&
+		if cmd.Epoch == w.clients.switchover && !old.IsMarkedForFencing(cmd.Inc.Node, cmd.Inc.Boot) &&
 			old.Node(cmd.Inc.Node).Session == w.clients.demotedBy.session && w.clients.demotedBy.m.db.damage == "" {
 			w.stats.Switchovers++
 			w.clients.drained = true
+			w.clients.wasDeposed = old.Group(cmd.Group).LapseAt != 0
 		}
 	case state.ReplicaReport:
 		if p := w.machine(cmd.Copy.Node).db.primary; p != nil && cmd.Copy.Primary && p.reportedAt == 0 {

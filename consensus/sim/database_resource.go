@@ -35,15 +35,14 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 		db.upstream, db.copying, detached = nil, false, true
 	}
 	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data)), Detached: detached}
-	if n := len(db.data); !db.unlabelled && db.damage == "" {
-		c.Position.Offset = int64(n) + 1
-		if n > 0 {
-			c.Position.Epoch = db.data[n-1].epoch
-		}
+	if !db.unlabelled && db.damage == "" {
+		c.Position = db.data.end()
 	}
 	switch {
 	case db.damage != "":
 		c.Is, c.Why = state.CopyLost, db.damage
+	case !v.Passive && v.Node(v.Self).Complete && db.data.end().Precedes(v.Stop):
+		c.Is, c.Cause, c.Why = state.CopyLost, state.CauseBehindStop, "its data ends before the stop position"
 	case !v.Founded:
 		c.Origin = "empty"
 	case !db.running:
@@ -58,12 +57,35 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 				c.Lag[n.Name] = p.lag(n.Name)
 			}
 		}
+		p.countStandbys(v)
 		return c, p.nextInSyncChange(plan)
 	}
 	return c, nil
 }
 
 func (p *primary) lag(n ids.Node) int64 { return int64(len(p.data)-p.standby(n).received) * writeSize }
+
+// countStandbys blocks or releases the writes, as min_standbys requires.
+func (p *primary) countStandbys(v resources.View) {
+	count := 0
+	for _, n := range v.Nodes {
+		if s := p.peers[n.Name]; n.Complete && s != nil && s.awaited {
+			count++
+		}
+	}
+	p.blocked, p.promised = v.Config.BlocksWritesWith(count), v.Config.MinStandbys
+}
+
+// stopPosition simulates resources.StopReporter for standbys that all respond.
+func (p *primary) stopPosition() state.Position {
+	reached := p.data
+	for _, m := range p.m.w.machines {
+		if s := p.peers[m.name]; s != nil && s.awaited && !m.w.opt.Async {
+			reached = reached.commonPrefix(m.db.data)
+		}
+	}
+	return reached.end()
+}
 
 // followPrimary connects a standby to the owner's primary. It destroys data only while the node is outside the in-sync set.
 func (m *machine) followPrimary(v resources.View) {
@@ -113,7 +135,10 @@ func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 			w.now-s.caughtUpAt > standbyTimeout || w.opt.Async && len(p.data)-s.received > maxAsyncLag
 		switch {
 		case failed && (n.Complete || s.awaited) && intact:
-			return &inSyncChange{plan.ExcludeEntry(n.Name, "it does not keep up", p.lag(n.Name)), func() { s.awaited = false }}
+			return &inSyncChange{plan.ExcludeEntry(n.Name, "it does not keep up", p.lag(n.Name)), func() {
+				s.awaited = false
+				p.countStandbys(v)
+			}}
 		case failed || n.Complete || n.Copy.Is != state.CopyReady || !p.isStreamingTo(w.machine(n.Name)) || !v.Node(v.Self).Complete:
 		case !s.awaited:
 			s.awaited, s.barrier = true, len(p.data)
@@ -138,7 +163,7 @@ func (p *process) promote(a core.Run) string {
 	if other := plan.OtherPrimary(); other != "" && db.primary == nil {
 		return string(other) + " is still a primary"
 	}
-	if db.damage != "" || db.hung || db.unmounted {
+	if db.damage != "" || db.hung || db.unmounted || db.data.end().Precedes(plan.View.Stop) {
 		return "its data is not usable"
 	}
 	if m.w.opt.Detach && plan.View.Epoch != a.Request.Epoch {
@@ -154,6 +179,7 @@ func (p *process) promote(a core.Run) string {
 			primary.standby(n.Name).awaited = true
 		}
 	}
+	primary.countStandbys(plan.View)
 	p.keeper.wake()
 	return ""
 }
@@ -174,6 +200,9 @@ func (p *process) demote() {
 			default:
 				p.keeper.commit(plan.ExcludeEntry(n.Name, "it did not confirm all writes", 0), 0, func(bool) {})
 			}
+		}
+		if cmd, needed := plan.StopEntry(primary.stopPosition()); needed && w.opt.Durability {
+			p.keeper.commit(cmd, 0, func(bool) {})
 		}
 	}
 	p.m.stopBeingPrimary()

@@ -25,6 +25,18 @@ var replicaMutants = []mutant{
 		{"plan/replicas_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, caughtByReplicas},
 	{"replicas: accept-loss describes a damaged replica as if it were intact", []sourceEdit{
 		{"state/replicas.go", "c == nil || c.Is != CopyLost {\n		return b.Since", "c == nil || true {\n		return b.Since"}}, 1000, caughtByReplicas},
+	{"durability: the stop position is not recorded", []sourceEdit{
+		{"state/replicas_stop.go", "if cmd.Stop.Offset > c.s.Replica(cmd.Resource).Stop.Offset {", "if false {"}}, 300, caughtByAvailability},
+	{"durability: a new configuration forgets the stop position", []sourceEdit{
+		{"state/replicas.go", "	same := func(a, b Replica) bool { return a.Resource == b.Resource }",
+			"	for i := range list {\nif c.s.Revision == c.index {\nlist[i].Stop, c.s.Replicas = Position{}, nil\n}\n}\n" +
+				"	same := func(a, b Replica) bool { return a.Resource == b.Resource }"}}, 1000, caughtByAvailability},
+	{"durability: a replica that is exactly at the stop position is refused", []sourceEdit{
+		{"state/replicas_stop.go", "p.Offset < stop.Offset", "p.Offset <= stop.Offset"}}, 300, caughtByAvailability},
+	{"durability: writes continue with too few standbys", []sourceEdit{
+		{"state/replicas.go", "max(standbys, 0) < r.MinStandbys", "standbys+1 < r.MinStandbys"}}, 300, caughtByAvailability},
+	{"durability: writes wait although there are enough standbys", []sourceEdit{
+		{"state/replicas.go", "max(standbys, 0) < r.MinStandbys", "r.MinStandbys > 0 && standbys <= r.MinStandbys"}}, 300, caughtByAvailability},
 	{"replicas: a failed switchover does not cancel the move", []sourceEdit{
 		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 1000, caughtByReplicas},
 }

@@ -121,6 +121,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		test := "TestAvailability"
 		if strings.HasPrefix(m.name, "availability with constraints") {
 			test = "TestConstrainedAvailability"
+		} else if strings.HasPrefix(m.name, "durability") {
+			test = "TestDurability"
 		}
 		tries = [][]string{{"-test.run", test, "-from", fmt.Sprint(max(1, seed)), "-availability-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByDeadline:

@@ -104,6 +104,9 @@ type Options struct {
 	// Replicas adds a replicated database to the first group, with clients that write to it. Its replication is
 	// synchronous unless Async is set.
 	Replicas, Async bool
+	// Durability makes primaries record their stop position. In a lasting world, it also lets the operator restore snapshots and
+	// change min_standbys.
+	Durability bool
 	// Detach gives the database's group 'proof: replication'. It requires Replicas and Expiry, and excludes Async.
 	Detach bool
 	// Operator adds an operator who follows the advice of status, and who also uses the dangerous commands.

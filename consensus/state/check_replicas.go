@@ -19,6 +19,8 @@ func checkReplicationConfig(c *Config) error {
 		g := &c.Groups[i]
 		for j := range g.Resources {
 			switch r := &g.Resources[j]; {
+			case r.MinStandbys != 0 && (r.Copies != Promoted || r.MinStandbys < 0 || r.MinStandbys >= len(g.Nodes)):
+				return fmt.Errorf("group %s: %s cannot have %d standbys", g.Name, r.ID, r.MinStandbys)
 			case r.Copies == "":
 				continue
 			case r.Copies != Promoted && r.Copies != Cloned && r.Copies != Followed:

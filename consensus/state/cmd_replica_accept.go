@@ -37,6 +37,9 @@ func (cmd ReplicaAccept) apply(c applyContext) Result {
 	if cmd.Restored != "" && !c.has(RuleAcceptRestoredData) {
 		return Result{Refused: c.s.MissingRuleReason("the recovery of restored data", RuleAcceptRestoredData)}
 	}
+	if cmd.Restored == "" && behind == nil {
+		cmd.Restored = c.s.ResourceBehindStop(gc, cmd.Node)
+	}
 	if report := c.s.LatestReplicaReport(cmd.Restored, cmd.Node); gc.Resource(cmd.Restored) != nil && report != nil && report.Is == CopyLost {
 		resource = cmd.Restored
 	} else if behind == nil || cmd.Restored != "" {
@@ -54,7 +57,7 @@ func (cmd ReplicaAccept) apply(c applyContext) Result {
 			c.removeFromSync(r, n, cmd.Operator+storedLossAccepted, 0)
 		}
 		c.addToSync(r, cmd.Node)
-		r.Accepted = c.index
+		r.Accepted, r.Stop = c.index, Position{}
 	}
 	return Result{}
 }

@@ -27,6 +27,9 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 	if report.Position.Known() && !c.has(RuleReplicaPosition) {
 		return Result{Refused: c.s.MissingRuleReason("the position of a replica", RuleReplicaPosition)}
 	}
+	if report.Cause != "" && !c.has(RuleReplicaCauses) {
+		return Result{Refused: c.s.MissingRuleReason("the cause of a replica's state", RuleReplicaCauses)}
+	}
 	r := c.mutableReplica(cmd.Resource)
 	if r == nil {
 		return refuse(reason.RefusedUnknown, "what", "replicated resource", "name", clip(string(cmd.Resource)))
@@ -35,13 +38,15 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 	// The last in-sync replica stays in the set, because its disk may return and no other node has its data.
 	if report.Is == CopyLost && len(r.Complete) > 1 && slices.Contains(r.Complete, report.Node) {
 		c.removeFromSync(r, report.Node, report.Why, 0)
+		i := slices.IndexFunc(r.Behind, func(b OutOfSyncNode) bool { return b.Node == report.Node })
+		r.Behind[i].Restored = report.Cause == CauseBehindStop
 	}
 	return Result{}
 }
 
 // Clipped returns c with its strings truncated as they are in the state.
 func (c Copy) Clipped() Copy {
-	c.Why, c.Origin = clip(c.Why), clip(c.Origin)
+	c.Why, c.Origin, c.Cause = clip(c.Why), clip(c.Origin), CopyCause(clip(string(c.Cause)))
 	return c
 }
 

@@ -23,6 +23,9 @@ type ReplicaSet struct {
 	// Why is the reason for a removal, and Bytes is a lower bound on the data that the node lacks.
 	Why   string `json:"why,omitempty"`
 	Bytes int64  `json:"bytes,omitempty"`
+	// Stop, if it is known, makes the entry record Replica.Stop instead of changing the set. Node is then the owner. Like a
+	// removal, such an entry delays the release of the group (format 10).
+	Stop Position `json:"stop,omitzero"`
 }
 
 func (cmd ReplicaSet) apply(c applyContext) Result {
@@ -40,6 +43,9 @@ func (cmd ReplicaSet) apply(c applyContext) Result {
 	// A deposed owner would remove the standbys that detach from it, and then no node could take over.
 	if g.LapseAt != 0 {
 		return refuse(reason.RefusedNotOwner, "node", string(cmd.Inc.Node), "group", string(g.Name), "epoch", itoa(uint64(cmd.Epoch)))
+	}
+	if cmd.Stop.Known() {
+		return c.recordStop(cmd)
 	}
 	addsSelf := cmd.Complete && cmd.Node == cmd.Inc.Node && c.has(RuleOwnerRejoinsInSyncSet)
 	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node && !addsSelf {

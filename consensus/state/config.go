@@ -214,6 +214,8 @@ type ResourceConfig struct {
 	// Copies is set if each node of the group has a replica of the resource. If it is "", only the owner runs
 	// the resource.
 	Copies ReplicationMode `json:"copies,omitempty"`
+	// MinStandbys is the number of in-sync standbys without which the primary acknowledges no write (format 10).
+	MinStandbys int `json:"min_standbys,omitempty"`
 	// Twice is the operator's assertion that the resource holds no data and may run on two nodes at once.
 	Twice bool `json:"twice,omitempty"`
 	// ProofLife is Timing.AddressLifetime if the resource is a synchronous primary that its standbys can fence (rule 28,

@@ -188,6 +188,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			if r.NetworkLife != 0 {
 				needs(RuleServiceDeadline, "deadline_covers")
 			}
+			if r.MinStandbys != 0 {
+				needs(RuleMinStandbys, "min_standbys")
+			}
 			if r.Copies != "" {
 				needs(RuleReplicas, "a replicated or cloned resource")
 			}
@@ -237,7 +240,7 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 	}
 	for i := range s.Replicas {
 		if x := &s.Replicas[i]; s.hasNewerReplicaFields(x) {
-			violate("format", "the replicas of %s have fields that require format 9", x.Resource)
+			violate("format", "the replicas of %s have fields that require a newer format", x.Resource)
 		}
 	}
 	for i := range s.Fences {
@@ -253,6 +256,8 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 // hasNewerReplicaFields reports whether x has a field of a rule that is not enabled.
 func (s *State) hasNewerReplicaFields(x *Replica) bool {
 	return !s.Has(RuleRejoinedReplicas) && slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
+		!s.Has(RuleStopPosition) && x.Stop.Known() ||
+		!s.Has(RuleReplicaCauses) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Cause != "" }) ||
 		!s.Has(RuleReplicaPosition) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() }) ||
 		!s.Has(RuleFencingByReplication) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Detached != 0 })
 }

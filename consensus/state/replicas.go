@@ -39,6 +39,9 @@ type Replica struct {
 	Version  uint64     `json:"version,omitempty"`
 	// Accepted is the log index at which an operator last accepted data loss.
 	Accepted uint64 `json:"accepted,omitempty"`
+	// Stop is a position that every node in the set had reached when a primary last stopped gracefully, or zero. A replica
+	// in the set whose data ends earlier has been replaced with an older copy (format 10).
+	Stop Position `json:"stop,omitzero"`
 	// Behind lists the nodes that have left the in-sync set, sorted by node.
 	Behind []OutOfSyncNode `json:"behind,omitempty"`
 	// Copies holds each node's latest report on its own replica, sorted by node.
@@ -58,6 +61,8 @@ type OutOfSyncNode struct {
 	// Rejoined is set if the node has been removed from the cluster since then, so that its data may have been
 	// replaced (format 9).
 	Rejoined bool `json:"rejoined,omitempty"`
+	// Restored is set if the node left the set for CauseBehindStop, so that it also lacks writes from before At (format 10).
+	Restored bool `json:"restored,omitempty"`
 }
 
 // CopyState is the status of one node's replica.
@@ -72,12 +77,25 @@ const (
 	CopyStopped CopyState = "stopped" // stopped on request
 )
 
+// CopyCause is the part of the explanation of a replica's state on which other nodes base decisions.
+type CopyCause string
+
+// The causes that a replica can report.
+const (
+	CauseResync       CopyCause = "resync"        // It must leave the in-sync set, so that its data can be overwritten.
+	CauseMissingSlots CopyCause = "missing-slots" // It has yet to copy some of the primary's replication slots.
+	CauseBehindStop   CopyCause = "behind-stop"   // Its data ends before Replica.Stop.
+	CauseSettings     CopyCause = "settings"      // It has not started since the cluster configuration changed its settings.
+)
+
 // Copy is a node's latest report on its replica of a resource. It is valid only for the boot that made it.
 type Copy struct {
 	Node ids.Node  `json:"node"`
 	Boot ids.Boot  `json:"boot"`
 	Is   CopyState `json:"is"`
 	Why  string    `json:"why,omitempty"`
+	// Cause is empty if none of the values applies, and before format 10.
+	Cause CopyCause `json:"cause,omitempty"`
 	// Primary is set if the replica is promoted.
 	Primary bool `json:"primary,omitempty"`
 	// Origin identifies the replica's data before the first grant, if that data may be the newest. Replicas
@@ -217,7 +235,7 @@ func (r *Replica) OutOfSyncRecord(n ids.Node) OutOfSyncNode {
 
 // DescribeLoss describes the data that is lost if the node is promoted.
 func (b OutOfSyncNode) DescribeLoss() string {
-	if b.At == 0 {
+	if b.At == 0 || b.Restored {
 		return "all data that other nodes have and " + string(b.Node) + " does not"
 	}
 	cost := "all data written since " + time.UnixMilli(b.At).UTC().Format("2006-01-02 15:04:05 UTC")
@@ -364,6 +382,11 @@ func (c applyContext) dropNodeReplicas(n ids.Node) {
 		r.Copies = cloneWithout(r.Copies, func(x Copy) bool { return x.Node == n })
 	}
 	c.s.Attributes = cloneWithout(c.s.Attributes, func(a Attribute) bool { return a.Node == n })
+}
+
+// BlocksWritesWith reports whether a primary of r must acknowledge nothing while it has the given number of in-sync standbys.
+func (r ResourceConfig) BlocksWritesWith(standbys int) bool {
+	return max(standbys, 0) < r.MinStandbys
 }
 
 // hasPromotable reports whether list contains the given resource with the mode Promoted.

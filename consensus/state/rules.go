@@ -197,6 +197,12 @@ const (
 	RuleLapseFixesResources Rule = 10
 	// RuleOnlyListedNodesJoinSync refuses to add a node to the in-sync set unless the resource's group lists it.
 	RuleOnlyListedNodesJoinSync Rule = 10
+	// RuleStopPosition records where a primary has stopped, so that a replica with older data is not promoted.
+	RuleStopPosition Rule = 10
+	// RuleReplicaCauses lets a replica report the cause of its state as a value.
+	RuleReplicaCauses Rule = 10
+	// RuleMinStandbys lets writes wait while there are too few in-sync standbys.
+	RuleMinStandbys Rule = 10
 	// RuleKeepWithoutQuorum lets a group keep running when its owner loses quorum.
 	RuleKeepWithoutQuorum Rule = 10
 	// RuleServiceDeadline lets the deadline cover a group's services, and records whether it does.

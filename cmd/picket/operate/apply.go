@@ -87,6 +87,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	a := control.Answer{Warnings: append(c.Warnings, renameWarnings...), Revision: s.Revision}
 	exam, err := r.Examine(ctx, &c, s, op, &a)
 	a.Changes = append(s.DescribeChanges(&c.Config), describeReplicaChanges(&s, &c.Config)...)
+	a.Warnings = append(a.Warnings, minStandbysWarnings(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, droppedReplicaWarnings(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, slowerTimingWarnings(&s, c.Config.Timing)...)
 	if err != nil {

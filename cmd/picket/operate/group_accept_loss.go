@@ -67,7 +67,7 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 		accept.Loss, _ = s.DataLoss(accept.Restored, node)
 	} else if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
 		_, behind := s.OutOfSyncResource(g, node)
-		if behind == nil && isLossAccepted(&s, g, op.Loss) {
+		if behind == nil && s.ResourceBehindStop(g, node) == "" && isLossAccepted(&s, g, op.Loss) {
 			return r.answerUnchanged(ctx, op, fmt.Sprintf("the data loss of group %s has already been accepted, and %s is in sync", name, node)), nil
 		}
 		for _, n := range v.Plan.Nodes {

@@ -31,7 +31,7 @@ shows the resource IDs. Clones keep running.`,
 	checkEffective: func(o *prediction, op control.Operation) error {
 		g := o.before.Group(ids.Group(op.Group))
 		if o.runsOn(g.Name) != "" && o.forecast.State.Group(g.Name).Epoch == g.Epoch {
-			return nil
+			return checkLastServerRestart(&o.before, g, ids.Resource(op.Resource))
 		}
 		what := fmt.Sprintf("group %s cannot be restarted on %s", g.Name, g.Owner.Node)
 		return o.newGroupWait(g.Name, what, o.departureReason(g.Name)).refusal()

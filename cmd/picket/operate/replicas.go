@@ -7,6 +7,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -90,6 +91,47 @@ func droppedReplicaWarnings(s *state.State, c *state.Config) (out []string) {
 		}
 	}
 	return out
+}
+
+// minStandbysWarnings warns if commits would wait as soon as configuration c is applied.
+func minStandbysWarnings(s *state.State, c *state.Config) (out []string) {
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			inSync := 0
+			if x := s.Replica(r.ID); x != nil {
+				inSync = len(x.Complete) - len(subtractNodes(x.Complete, g.Nodes))
+			}
+			if r.BlocksWritesWith(inSync - 1) {
+				out = append(out, fmt.Sprintf("commits to %s will wait until enough standbys are in sync; to avoid that, set min_standbys to %d afterward",
+					r.ID, r.MinStandbys))
+			}
+		}
+	}
+	return out
+}
+
+// checkLastServerRestart refuses to restart the last working replica of a resource while another one does not start with the
+// settings of the cluster configuration. from is the first resource to restart, or "" for all.
+func checkLastServerRestart(s *state.State, g *state.Group, from ids.Resource) error {
+	first := slices.IndexFunc(g.Held, func(r state.ResourceConfig) bool { return r.ID == from })
+	gc := s.Config.Group(g.Name)
+	if gc == nil {
+		return nil
+	}
+	for _, r := range g.Held[max(first, 0):] {
+		if slices.ContainsFunc(s.InSyncStandbys(g, r.ID), func(n ids.Node) bool { return plan.HasUsableReplicas(s, gc, n) }) {
+			continue
+		}
+		for _, n := range gc.Nodes {
+			c := s.LatestReplicaReport(r.ID, n)
+			isCurrent := c != nil && !s.Node(n).Left && !s.IsMarkedForFencing(n, c.Boot)
+			if isCurrent && c.Cause == state.CauseSettings && n != g.Owner.Node {
+				return control.Refused(string(reason.CopyFailed), fmt.Sprintf("%s has the last working server of %s, and on %s %s", g.Owner.Node, r.ID, n, c.Why),
+					"correct the settings or repair "+string(n)+" first")
+			}
+		}
+	}
+	return nil
 }
 
 // promotableResourceNodes maps each promotable resource of c to the nodes of its group.

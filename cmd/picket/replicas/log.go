@@ -118,6 +118,14 @@ func (rec *reconciler) cancelIncludes(ctx context.Context) (err error) {
 	return err
 }
 
+// recordStop submits the position at which the primary has stopped.
+func (rec *reconciler) recordStop(ctx context.Context, at state.Position) {
+	s := rec.opts.Cluster.State()
+	if cmd, needed := rec.plan(&s, rec.id).StopEntry(at); needed && rec.isAnnounced(&s) {
+		_ = rec.opts.Commit(ctx, cmd) // The core keeps trying, and releases the group only afterward.
+	}
+}
+
 // SetAttribute sets an attribute, or deletes it if value is nil. It writes nothing if the attribute already has
 // that value, because agents set the same values at every health check.
 func (rec *reconciler) SetAttribute(ctx context.Context, n ids.Node, name string, forever bool, value *string) error {

@@ -123,7 +123,13 @@ func (o ownerResource) demote(ctx context.Context, stop func(context.Context, re
 		ended, cancel := context.WithCancel(ctx)
 		cancel()
 		_ = o.rec.cancelIncludes(ended)
-		return stop(ctx, x)
+		if err := stop(ctx, x); err != nil {
+			return err
+		}
+		if reporter, ok := x.(resources.StopReporter); ok {
+			o.rec.recordStop(ended, reporter.StopPosition())
+		}
+		return nil
 	})
 }
 

@@ -117,7 +117,13 @@ func ExpandUUID(n string) string {
 //
 // The suffix ^ makes a resource eligible for failover by expiry: an address gets a lifetime, a file system gets
 // a disk reservation, a promoted resource is fenced by replication, and any other resource may run twice.
+// Each suffix + makes a promoted resource require one more standby.
 func ParseResource(w string) state.ResourceConfig {
+	if w, ok := strings.CutSuffix(w, "+"); ok {
+		r := ParseResource(w)
+		r.MinStandbys++
+		return r
+	}
 	if w, ok := strings.CutSuffix(w, "^"); ok {
 		r := ParseResource(w)
 		switch {

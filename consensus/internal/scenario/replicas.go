@@ -15,7 +15,8 @@ var replicationModes = map[string]state.ReplicationMode{"data": state.Promoted, 
 // parseReplicaCommand parses the commands for replicated resources, and returns nil for any other line. R is a
 // resource such as data1. An attribute command without a value deletes the attribute.
 //
-//	copy R N STATE [primary] [origin=X] [score=NUMBER] [offset=NUMBER] [after=EPOCH] [cause=TEXT] [boot=B]
+//	copy R N STATE [primary] [origin=X] [score=NUMBER] [offset=NUMBER] [after=EPOCH] [cause=TEXT] [kind=CAUSE] [boot=B]
+//	stopped-at R offset=NUMBER [e=EPOCH]
 //	include R N [v=VERSION] [by=INC] [e=EPOCH]
 //	exclude R N [bytes=NUMBER] [cause=TEXT] [by=INC] [e=EPOCH]
 //	reads G N [STATE] [maxlag=NUMBER] [boot=B]
@@ -31,6 +32,7 @@ func parseReplicaCommand(s state.State, l *Line) state.Command {
 			Boot:     cmp.Or(ids.Boot(l.Args["boot"]), ParseIncarnation(s, l.Word(2)).Boot),
 			Is:       state.CopyState(l.Word(3)),
 			Why:      l.Args["cause"],
+			Cause:    state.CopyCause(l.Args["kind"]),
 			Primary:  l.HasWord("primary"),
 			Origin:   l.Args["origin"],
 			Detached: ids.Epoch(l.Uint("detached", 0)),
@@ -48,6 +50,9 @@ func parseReplicaCommand(s state.State, l *Line) state.Command {
 			c.Complete, c.Version = true, l.Uint("v", x.Version)
 		}
 		return c
+	case "stopped-at":
+		return state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: ids.Epoch(l.Uint("e", uint64(g.Epoch))), Node: g.Owner.Node,
+			Stop: state.Position{Offset: int64(l.Uint("offset", 0))}}
 	case "reads":
 		c := state.ReadReport{Group: ids.Group(l.Word(1)), Node: n}
 		if gc := s.Config.Group(c.Group); gc != nil && gc.ReplicaOf != nil {
@@ -67,6 +72,9 @@ func parseReplicaCommand(s state.State, l *Line) state.Command {
 func writeReplicas(b *strings.Builder, s state.State) {
 	for _, r := range s.Replicas {
 		fmt.Fprintf(b, "replica %s complete=%v@%d", r.Resource, r.Complete, r.Version)
+		if r.Stop.Known() {
+			fmt.Fprintf(b, " stop=%d", r.Stop.Offset)
+		}
 		for _, x := range r.Behind {
 			fmt.Fprintf(b, " behind=%s@%d+%d", x.Node, x.Since, x.Bytes)
 		}

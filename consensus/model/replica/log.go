@@ -46,6 +46,9 @@ type logKey struct {
 	// owner, and from an earlier one.
 	deposed                   bool
 	detached, detachedEarlier nodeSet
+	// stop is the stop position, as a number of writes, and behindStop holds the nodes that report that they have fewer.
+	stop       int
+	behindStop nodeSet
 }
 
 // A requestKey describes an Include or Exclude that is in flight.
@@ -100,6 +103,8 @@ const (
 	opLapse
 	opLapsed
 	opReportDetached
+	opRecordStop // the argument is the position
+	opReportBehindStop
 	numOps
 )
 
@@ -134,7 +139,7 @@ func (g *logGraph) transition(l *logState, o op, node, arg int) *logState {
 func (g *logGraph) intern(e *logEditor) *logState {
 	s := &e.state
 	group, replica := s.Group(Group), s.Replica(Resource)
-	key := logKey{owner: slices.Index(nodeNames[:], group.Owner.Node), deposed: group.LapseAt != 0}
+	key := logKey{owner: slices.Index(nodeNames[:], group.Owner.Node), deposed: group.LapseAt != 0, stop: int(replica.Stop.Offset)}
 	for i, name := range nodeNames[:g.nodes] {
 		if slices.Contains(replica.Complete, name) {
 			key.inSync = key.inSync.with(i)
@@ -144,6 +149,9 @@ func (g *logGraph) intern(e *logEditor) *logState {
 		}
 		if c := s.LatestReplicaReport(Resource, name); c != nil && c.Primary && c.After == group.LastEpoch {
 			key.stray = key.stray.with(i)
+		}
+		if s.ResourceBehindStop(s.Config.Group(Group), name) != "" {
+			key.behindStop = key.behindStop.with(i)
 		}
 		switch c := s.LatestReplicaReport(Resource, name); {
 		case c == nil || c.Detached == 0:
@@ -261,6 +269,12 @@ func (e *logEditor) applyOp(o op, i, arg int) {
 		e.commit(state.Lapse{Group: Group, Epoch: group.Epoch})
 	case opLapsed:
 		e.commit(state.Lapsed{Group: Group, Epoch: group.Epoch, At: group.LapseAt, Waited: group.LapseFor})
+	case opRecordStop:
+		if cmd, needed := replicaPlan(s, name).StopEntry(state.Position{Offset: int64(arg)}); needed {
+			e.commit(cmd)
+		}
+	case opReportBehindStop:
+		e.report(i, resources.ReplicaStatus{Is: state.CopyLost, Cause: state.CauseBehindStop})
 	case opReportDetached:
 		e.report(i, resources.ReplicaStatus{Is: state.CopyReady, Detached: true})
 	}

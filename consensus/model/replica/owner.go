@@ -1,11 +1,21 @@
 package replica
 
+import (
+	"math/bits"
+
+	"github.com/picket-ha/picket/consensus/state"
+)
+
 // ownerSteps yields the steps of the node that owns the group.
 func (m *model) ownerSteps(w world) {
 	o := w.log.owner
 	if w.role == primary {
 		m.writeSteps(w)
 		m.demotionStep(w)
+		if next := w; w.blocked != m.mustBlock(w) {
+			next.blocked = !w.blocked
+			m.emit(next, "%[1]s counts its standbys again", o)
+		}
 		for i := range m.Nodes {
 			m.replicationStep(w, i)
 			m.includeSteps(w, i)
@@ -21,6 +31,7 @@ func (m *model) ownerSteps(w world) {
 			m.emit(next, "the Exclude of %[1]s that the demotion asked for is committed", i)
 		}
 	}
+	m.recordStopStep(w)
 	m.releaseStep(w)
 }
 
@@ -31,6 +42,7 @@ func (m *model) promotionSteps(w world) {
 	switch {
 	case w.lostDisks.has(o) && m.enforces(RefuseLostDisk),
 		w.former[o].running,
+		w.isBehindStop(o) && m.enforces(RefuseBehindStop),
 		w.pendingExcludes != 0 && w.log.hasPendingInclude(),
 		!w.log.mayPromote && m.enforces(CheckOnRestart),
 		w.log.otherPrimary && !adopts && m.enforces(AwaitDemotion):
@@ -49,7 +61,13 @@ func (m *model) promotionSteps(w world) {
 	if !m.Async && m.enforces(WaitFromPromotion) {
 		w.awaited = w.log.inSync.without(o)
 	}
+	w.stopped, w.blocked = false, m.mustBlock(w) && m.enforces(BlockFromPromotion)
 	m.emit(w, "%[1]s is promoted", o)
+}
+
+// mustBlock reports whether the owner waits for too few nodes of the set.
+func (m *model) mustBlock(w world) bool {
+	return state.ResourceConfig{MinStandbys: m.MinStandbys}.BlocksWritesWith(bits.OnesCount8(uint8(w.awaited & w.log.inSync)))
 }
 
 // writeSteps yields a new write and the acknowledgement of each write that all awaited nodes have.
@@ -71,7 +89,16 @@ func (m *model) writeSteps(w world) {
 		}
 	}
 	onSomeDisk := !w.lostDisks.has(o) || w.awaited != 0
-	if onSomeDisk && !w.acked.contains(confirmed) {
+	if onSomeDisk && !w.blocked && !w.acked.contains(confirmed) {
+		copies := 0
+		for i := range m.Nodes {
+			if i != o && w.disks[i].contains(confirmed) {
+				copies++
+			}
+		}
+		if copies < m.MinStandbys {
+			w.violation = UnprotectedWrite
+		}
 		w.acked |= confirmed
 		m.emit(w, "%[1]s acknowledges what the awaited nodes have", o)
 	}
@@ -88,6 +115,7 @@ func (m *model) replicationStep(w world, i int) {
 		format = "the disk of %[1]s is replaced and resynchronized"
 	}
 	w.disks[i], w.lostDisks = w.primaryWrites, w.lostDisks.without(i)
+	w.restored = w.restored.without(i)
 	w.leaveFormerPrimaries(i)
 	m.emit(w, format, i)
 }
@@ -109,6 +137,9 @@ func (m *model) includeSteps(w world, i int) {
 		if !w.disks[i].contains(w.pendingWrites()&w.primaryWrites) && m.enforces(CatchUpInherited) {
 			return
 		}
+		if (w.disks[i]&w.primaryWrites).count() < max(w.log.stop, int(w.pendingStop)) && m.enforces(IncludeAfterStop) {
+			return
+		}
 		if m.enforces(WaitBeforeInclude) {
 			w.awaited = w.awaited.with(i)
 		}
@@ -123,6 +154,9 @@ func (m *model) includeSteps(w world, i int) {
 func (m *model) excludeSteps(w world, i int) {
 	next := w
 	next.awaited = w.awaited.without(i)
+	if m.enforces(BlockWithExclude) {
+		next.blocked = m.mustBlock(next)
+	}
 	if w.awaited.has(i) && (!m.enforces(ExcludeFirst) || !m.enforces(ExcludeAlways) && !w.log.inSync.has(i)) {
 		m.emit(next, "the owner stops waiting for %[1]s without an entry", i)
 	}
@@ -144,7 +178,7 @@ func (m *model) delayedRequestSteps(w world, o op, i int, format string) {
 
 // stopPrimary stops the primary and gives the owner role r, without ending the ownership.
 func (m *model) stopPrimary(w *world, r role) {
-	w.role, w.primaryWrites, w.awaited = r, 0, 0
+	w.role, w.primaryWrites, w.awaited, w.blocked = r, 0, 0, false
 	for _, r := range w.log.requests {
 		if r.include && r.sameEpoch && r.node != w.log.owner && m.enforces(CancelIncludes) {
 			w.pendingExcludes = w.pendingExcludes.with(r.node)
@@ -156,7 +190,11 @@ func (m *model) stopPrimary(w *world, r role) {
 func (m *model) demotionStep(w world) {
 	o := w.log.owner
 	if !m.Async {
-		m.stopPrimary(&w, standby)
+		next := standby
+		if m.Restores {
+			next, w.pendingStop = handedOver, m.stopPosition(w)
+		}
+		m.stopPrimary(&w, next)
 		m.emit(w, "%[1]s is demoted", o)
 		return
 	}
@@ -174,11 +212,12 @@ func (m *model) releaseStep(w world) {
 	o := w.log.owner
 	switch {
 	case w.role == primary && m.enforces(DemoteBeforeRelease),
+		w.pendingStop != 0 && m.enforces(ReleaseAfterStop),
 		w.pendingExcludes != 0 && m.enforces(ReleaseAfterExclude):
 		return
 	}
 	if w.role == handedOver {
-		w.required = w.acked
+		w.required, w.stopped = w.acked, m.Restores
 	}
 	w.hasOrphanPrimary = w.hasOrphanPrimary || w.role == primary
 	w.resetOwner()

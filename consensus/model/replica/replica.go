@@ -39,6 +39,16 @@ const (
 	CatchUpInherited   Rule = "the owner includes only a node with the unacknowledged writes that it has inherited"
 )
 
+// Further rules for the stop position and for the minimum number of standbys.
+const (
+	RefuseBehindStop   Rule = "a replica whose data ends before the stop position is not promoted"
+	ReleaseAfterStop   Rule = "the release waits until the stop position is committed"
+	StopReachedByAll   Rule = "the stop position is one that every awaited node has reached"
+	IncludeAfterStop   Rule = "the owner includes only a node that has reached the stop position"
+	BlockFromPromotion Rule = "a primary that is promoted with too few standbys blocks its writes"
+	BlockWithExclude   Rule = "the owner blocks its writes in the step in which it stops waiting for a required standby"
+)
+
 // A Violation is a safety property that does not hold.
 type Violation uint8
 
@@ -50,17 +60,21 @@ const (
 	LossySwitchover
 	EmptySet
 	DeposedWrite
+	NeedlessRefusal
+	UnprotectedWrite
 )
 
 // String describes the violation.
 func (v Violation) String() string {
 	return [...]string{
-		None:            "no violation",
-		TwoPrimaries:    "a replica is promoted beside a known primary",
-		LostWrite:       "a promoted replica lacks an acknowledged write",
-		LossySwitchover: "a switchover loses an acknowledged write",
-		EmptySet:        "the set is empty although no node was removed",
-		DeposedWrite:    "a former primary acknowledges a write that it accepted after its ownership had ended",
+		None:             "no violation",
+		TwoPrimaries:     "a replica is promoted beside a known primary",
+		LostWrite:        "a promoted replica lacks an acknowledged write",
+		LossySwitchover:  "a switchover loses an acknowledged write",
+		EmptySet:         "the set is empty although no node was removed",
+		DeposedWrite:     "a former primary acknowledges a write that it accepted after its ownership had ended",
+		NeedlessRefusal:  "an in-sync replica is behind the stop position although it was not restored",
+		UnprotectedWrite: "a write is acknowledged with too few standbys",
 	}[v]
 }
 
@@ -89,6 +103,11 @@ type Config struct {
 	Faults  Faults
 	// Detach lets an ownership lapse while its primary keeps running (rule 28). It excludes Async and StrayPrimary.
 	Detach bool
+	// Restores records stop positions, and lets disks return to an earlier state unnoticed after a graceful stop. It excludes Async,
+	// Detach and Faults.
+	Restores bool
+	// MinStandbys is the resource's min_standbys. It excludes Async and Detach.
+	MinStandbys int
 
 	Without Rule      // a rule to remove, if any
 	Apply   ApplyFunc // nil for state.Apply
@@ -106,7 +125,7 @@ type Result struct {
 // Check explores every schedule within the bounds. It begins with n1 as the primary and all nodes in the
 // in-sync set.
 func Check(c Config) (Result, error) {
-	if c.Nodes < 2 || c.Nodes > maxNodes || c.Writes > 8 || c.Delayed > maxDelayed {
+	if c.Nodes < 2 || c.Nodes > maxNodes || c.Writes > 8 || c.Restores && c.Writes > 3 || c.Delayed > maxDelayed {
 		return Result{}, fmt.Errorf("unsupported bounds: %d nodes, %d writes, %d delayed requests", c.Nodes, c.Writes, c.Delayed)
 	}
 	if c.Apply == nil {

@@ -11,7 +11,7 @@ type role uint8
 const (
 	standby role = iota // also used while there is no owner
 	primary
-	handedOver // a healthy asynchronous primary was demoted gracefully
+	handedOver // a healthy primary was demoted gracefully; only used with Async or Restores
 )
 
 // A world is one state of the model. Every machine is up, because one that is down can do no more harm than one
@@ -30,6 +30,8 @@ type world struct {
 	primaryWrites   writeSet // the primary's own disk lacks some of these if it is lost
 	awaited         nodeSet  // a write is acknowledged only when these nodes have it
 	pendingExcludes nodeSet  // exclusions that a demotion has requested and that are not committed yet
+	pendingStop     uint8    // the stop position that a demotion has submitted and that is not committed yet
+	blocked         bool     // no write is acknowledged, because of MinStandbys
 
 	// The remaining fields are known only to the checker.
 	writes           uint8
@@ -37,6 +39,8 @@ type world struct {
 	required         writeSet // the writes that the next primary of an asynchronous resource must have
 	reported         nodeSet  // stray primaries whose report the log has applied
 	hasOrphanPrimary bool     // a primary runs on a node that no longer owns the group
+	stopped          bool     // the last primary was demoted gracefully, and has released the group
+	restored         nodeSet  // nodes whose disk has been restored since it last received writes
 	violation        Violation
 }
 
@@ -83,6 +87,9 @@ func (m *model) allSteps(w world) {
 		if m.Faults&LostDisks != 0 {
 			m.diskSteps(w, i)
 		}
+		if m.Restores {
+			m.restoreSteps(w, i)
+		}
 		if m.Faults&Rejoins != 0 {
 			m.reinstallStep(w, i)
 		}
@@ -98,7 +105,7 @@ func (w *world) isPrimary(i int) bool { return w.log.owner == i && w.role == pri
 // resetOwner discards the state of the current owner.
 func (w *world) resetOwner() {
 	w.role, w.primaryWrites, w.awaited, w.pendingExcludes = standby, 0, 0, 0
-	w.detached = 0
+	w.detached, w.pendingStop, w.blocked = 0, 0, false
 }
 
 // ownershipSteps yields the entries that a leader or an operator may propose for node i, regardless of what the
@@ -111,6 +118,7 @@ func (m *model) ownershipSteps(w world, i int) {
 	}
 	if next := w; m.applyOp(&next, opAccept, i, 0) {
 		next.acked &= w.disks[i]
+		next.stopped, next.restored = false, 0
 		next.required &= w.disks[i]
 		for j := range next.former {
 			next.former[j].pending &= w.disks[i]

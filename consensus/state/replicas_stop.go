@@ -1,0 +1,41 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// Precedes reports whether data that ends at p lacks writes from before stop. A history that branched off in an earlier epoch
+// lacks them however long it is. An epoch of 0 is unknown.
+func (p Position) Precedes(stop Position) bool {
+	return p.Offset < stop.Offset || p.Epoch != 0 && p.Epoch < stop.Epoch
+}
+
+// recordStop applies a ReplicaSet with a Stop. A position stays valid until an operator accepts a loss, because every later
+// primary continues the same history, so an earlier one never replaces it.
+func (c applyContext) recordStop(cmd ReplicaSet) Result {
+	if !c.has(RuleStopPosition) {
+		return Result{Refused: c.s.MissingRuleReason("the position at which a primary stopped", RuleStopPosition)}
+	}
+	if cmd.Complete || cmd.Node != cmd.Inc.Node {
+		return refuse(reason.RefusedLate, "resource", string(cmd.Resource))
+	}
+	if cmd.Stop.Offset > c.s.Replica(cmd.Resource).Stop.Offset {
+		c.mutableReplica(cmd.Resource).Stop = cmd.Stop
+	}
+	return Result{}
+}
+
+// ResourceBehindStop returns a resource of g for which node n is still in the in-sync set although it reports CauseBehindStop,
+// or "". That happens to the last node of the set.
+func (s *State) ResourceBehindStop(g *GroupConfig, n ids.Node) ids.Resource {
+	for i := range g.Resources {
+		id := g.Resources[i].ID
+		if c := s.LatestReplicaReport(id, n); c != nil && c.Cause == CauseBehindStop && slices.Contains(s.Replica(id).Complete, n) {
+			return id
+		}
+	}
+	return ""
+}

@@ -44,7 +44,7 @@ func TestPostgreSQLBackups(t *testing.T) {
 	db.runDBScenario("set-up", func(s *dbScenario) {
 		s.runScript("node1", `install -d -o postgres `+backupStore+` `+tablespace+`
 			printf '%s\n' [global] repo1-path=`+backupStore+` lock-path=/var/lib/postgresql/lock spool-path=/var/lib/postgresql/spool \
-				log-level-file=off compress-type=lz4 repo1-bundle=y start-fast=y [db] pg1-path=$D >`+backupStore+`/conf
+				log-level-file=off compress-type=lz4 repo1-bundle=y start-fast=y archive-push-queue-max=1GiB [db] pg1-path=$D >`+backupStore+`/conf
 			pg_conftool $V main set archive_mode on; pg_ctlcluster $V main restart; as `+pgBackRest+`stanza-create`)
 		s.query("node1", "create tablespace space location '"+tablespace+"'")
 		s.query("node1", "create table notes tablespace space as select 'first' as note")

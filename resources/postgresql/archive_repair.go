@@ -149,9 +149,23 @@ func (s *diskState) archiveRetainedFile(ctx context.Context, l archiveLedger, f 
 	if s.localSettings["archive_command"] == "" {
 		return false, fmt.Errorf("there is no archive_command for the files in %s", filepath.Dir(path))
 	}
-	err := s.runWALCommand(ctx, "archive_command", l.name(f), strings.TrimPrefix(path, s.dataDir+"/"))
+	command := s.expandWALCommand("archive_command", l.name(f), filepath.Join(stagingDir, l.name(f)))
+	err := s.runArchiveJob(ctx, "archive_command", stagingScript, "PICKET_FILE="+path, "PICKET_COMMAND="+command)
 	return err == nil, err
 }
+
+const (
+	// stagingDir presents a file as the server would: below pg_wal, and next to an archive_status. With archive-push-queue-max,
+	// pgBackRest fails without that directory, and drops the file if the directory shows a long queue.
+	stagingDir    = "pg_wal/picket_archiving"
+	stagingScript = `set -e; dir=` + stagingDir + `; rm -rf $dir; trap 'rm -rf $dir' EXIT; mkdir -p $dir/archive_status
+		ln "$PICKET_FILE" $dir 2>/dev/null || cp "$PICKET_FILE" $dir; /bin/sh -c "$PICKET_COMMAND"`
+
+	// In its asynchronous mode, pgBackRest would archive only the files that the server has marked as ready.
+	synchronousPgBackRest = "PGBACKREST_ARCHIVE_ASYNC=n"
+	// noRestartFile is the value of %r with which a command removes nothing from the archive.
+	noRestartFile = "000000000000000000000000"
+)
 
 // isInArchive reports whether restore_command can fetch a complete file.
 func (s *diskState) isInArchive(ctx context.Context, name string, segmentSize int64) bool {
@@ -168,11 +182,18 @@ func (s *diskState) isInArchive(ctx context.Context, name string, segmentSize in
 
 // runWALCommand runs the command in a parameter as the server would.
 func (s *diskState) runWALCommand(ctx context.Context, parameter, name, path string) error {
+	return s.runArchiveJob(ctx, parameter, s.expandWALCommand(parameter, name, path))
+}
+
+func (s *diskState) expandWALCommand(parameter, name, path string) string {
+	return strings.NewReplacer("%%", "%", "%f", name, "%p", path, "%r", noRestartFile).Replace(s.localSettings[parameter])
+}
+
+// runArchiveJob runs a shell command that uses the archive. Such commands run one at a time.
+func (s *diskState) runArchiveJob(ctx context.Context, action, command string, env ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, archiveCommandTimeout)
 	defer cancel()
-	command := strings.NewReplacer("%%", "%", "%f", name, "%p", path, "%r", strings.Repeat("0", 24)).Replace(s.localSettings[parameter])
-	// In its asynchronous mode, pgBackRest would archive only the files that the server has marked as ready.
-	return s.runUserCommand(ctx, process.Job{Resource: s.id + "/archive", Action: parameter, Env: []string{"PGBACKREST_ARCHIVE_ASYNC=n"}}, command)
+	return s.runUserCommand(ctx, process.Job{Resource: s.id + "/archive", Action: action, Env: append(env, synchronousPgBackRest)}, command)
 }
 
 // runUserCommand runs a configured shell command as the user postgres, in the data directory.

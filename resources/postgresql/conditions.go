@@ -91,7 +91,13 @@ func (d *Database) configurationConditions(v resources.View, st serverStatus) (o
 		}
 	}
 	slices.Sort(pending)
-	add(reason.DatabaseRestartPending, pending)
+	if check.all.RestartHazard(v.Self) == "" {
+		add(reason.DatabaseRestartPending, pending)
+	}
+	add(reason.DatabaseSettingRaised, check.own.Raised)
+	if len(v.Nodes) > 1 {
+		add(reason.DatabaseStatementTimeout, check.own.StatementTimeouts)
+	}
 	add(reason.DatabaseNodesDiffer, check.lasting)
 	return out
 }

@@ -32,8 +32,8 @@ func parseInt(s string) int64 {
 
 // requiredSettings returns the settings that picket enforces on both primaries and standbys. own holds the
 // settings from the node's own files and from the cluster configuration, and primary those of the primary.
-// diskSize is the size of the file system in bytes.
-func requiredSettings(own, primary settings, maxLoss, diskSize int64) settings {
+// retention is the result of volume.retentionLimit.
+func requiredSettings(own, primary settings, maxLoss, retention int64) settings {
 	s := settings{
 		"fsync":                    "on",
 		"full_page_writes":         "on",
@@ -63,8 +63,8 @@ func requiredSettings(own, primary settings, maxLoss, diskSize int64) settings {
 		s["synchronous_commit"] = "on"
 	}
 	for name, value := range (settings{ // These are only defaults.
-		"max_slot_wal_keep_size":      fmt.Sprintf("%dMB", min(max(diskSize/10>>20, 256), 1<<20)),
-		"wal_keep_size":               "128MB", // pg_rewind reads the old primary's WAL from before the failover.
+		"max_slot_wal_keep_size":      fmt.Sprintf("%dMB", retention>>20),
+		"wal_keep_size":               fmt.Sprintf("%dMB", min(retention/2>>20, 128)), // pg_rewind reads the old primary's WAL from before the failover.
 		"wal_receiver_timeout":        "5s",
 		"wal_retrieve_retry_interval": "1s",
 	}) {

@@ -45,10 +45,9 @@ type roleConfig struct {
 // managedSettings returns the content of confFile: the parameters from the cluster configuration, and those that
 // replication requires.
 func (d *dbServer) managedSettings(v resources.View, r roleConfig) settings {
-	size, _ := diskSpace(d.dataDir)
 	set := settings{}
 	maps.Copy(set, d.applied.Parameters)
-	maps.Copy(set, requiredSettings(d.localSettings, d.rec.Settings, d.MaxLoss, size))
+	maps.Copy(set, requiredSettings(d.localSettings, d.rec.Settings, d.MaxLoss, d.walVolume().retentionLimit()))
 	maps.Copy(set, r.recovery)
 	if exists(d.linkedWALDir()) {
 		set["wal_recycle"] = "off"

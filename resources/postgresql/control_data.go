@@ -22,9 +22,13 @@ type controlData struct {
 	system, state                 string
 	checkpoint, minRecoveryEnd    int64
 	timeline, minRecoveryTimeline int64
+	walPageSize, segmentSize      int64
 	rewindable, hadUserObjects    bool
 	limits                        settings
 }
+
+// isShutDown reports whether the latest checkpoint is that of a primary's clean shutdown, which all commits precede.
+func (c controlData) isShutDown() bool { return c.state == "shut down" }
 
 // firstUserOID is the lowest object identifier that initdb does not assign.
 const firstUserOID = 16384
@@ -79,6 +83,8 @@ func parseControl(out string) controlData {
 		minRecoveryEnd:      parseLSN(f["Minimum recovery ending location"]),
 		timeline:            parseInt(f["Latest checkpoint's TimeLineID"]),
 		minRecoveryTimeline: parseInt(f["Min recovery ending loc's timeline"]),
+		walPageSize:         parseInt(f["WAL block size"]),
+		segmentSize:         parseInt(f["Bytes per WAL segment"]),
 		rewindable:          f["wal_log_hints setting"] == "on" || parseInt(f["Data page checksum version"]) != 0,
 		hadUserObjects:      parseInt(f["Latest checkpoint's NextOID"]) >= firstUserOID,
 		limits: settings{
@@ -99,6 +105,9 @@ func (s *diskState) lacksCheckpointWAL(ctx context.Context) bool {
 		f := parseFields(label)
 		position, timeline = parseLSN(f["CHECKPOINT LOCATION"]), cmp.Or(parseInt(f["START TIMELINE"]), timeline)
 	}
+	if !exists(s.programPath("pg_waldump")) {
+		return s.lacksSegment(position)
+	}
 	// The record may be in the file of any later timeline, because a new timeline begins with a copy of the last file.
 	newest, _ := s.readTimelineHistory()
 	for _, t := range slices.Compact([]int64{timeline, newest}) {
@@ -109,6 +118,16 @@ func (s *diskState) lacksCheckpointWAL(ctx context.Context) bool {
 		}
 	}
 	return true
+}
+
+// lacksSegment reports whether pg_wal certainly has no file of any timeline for a position.
+func (s *diskState) lacksSegment(position int64) bool {
+	entries, err := os.ReadDir(s.walDir())
+	names := archiveLedger{SegmentSize: s.control.segmentSize}
+	return err == nil && names.SegmentSize > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		f, ok := names.parse(e.Name())
+		return ok && f.segment == position/names.SegmentSize
+	})
 }
 
 func formatLSN(position int64) string { return fmt.Sprintf("%X/%X", position>>32, uint32(position)) }

@@ -37,6 +37,7 @@ type Database struct {
 	promotionCheckpoint *task[int64]           // the first checkpoint after a promotion
 	lastProbeAt         time.Time              // when Monitor last opened a new connection
 	monitorFailed       bool                   // the latest health check failed
+	stoppedAt           state.Position         // see StopPosition
 	subscriptions       subscriptionCheck
 }
 
@@ -115,7 +116,9 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 		}
 	}
 	st := d.queryStatus(ctx)
-	d.applyDeclared(ctx, v, st, d.standby.machine.lastStart.err != nil)
+	d.recordWorkingSettings(ctx, st)
+	d.applyDeclared(ctx, v, st)
+	d.recordWorkingRevision(v, st)
 	slotsObserved := d.slots.observeSlots(ctx, st)
 	c := readyStatus()
 	switch {
@@ -131,12 +134,14 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 		c = d.inSync.tendPrimary(ctx, v)
 	}
 	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
-	size, free := diskSpace(d.dataDir)
 	c.Conditions = slices.Concat(d.pollConditions(v, st), d.slots.tendSlots(ctx, v, st, slotsObserved), d.subscriptionConditions(ctx, v, st))
-	d.warnings = d.warnings.update(st, size, free)
+	d.warnings = d.warnings.update(st, d.volumes())
 	d.warnings.missingLocales, d.warnings.lacksSlots = d.monitors.configuration.result.own.MissingLocales, d.slots.lacksCopies
 	if c.Is == state.CopyReady {
 		c.Why = d.warnings.String()
+		if d.warnings.lacksSlots {
+			c.Cause = state.CauseMissingSlots
+		}
 	}
 	return c
 }

@@ -45,6 +45,8 @@ type appliedSettings struct {
 	HBA        []string `json:"pg_hba,omitempty"`
 	// Reported holds a digest of each overridden setting for which an event has been emitted.
 	Reported settings `json:"reported,omitempty"`
+	// Working describes the latest successful start of the server.
+	Working workingSettings `json:"working,omitzero"`
 }
 
 func (p instanceConfig) appliedFile() string {
@@ -78,7 +80,7 @@ const rejectionRetryDelay = 10 * time.Second
 
 // applyDeclared makes the declared settings the applied ones if PostgreSQL accepts them. The next call of configure puts
 // them into effect.
-func (d *dbServer) applyDeclared(ctx context.Context, v resources.View, st serverStatus, startFailed bool) {
+func (d *dbServer) applyDeclared(ctx context.Context, v resources.View, st serverStatus) {
 	if v.Config.Other == nil || v.Passive {
 		return
 	}
@@ -90,7 +92,7 @@ func (d *dbServer) applyDeclared(ctx context.Context, v resources.View, st serve
 	if err == nil {
 		d.declared = declared
 		parametersErr := d.applyParameters(ctx)
-		hbaErr := d.applyHBA(ctx, v, st, startFailed) // Rejected parameters must not hold back the access rules.
+		hbaErr := d.applyHBA(ctx, v, st) // Rejected parameters must not hold back the access rules.
 		err = cmp.Or(parametersErr, hbaErr)
 	}
 	if ctx.Err() == nil {
@@ -111,9 +113,9 @@ func (d *dbServer) applyParameters(ctx context.Context) error {
 
 // applyHBA lets the running server parse the declared rules before it loads them. A server does not start with
 // an invalid rule, so rules that it rejects are taken out again.
-func (d *dbServer) applyHBA(ctx context.Context, v resources.View, st serverStatus, startFailed bool) error {
+func (d *dbServer) applyHBA(ctx context.Context, v resources.View, st serverStatus) error {
 	remaining := slices.DeleteFunc(slices.Clone(d.applied.HBA), func(rule string) bool { return !slices.Contains(d.declared.HBA, rule) })
-	if !st.isRunning() && startFailed && len(remaining) < len(d.applied.HBA) { // A removed rule may be what prevents the start.
+	if !st.isRunning() && d.startFailed && len(remaining) < len(d.applied.HBA) { // A removed rule may be what prevents the start.
 		return d.updateApplied(func(a *appliedSettings) { a.HBA = remaining })
 	}
 	if slices.Equal(d.declared.HBA, d.applied.HBA) || !st.isResponsive() {

@@ -61,6 +61,8 @@ type diskState struct {
 	declared declaredSettings
 	applied  appliedSettings
 	rejected rejection
+	// startFailed is set from a failed start of the standby until it responds.
+	startFailed bool
 }
 
 // load reads the record, the configuration files and the control data. Most of these files belong to the user

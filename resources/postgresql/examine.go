@@ -42,10 +42,21 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in through the Unix socket (%v): "+
 			"add 'local all postgres peer' as the first line of %s/pg_hba.conf", err, d.configDir)}
 	}
-	if notes = append(notes, d.subscriptionNotes(ctx)...); len(notes) == 0 {
+	notes = slices.Concat(notes, d.missingProgramNotes(), d.subscriptionNotes(ctx), d.statementTimeoutNotes(ctx))
+	if len(notes) == 0 {
 		return nil
 	}
 	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true}
+}
+
+// missingProgramNotes returns a warning if programs are missing that some distributions do not package with the server.
+func (p instanceConfig) missingProgramNotes() []string {
+	missing := slices.DeleteFunc([]string{"pg_basebackup", "pg_rewind", "pg_waldump", "psql"}, func(name string) bool { return exists(p.programPath(name)) })
+	if len(missing) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s lacks %s, which picket uses to set up and repair replicas: install the client package, and "+
+		"postgresql-contrib (Red Hat) or postgresql%d-contrib (SUSE)", p.binDir, strings.Join(missing, ", "), p.Version)}
 }
 
 var programVersion = regexp.MustCompile(`\(PostgreSQL\) ([0-9]+)`)

@@ -3,6 +3,7 @@ package postgresql
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -27,36 +28,37 @@ func (d *Database) isHealthyAsyncPrimary(v resources.View) bool {
 }
 
 // excludeStandbysLackingWAL removes the standbys that lack WAL from the in-sync set, after the server has stopped. It cannot
-// fail, because the cluster does not release the group until a requested removal has been committed. It uses at
-// most half of the remaining time, because a late stop gets the node fenced.
-func (d *Database) excludeStandbysLackingWAL(ctx context.Context, v resources.View) {
-	limit := 2 * queryTimeout
+// fail, because the cluster does not release the group until a requested removal has been committed.
+func (d *Database) excludeStandbysLackingWAL(ctx context.Context, v resources.View) (excluded []ids.Node) {
+	ctx, cancel := withSpareTime(ctx, 2*queryTimeout)
+	defer cancel()
+	clean := d.refreshControlData(ctx) == nil && d.control.isShutDown()
+	received := d.askReceived(ctx, v)
+	for _, p := range otherNodes(v) {
+		if p.Complete && (!clean || received[p.Name] < d.control.checkpoint) {
+			_ = d.cluster.Exclude(ctx, p.Name, "the standby had not confirmed all commits when the primary stopped", 0)
+			excluded = append(excluded, p.Name)
+		}
+	}
+	return excluded
+}
+
+// withSpareTime limits a step of a stop to at most half of the remaining time, because a late stop gets the node fenced.
+func withSpareTime(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if end, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(end)/2)
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	// Only a shutdown checkpoint shows where the WAL ends. All commits precede it.
-	clean := d.refreshControlData(ctx) == nil && d.control.state == "shut down"
-	answers := map[ids.Node]chan int64{}
-	for _, p := range otherNodes(v) {
-		if p.Complete {
-			answer := make(chan int64, 1)
-			answers[p.Name] = answer
-			go func() {
-				out, _ := d.cluster.Ask(ctx, p.Name, requestReceived) // A missing response counts as position zero.
-				answer <- parseInt(out)
-			}()
-		}
+	return context.WithTimeout(ctx, limit)
+}
+
+// askReceived sends requestReceived to the in-sync standbys. A missing response counts as position zero.
+func (d *dbServer) askReceived(ctx context.Context, v resources.View) map[ids.Node]int64 {
+	v.Nodes = slices.DeleteFunc(otherNodes(v), func(p resources.Peer) bool { return !p.Complete })
+	received := map[ids.Node]int64{}
+	for i, position := range askOtherNodes[int64](ctx, d.cluster, v, requestReceived) {
+		received[v.Nodes[i].Name] = position
 	}
-	for _, p := range otherNodes(v) {
-		if !p.Complete {
-			continue
-		}
-		if received := <-answers[p.Name]; !clean || received < d.control.checkpoint {
-			_ = d.cluster.Exclude(ctx, p.Name, "the standby had not confirmed all commits when the primary stopped", 0)
-		}
-	}
+	return received
 }
 
 // answerReceivedWALRequest handles requestReceived from the owner.

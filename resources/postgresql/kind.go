@@ -39,7 +39,7 @@ type options struct {
 // Kind describes the postgresql resource type.
 var Kind = kind.Kind{
 	Name:     kindName,
-	Keys:     []string{"max_loss", "data_dir", "config_dir", "bin_dir", "parameters", "pg_hba", "may_differ", "restore_backup"},
+	Keys:     []string{"max_loss", "min_standbys", "data_dir", "config_dir", "bin_dir", "parameters", "pg_hba", "may_differ", "restore_backup"},
 	Read:     parseConfigEntry,
 	CheckAll: checkSharedDirectories,
 	Running:  isPrimaryRunning,
@@ -64,7 +64,7 @@ var (
 func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o options
 	var declared declaredSettings
-	var parameters clusterfile.Field
+	var parameters, minStandbys clusterfile.Field
 	for f := range e.Own {
 		switch f.Name {
 		case kindName:
@@ -75,6 +75,8 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 				e.Fail(f.Pos(), "write 0, or a size such as 512kB, 16MB or 1GB", "max_loss is '%s', which is not a valid size",
 					clusterfile.TruncateAndSanitize(s))
 			}
+		case "min_standbys":
+			minStandbys = f
 		case "data_dir":
 			o.DataDir = readDirectory(e, f)
 		case "config_dir":
@@ -94,10 +96,28 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	if parameters.Val != nil {
 		declared.Parameters = readParameters(e, parameters, o.MaxLoss)
 	}
+	if minStandbys.Name != "" {
+		res.MinStandbys = readMinStandbys(e, minStandbys, o.MaxLoss)
+	}
 	res.Other, res.Copies = encodeConfig(o, declared), state.Promoted
 	if res.Monitor == 0 {
 		res.Monitor = defaultInterval
 	}
+}
+
+func readMinStandbys(e *clusterfile.Entry, f clusterfile.Field, maxLoss int64) int {
+	s, ok := e.Text(f, f.Name, "a number such as 1")
+	n, err := strconv.Atoi(s)
+	switch {
+	case !ok:
+	case err != nil || n < 0 || n >= state.MaxNodes:
+		e.Fail(f.Pos(), "write a number such as 1", "min_standbys is '%s', which is not a possible number of standbys", clusterfile.TruncateAndSanitize(s))
+	case n > 0 && maxLoss > 0:
+		e.Fail(f.Key, "remove max_loss or min_standbys", "min_standbys requires synchronous replication")
+	default:
+		return n
+	}
+	return 0
 }
 
 // encodeConfig returns the form in which the Raft log stores a resource's keys.

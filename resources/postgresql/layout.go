@@ -38,21 +38,15 @@ func detectLayout(o options, root string) layout {
 	debianBin, pgdgBin := fmt.Sprintf("/usr/lib/postgresql/%d/bin", o.Version), fmt.Sprintf("/usr/pgsql-%d/bin", o.Version)
 	debianConfig := fmt.Sprintf("/etc/postgresql/%d/%s", o.Version, o.Name)
 
-	l := layout{binDir: o.BinDir, configDir: o.ConfigDir, defaultDataDir: o.DataDir, unit: o.pgdgUnit()}
-	for _, dir := range []string{debianBin, pgdgBin, "/usr/bin"} {
+	l := layout{binDir: o.BinDir, configDir: o.ConfigDir, defaultDataDir: o.DataDir}
+	for _, dir := range []string{debianBin, pgdgBin, o.suseBinDir(), "/usr/bin"} {
 		if l.binDir == "" && has(dir+"/postgres") {
 			l.binDir = dir
 		}
 	}
 	l.binDir = cmp.Or(l.binDir, debianBin)
-	redHatBase := fmt.Sprintf("/var/lib/pgsql/%d/", o.Version)
-	if l.binDir == "/usr/bin" { // Red Hat's own packages install only one version.
-		redHatBase, l.unit = "/var/lib/pgsql/", "postgresql.service"
-	}
-	redHatData := redHatBase + o.Name
-	if o.Name == "main" && !has(redHatData) && !has(redHatData+".picket") { // Each distribution has its name for the default cluster.
-		redHatData = redHatBase + "data"
-	}
+	redHatData, unit := findRPMCluster(o, l.binDir, root)
+	l.unit = unit
 	isDebianData := o.DataDir == "" ||
 		filepath.Clean(readConfigFiles(filepath.Join(root, debianConfig, "postgresql.conf")).values()["data_directory"]) == o.DataDir
 	switch {
@@ -73,6 +67,42 @@ func detectLayout(o options, root string) layout {
 		l.picketDir = l.defaultDataDir + ".picket"
 	}
 	return l
+}
+
+func (o options) suseBinDir() string { return fmt.Sprintf("/usr/lib/postgresql%d/bin", o.Version) }
+
+// findRPMCluster returns the data directory and the unit in the layouts of RPM packages. PGDG has a directory for each version,
+// whereas Red Hat and SUSE have one for all. The programs decide only if the data does not.
+func findRPMCluster(o options, binDir, root string) (dataDir, unit string) {
+	has := func(path string) bool { return exists(filepath.Join(root, path)) }
+	const hasData, isManaged = 1, 2
+	find := func(base string) (dir string, evidence int) {
+		dir = base + o.Name
+		if o.Name == "main" && !has(dir) && !has(dir+".picket") { // Each distribution has its name for the default cluster.
+			dir = base + "data"
+		}
+		version, _ := readFileIn(filepath.Join(root, dir), "PG_VERSION") // load reports an unreadable directory.
+		if strings.TrimSpace(version) == strconv.Itoa(o.Version) {
+			evidence = hasData
+		} else if version != "" {
+			return dir, 0
+		}
+		if has(dir + ".picket") { // The directory may be empty during a resynchronization.
+			evidence |= isManaged
+		}
+		return dir, evidence
+	}
+	versioned, forVersioned := find(fmt.Sprintf("/var/lib/pgsql/%d/", o.Version))
+	shared, forShared := find("/var/lib/pgsql/")
+	isShared := binDir == "/usr/bin" || binDir == o.suseBinDir()
+	// Leftovers of an earlier installation must not outweigh anything in the directory that belongs to the programs.
+	if forShared != forVersioned && (min(forShared, forVersioned) == 0 || max(forShared, forVersioned) == hasData|isManaged) {
+		isShared = forShared > forVersioned
+	}
+	if isShared {
+		return shared, "postgresql.service"
+	}
+	return versioned, o.pgdgUnit()
 }
 
 // isInside reports whether path is dir or is below it.

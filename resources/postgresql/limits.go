@@ -3,6 +3,7 @@ package postgresql
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -20,6 +21,7 @@ type limits map[string]int64
 // limitDefaults lists the parameters that must be at least as high on a standby as on its primary, with their
 // default values.
 var limitDefaults = limits{
+	originsLimit:                10,
 	"max_connections":           100,
 	"max_locks_per_transaction": 64,
 	"max_prepared_transactions": 0,
@@ -29,6 +31,8 @@ var limitDefaults = limits{
 }
 
 const (
+	// originsLimit exists from version 18 on. Until then, max_replication_slots also limits the replication origins.
+	originsLimit = "max_active_replication_origins"
 	// requestLimits asks a node for its wantedLimits.
 	requestLimits = "limits"
 	// limitsTimeout limits that request, which delays a restart of the primary.
@@ -57,12 +61,26 @@ func (s *diskState) wantedLimits() limits {
 	for name := range limitDefaults {
 		l[name] = max(s.configuredLimit(name), minimumLimit(name))
 	}
+	if s.Version < 18 {
+		delete(l, originsLimit)
+	}
 	// A server does not start with more slots or prepared transactions on disk than it has room for.
 	for name, dir := range map[string]string{"max_replication_slots": "pg_replslot", "max_prepared_transactions": "pg_twophase"} {
 		entries, _ := os.ReadDir(filepath.Join(s.dataDir, dir))
 		l[name] = max(l[name], int64(len(entries)))
 	}
 	return l
+}
+
+// raisedLimits describes the declared limits that no restart can put into effect.
+func (s *diskState) raisedLimits() (list []string) {
+	wanted := s.wantedLimits()
+	for _, name := range s.applied.Parameters.names() {
+		if n, isLimit := wanted[name]; isLimit && n > s.configuredLimit(name) {
+			list = append(list, fmt.Sprintf("%s is raised from %d to %d, because that many are in use", name, s.configuredLimit(name), n))
+		}
+	}
+	return list
 }
 
 // standbyLimits returns the limits with which the server can start as a hot standby and follow its primary.

@@ -239,7 +239,7 @@ func newPairWith(t *testing.T, binPattern, create string) *testPair {
 func (m *testNode) tend() resources.ReplicaStatus {
 	c := m.db.Tend(m.p.ctx(), m.View())
 	m.p.updatePeer(m.name, func(p *resources.Peer) {
-		p.Copy = state.Copy{Is: c.Is, Why: c.Why, Primary: c.Primary, Origin: c.Origin}
+		p.Copy = state.Copy{Is: c.Is, Why: c.Why, Cause: c.Cause, Primary: c.Primary, Origin: c.Origin}
 	})
 	return c
 }

@@ -60,8 +60,11 @@ func TestReplicaWarnings(t *testing.T) {
 		{warnReplayBacklog, serverStatus{received: gib, replayed: 600 * mib}, gib, gib, ""},
 		{"", serverStatus{received: 2 * gib, paused: true}, gib, 0, warnDiskFull + "; " + warnReplayPaused},
 	} {
-		before := warnings{diskFull: c.before == warnDiskFull, replayBacklog: c.before == warnReplayBacklog}
-		if got := before.update(c.st, c.size, c.free).String(); got != c.want || len(got) > state.MaxReason {
+		before := warnings{replayBacklog: c.before == warnReplayBacklog}
+		if c.before == warnDiskFull {
+			before.fullVolumes = []volume{{}}
+		}
+		if got := before.update(c.st, []volume{{size: c.size, free: c.free}}).String(); got != c.want || len(got) > state.MaxReason {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
@@ -81,7 +84,7 @@ func TestRequiredSettings(t *testing.T) {
 			t.Errorf("setting %s = %q, want %q", name, got[name], want)
 		}
 	}
-	if s := requiredSettings(settings{}, nil, 1, 100<<30); s["max_slot_wal_keep_size"] != "10240MB" || s["synchronous_commit"] != "" {
+	if s := requiredSettings(settings{}, nil, 1, volume{size: 100 << 30}.retentionLimit()); s["max_slot_wal_keep_size"] != "10240MB" || s["synchronous_commit"] != "" {
 		t.Errorf("requiredSettings with max_loss = %v, want max_slot_wal_keep_size 10240MB and no synchronous_commit", s)
 	}
 }
@@ -118,7 +121,7 @@ func TestEvaluateStandby(t *testing.T) {
 	} {
 		began := time.Unix(1, 0)
 		w := standbyTracker{target: 1000, since: began}
-		why, caughtUp := w.evaluate(c.peer, walSender{!c.gone, !c.gone, c.flushed}, 2000, c.maxLoss, began.Add(c.after))
+		why, caughtUp := w.evaluate(c.peer, walSender{connected: !c.gone, streaming: !c.gone, flushed: c.flushed}, 2000, c.maxLoss, began.Add(c.after))
 		if why != c.why || caughtUp != c.near {
 			t.Errorf("%s: %q, near %v", name, why, caughtUp)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -28,7 +29,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if v.Epoch != epoch {
 		return errOwnershipEnded
 	}
-	d.applyDeclared(ctx, v, serverStatus{}, false)
+	d.applyDeclared(ctx, v, serverStatus{})
 	if d.needsInitialAdoption(v) {
 		if err := d.adoptExistingDatabase(ctx, v); err != nil {
 			return err
@@ -36,6 +37,9 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	}
 	if why := d.dataLossReason(); why != "" {
 		return errors.New(why)
+	}
+	if err := d.checkStopPosition(ctx, v); err != nil {
+		return err
 	}
 	if st := d.queryStatus(ctx); !st.primary {
 		if err := d.promote(ctx, v, epoch, st); err != nil {
@@ -85,7 +89,7 @@ func (d *Database) adoptExistingDatabase(ctx context.Context, v resources.View) 
 			_ = removeFileIn(d.dataDir, "standby.signal")
 		}
 	}
-	if err := d.configure(v, roleConfig{}); err != nil {
+	if err := d.configure(v, roleConfig{syncStandbys: withMinStandbys(nil, v)}); err != nil {
 		return err
 	}
 	if restart {
@@ -139,7 +143,9 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	}
 	d.slots.prepareSlotsForPromotion(ctx, v, st)
 	d.takeOverArchiveBacklog(v, st)
-	if err := d.configure(v, roleConfig{syncStandbys: names, slotStandbys: withInSyncStandbys(names, d.cluster.View())}); err != nil {
+	slotStandbys := withInSyncStandbys(names, d.cluster.View())
+	names = withMinStandbys(names, current)
+	if err := d.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err != nil {
 		return err
 	}
 	var err error
@@ -217,6 +223,8 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	if d.node.Shadow {
 		return nil
 	}
+	replayed := d.inSync.replayedByStandbys(d.cluster.View())
+	d.stoppedAt = state.Position{}
 	d.resetPrimaryState()
 	end, _ := ctx.Deadline()
 	loading, cancel := context.WithTimeout(ctx, max(time.Second, time.Until(end)/8))
@@ -243,13 +251,16 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 		// The flag matters only if the daemon exits during the stop.
 		_ = d.updateRecord(func(r *replicaRecord) { r.HandingOver = true })
 	}
-	if err := d.stopServer(ctx); err != nil {
+	if err := d.stopServerWith(ctx, shutdownMode(d.rec, v)); err != nil {
 		return err
 	}
 	d.unconfine(ctx)
 	if handover {
-		d.excludeStandbysLackingWAL(ctx, v)
+		for _, n := range d.excludeStandbysLackingWAL(ctx, v) {
+			delete(replayed, n)
+		}
 	}
+	d.stoppedAt = d.findStopPosition(ctx, v, replayed)
 	_ = d.updateRecord(func(r *replicaRecord) { // If this fails, a standby is at worst stopped once more.
 		if promotedExternally {
 			r.Epoch = 0 // Nothing is known about the timeline of that promotion.

@@ -163,7 +163,7 @@ func (d *dbServer) recoverData(ctx context.Context, v resources.View, plan Recov
 
 // prepareRecovery writes the plan into the data directory, so that an interrupted recovery continues to the same target.
 func (d *dbServer) prepareRecovery(ctx context.Context, v resources.View, plan RecoveryPlan) error {
-	d.applyDeclared(ctx, v, serverStatus{}, false)
+	d.applyDeclared(ctx, v, serverStatus{})
 	set, w := d.managedSettings(v, roleConfig{}), configWriter{dbServer: d}
 	w.writeManagedSettings(set)
 	w.includeManagedSettings(set)

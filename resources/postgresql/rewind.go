@@ -2,9 +2,30 @@ package postgresql
 
 import (
 	"context"
+	"errors"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/resources"
 )
+
+// shutdownMode chooses how a primary is stopped. If another node may take over without its last WAL, it must write no checkpoint,
+// because that would remove the WAL since the previous one, which pg_rewind reads (findLastCheckpoint in parsexlog.c).
+func shutdownMode(rec replicaRecord, v resources.View) unix.Signal {
+	isReplaced := v.Deposed || v.Epoch > rec.Epoch || v.Founded && v.Owner == ""
+	// A primary that has quorum removes a silent standby from the in-sync set at once.
+	isCutOff := !v.Leaving && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete && p.Silent })
+	if rec.Promoted && (isReplaced || isCutOff) {
+		return immediateShutdown
+	}
+	return fastShutdown
+}
 
 // Unlike a base backup, pg_rewind competes with the clients for max_connections, and they all reconnect after a failover.
 
@@ -30,16 +51,80 @@ func (m *resyncJob) rewind(ctx context.Context, size int64) error {
 	if m.awaitFreeConnection(patience); ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return m.guardDataOverwrite(ctx, func() error {
+	if err := m.runScript(ctx, `rm -rf "$1"`, filepath.Join(m.dataDir, stagingDir)); err != nil { // pg_rewind would write through a link.
+		return err
+	}
+	archiveOptions, err := m.prepareArchiveForRewind()
+	if err != nil {
+		return err
+	}
+	argv := append([]string{m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
+		"--source-server", m.primary.connString(m.picketDir, resyncOptions+m.noTimeouts(), "dbname=postgres")}, archiveOptions...)
+	err = m.guardDataOverwrite(ctx, func() error {
 		for {
-			err := m.runCopy(ctx, m.supervisorID(), m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
-				"--source-server", m.primary.connString(m.picketDir, resyncOptions+m.noTimeouts(), "dbname=postgres"))
+			err := m.runCopy(ctx, m.supervisorID(), argv...)
 			// A client may have been faster. pg_rewind can be repeated only if it has not connected, and so has changed nothing.
 			if err == nil || !strings.Contains(err.Error(), "error: connection to server at ") || !m.awaitFreeConnection(patience) {
 				return err
 			}
 		}
 	})
+	if err != nil {
+		return err
+	}
+	if err := m.fetchWALForReplay(ctx); err != nil { // If the server needs the rest, it is reinitialized.
+		m.node.Log.Warn("failed to fetch WAL from the archive after pg_rewind", "code", reason.ReplicaActionFailed, "resource", m.id, "err", err)
+	}
+	return nil
+}
+
+// rewindConfFile, in picketDir, gives pg_rewind the restore_command, which the server's own configuration disables.
+const rewindConfFile = "picket-rewind.settings"
+
+// prepareArchiveForRewind returns the options with which pg_rewind fetches the WAL that this replica has already removed.
+func (m *resyncJob) prepareArchiveForRewind() ([]string, error) {
+	command := m.localSettings["restore_command"]
+	if command == "" || m.Version < 15 { // Earlier versions lack --config-file.
+		return nil, nil
+	}
+	script := "export HOME=~postgres " + synchronousPgBackRest + " PGDATA='" + strings.NewReplacer("'", `'\''`, "%", "%%").Replace(m.dataDir) +
+		`'; cd "$PGDATA" || exit 1; ` + strings.NewReplacer("%%", "%%", "%r", noRestartFile).Replace(command)
+	_, err := writeFileIn(m.picketDir, rewindConfFile, settings{"restore_command": script}.format(), 0o600)
+	return []string{"--restore-target-wal", "--config-file", filepath.Join(m.picketDir, rewindConfFile)}, err
+}
+
+// fetchWALForReplay fetches the WAL since the last common checkpoint that the primary no longer had for pg_rewind to copy.
+func (m *resyncJob) fetchWALForReplay(ctx context.Context) error {
+	start := parseLSN(parseFields(m.dataFile(backupLabel))["START WAL LOCATION"])
+	if m.localSettings["restore_command"] == "" || start == 0 {
+		return nil
+	}
+	if err := m.refreshControlData(ctx); err != nil || m.control.segmentSize == 0 {
+		return err
+	}
+	const fetched = "pg_wal/RECOVERYXLOG" // The server removes a leftover with this name when it is promoted.
+	names, history := archiveLedger{SegmentSize: m.control.segmentSize}, m.walHistory()
+	for segment := start / names.SegmentSize; segment < m.control.minRecoveryEnd/names.SegmentSize; segment++ {
+		f := names.fileOf(segment, history)
+		name := names.name(f)
+		if exists(filepath.Join(m.walDir(), name)) {
+			continue
+		}
+		if m.walVolume().isAlmostFull(false) {
+			return errors.New("the disk is almost full")
+		}
+		m.progress.Store(new("fetching " + name + " from the archive"))
+		if err := removeIfPresent(m.dataDir, fetched); err != nil {
+			return err
+		}
+		if err := m.runWALCommand(ctx, "restore_command", name, fetched); err != nil {
+			return err
+		}
+		if err := m.runScript(ctx, `cd "$1"; umask 077; sync "$2"; : >"pg_wal/archive_status/$3.done"; mv "$2" "pg_wal/$3"`, m.dataDir, fetched, name); err != nil {
+			return err
+		}
+	}
+	return atomicfile.SyncDir(m.walDir())
 }
 
 // awaitFreeConnection waits while the primary has too many connections. It reports whether that was the case and has ended.

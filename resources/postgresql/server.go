@@ -256,7 +256,13 @@ func (s *diskState) acceptsPromotionRequest() bool {
 // A clean shutdown sends all WAL to the standbys, and may use half of the available time as long as the server
 // is computing or writing. A shutdown that is idle, for example because it waits for a standby, is cut short.
 // With max_loss above 0, a standby may then lack acknowledged commits; see excludeStandbysLackingWAL.
-func (s *diskState) stopServer(ctx context.Context) error {
+func (s *diskState) stopServer(ctx context.Context) error { return s.stopServerWith(ctx, fastShutdown) }
+
+// The signals with which a stop can begin.
+const fastShutdown, immediateShutdown = unix.SIGINT, unix.SIGQUIT
+
+// stopServerWith is like stopServer, but begins with the given kind of shutdown.
+func (s *diskState) stopServerWith(ctx context.Context, mode unix.Signal) error {
 	list, err := s.scanProcesses("/proc")
 	if len(list) == 0 {
 		return err
@@ -264,7 +270,7 @@ func (s *diskState) stopServer(ctx context.Context) error {
 	cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", list[0].pid))
 	for _, sig := range []unix.Signal{unix.SIGINT, unix.SIGQUIT, unix.SIGKILL} {
 		postmasterPID := postmasterPID(list)
-		if sig == unix.SIGINT && postmasterPID == 0 {
+		if sig == fastShutdown && (postmasterPID == 0 || mode != fastShutdown) {
 			continue
 		}
 		end, _ := ctx.Deadline()

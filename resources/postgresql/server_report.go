@@ -43,6 +43,15 @@ type ServerReport struct {
 	// MissingLocales lists the locales that a database uses and the operating system lacks.
 	MissingLocales []string   `json:"missing_locales,omitempty"`
 	Overrides      []Override `json:"overrides,omitempty"`
+	// ReplayPaused is set on a standby that receives WAL without applying it.
+	ReplayPaused bool `json:"replay_paused,omitempty"`
+	// Raised describes the declared limits for which picket must use a higher value.
+	Raised []string `json:"raised,omitempty"`
+	// Untried lists the settings with which the server has never started, and StartFailed is set if it fails to start now.
+	Untried     UntriedSettings `json:"untried,omitzero"`
+	StartFailed bool            `json:"start_failed,omitempty"`
+	// StatementTimeouts lists what has a statement_timeout, if commits wait for standbys.
+	StatementTimeouts []string `json:"statement_timeouts,omitempty"`
 	// Details is needed only by Compare, which removes it.
 	Details *serverDetails `json:"details,omitempty"`
 }
@@ -103,7 +112,8 @@ func (s diskState) inspectServer(ctx context.Context, v resources.View) ServerRe
 	r := ServerReport{
 		Node: v.Self, DataDir: s.dataDir, ConfigDir: s.configDir, BinDir: s.binDir,
 		Overrides: s.findOverrides(settings{}.addFromText(managed)),
-		Applying:  v.Config.Other != nil && !v.Passive && string(v.Config.Other.Settings) != s.rejected.settings,
+		Raised:    s.raisedLimits(), Untried: s.untriedSettings(v), StartFailed: s.startFailed,
+		Applying: v.Config.Other != nil && !v.Passive && string(v.Config.Other.Settings) != s.rejected.settings,
 	}
 	if v.Founded {
 		r.Restored = s.restoreEvidence()
@@ -132,8 +142,13 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 	}
 	for _, row := range query(`select pg_is_in_recovery(), split_part(current_setting('server_version'), ' ', 1),
 		to_char(pg_postmaster_start_time() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
-		exists (select from pg_stat_wal_receiver where status = 'streaming')`) {
+		exists (select from pg_stat_wal_receiver where status = 'streaming'),
+		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end`) {
+		r.ReplayPaused = row[4] == "t"
 		r.Primary, r.Version, r.StartedAt, r.Streaming = row[0] == "f", row[1], row[2], row[3] == "t"
+	}
+	if r.Primary && s.MaxLoss == 0 {
+		r.StatementTimeouts = statementTimeouts(s.localSettings, query(statementTimeoutsQuery))
 	}
 	r.ConfigErrors = slices.Concat(query(configErrorsQuery)...)
 	if problem := cmp.Or(s.dataDirProblem(), s.startupProblem(s.localSettings)); problem != "" {
@@ -143,11 +158,10 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 		Values: settings{}, Wanted: s.wantedLimits(), Next: s.standbyLimits(),
 		Declared: s.applied.Parameters.names(), Exempt: slices.Clone(s.declared.MayDiffer),
 	}
-	if _, set := s.localSettings["max_slot_wal_keep_size"]; !set { // picket's default depends on the size of the disk.
-		r.Details.Exempt = append(r.Details.Exempt, "max_slot_wal_keep_size")
-	}
-	if _, set := s.localSettings["wal_receiver_timeout"]; !set { // picket's default depends on the role.
-		r.Details.Exempt = append(r.Details.Exempt, "wal_receiver_timeout")
+	for _, name := range []string{"max_slot_wal_keep_size", "wal_keep_size", "wal_receiver_timeout"} {
+		if _, set := s.localSettings[name]; !set { // picket's default depends on the size of the disk, or on the role.
+			r.Details.Exempt = append(r.Details.Exempt, name)
+		}
 	}
 	for _, row := range query(valuesQuery) {
 		name, value := row[0], row[1]

@@ -40,9 +40,11 @@ func (st serverStatus) isResponsive() bool { return st.server == serverResponsiv
 // queryStatus queries the server for its status. If the query fails, it derives what it can from the process
 // table and the files.
 func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
-	r, err := d.query(ctx, `select pg_is_in_recovery(), pg_last_wal_receive_lsn() - '0/0', pg_last_wal_replay_lsn() - '0/0',
+	// The positions are read after the state of the replay, so that they are final if that is drained.
+	r, err := d.query(ctx, `select pg_is_in_recovery(),
 		exists (select from pg_stat_activity where backend_type = 'startup'
 			and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+		pg_last_wal_receive_lsn() - '0/0', pg_last_wal_replay_lsn() - '0/0',
 		exists (select from pg_stat_wal_receiver where status = 'streaming'),
 		exists (select from pg_replication_slots where `+ownSlotsCondition+`),
 		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end,
@@ -58,15 +60,17 @@ func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
 	f := r[0]
 	return serverStatus{
 		server: serverResponsive, primary: f[0] == "f",
-		drained: f[3] == "t", streaming: f[4] == "t", hasSlots: f[5] == "t", paused: f[6] == "t", blocked: f[7] == "t",
-		received: max(parseInt(f[1]), parseInt(f[2])), replayed: parseInt(f[2]),
+		drained: f[1] == "t", streaming: f[4] == "t", hasSlots: f[5] == "t", paused: f[6] == "t", blocked: f[7] == "t",
+		received: max(parseInt(f[2]), parseInt(f[3])), replayed: parseInt(f[3]),
 	}
 }
+
+var errRecoveryTimeout = errors.New("the server did not finish recovery in time: increase start_timeout")
 
 // awaitStatus polls the server until wanted accepts its status. It fails if the server exits or ctx ends first.
 func (d *dbServer) awaitStatus(ctx context.Context, wanted func(serverStatus) bool) (st serverStatus, err error) {
 	if !pollUntil(ctx, func() bool { st = d.queryStatus(ctx); return !st.isRunning() || wanted(st) }) {
-		return st, errors.New("the server did not finish recovery in time: increase start_timeout")
+		return st, errRecoveryTimeout
 	}
 	if !st.isRunning() {
 		return st, d.notRunningError()

@@ -216,8 +216,7 @@ func (d *dbServer) slotAdoptionNotes(ctx context.Context) (notes []string) {
 	if list := slotsAtRisk(slots, d.Version, d.slotSyncObstacle()); len(list) > 0 {
 		notes = append(notes, "a switchover or failover would lose the replication slots "+strings.Join(list, ", "))
 	}
-	size, _ := diskSpace(d.dataDir)
-	limit := requiredSettings(d.localSettings, nil, d.MaxLoss, size)["max_slot_wal_keep_size"]
+	limit := requiredSettings(d.localSettings, nil, d.MaxLoss, d.walVolume().retentionLimit())["max_slot_wal_keep_size"]
 	if names := slots.names(userSlot.isLasting); len(names) > 0 && limit != "" && d.declared.Parameters["max_slot_wal_keep_size"] == "" {
 		notes = append(notes, fmt.Sprintf("unless you set max_slot_wal_keep_size, the slots %s will be invalidated if they lag by more than %s",
 			strings.Join(names, ", "), limit))

@@ -54,7 +54,7 @@ func (sb *standby) reset() {
 		sb.history.stop()
 	}
 	sb.machine, sb.link, sb.history, sb.resync = standbyMachine{}, primaryLink{}, nil, nil
-	sb.hadInvalidConfig, sb.refusedSettings, sb.primaryExitErr = false, rejection{}, nil
+	sb.hadInvalidConfig, sb.refusedSettings, sb.primaryExitErr, sb.startFailed = false, rejection{}, nil, false
 }
 
 // facts returns the facts that every decision needs.
@@ -67,6 +67,7 @@ func (sb *standby) advance(ctx context.Context, f *standbyFacts) resources.Repli
 	for {
 		var next decision
 		sb.machine, next = sb.machine.decide(*f, time.Now())
+		sb.startFailed = sb.machine.lastStart.err != nil
 		if err := sb.perform(ctx, next, f); err != nil {
 			return failedStatus(err)
 		}
@@ -87,6 +88,9 @@ func (sb *standby) perform(ctx context.Context, next decision, f *standbyFacts) 
 		lacksWAL := next.isRetry && sb.lacksCheckpointWAL(ctx)
 		st, err := sb.restart(ctx)
 		sb.observeServer(f, st)
+		if errors.Is(ctx.Err(), context.Canceled) {
+			err = nil // A demotion has interrupted the start, which says nothing about the server.
+		}
 		f.started = &startOutcome{err: err, lacksWAL: lacksWAL}
 	case actPollSoon:
 		time.AfterFunc(replayPollDelay, sb.cluster.Wake)
@@ -118,7 +122,7 @@ func (sb *standby) perform(ctx context.Context, next decision, f *standbyFacts) 
 
 // observeServer adds the facts about the server to f.
 func (sb *standby) observeServer(f *standbyFacts, st serverStatus) {
-	f.server = st
+	f.server, f.reached, f.untried = st, sb.reachedPosition(st), sb.untriedSettings(f.view)
 	f.timeline, _ = sb.readTimelineHistory()
 	if !st.isResponsive() {
 		f.isRecoveryBusy, f.exitErr, f.dataDirProblem = isRecoveryBusy(sb.processes()), sb.notRunningError(), sb.dataDirProblem()

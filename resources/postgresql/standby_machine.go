@@ -91,6 +91,10 @@ type standbyFacts struct {
 	server                         serverStatus
 	timeline                       int64 // the newest one in the data directory
 	needsRestart, hasInvalidConfig bool
+	// reached is the result of reachedPosition.
+	reached state.Position
+	// untried lists the settings with which the server has never started.
+	untried UntriedSettings
 	// The following fields are set if the server does not respond. exitErr applies if it has exited.
 	isRecoveryBusy bool
 	exitErr        error
@@ -191,7 +195,7 @@ func (m *standbyMachine) decideServer(f standbyFacts, now time.Time) decision {
 		return decision{phase: phaseStartFailed, status: failedStatus(f.server.refusal)}
 	// A standby accepts no connections while it lacks WAL that only a primary can supply.
 	case f.server.isResponsive(), f.server.isRunning() && now.Sub(m.busyAt) > stalledRecoveryAfter:
-		return m.decideReplication(f, now)
+		return m.decidePosition(f, now)
 	case m.lastStart.err != nil:
 		return m.decideStartFailure(f, now)
 	}
@@ -208,6 +212,20 @@ func (m *standbyMachine) noteServer(f standbyFacts, now time.Time) {
 	} else if m.busyAt.IsZero() || f.isRecoveryBusy {
 		m.busyAt = now
 	}
+}
+
+// decidePosition keeps a replica of the in-sync set from being ready before its data has reached the position at which a primary
+// last stopped. Outside the set, it simply catches up.
+func (m *standbyMachine) decidePosition(f standbyFacts, now time.Time) decision {
+	st := f.server
+	switch {
+	case !f.isInSync() || !f.reached.Precedes(f.view.Stop) || st.streaming:
+	case st.drained:
+		return decision{phase: phaseLost, status: behindStopStatus(f.view, f.reached)}
+	case st.isResponsive() && !st.paused && !st.blocked: // A promotion removes those obstacles, and makes the check itself.
+		return decision{phase: phaseReplaying, action: actPollSoon, status: busyStatus("the standby is replaying WAL")}
+	}
+	return m.decideReplication(f, now)
 }
 
 // decideReplication lets a running server stream from the owner.

@@ -157,6 +157,30 @@ func TestDecisionsThatKeepData(t *testing.T) {
 	}
 }
 
+func TestStopPositionDecisions(t *testing.T) {
+	type c = standbyCase
+	for name, tt := range map[string]struct {
+		change circumstance
+		want   state.CopyState
+	}{
+		"behind":        {func(*c) {}, state.CopyLost},
+		"stalled":       {whenStalled, state.CopyReady},
+		"older history": {func(c *c) { c.reached = state.Position{Epoch: 5, Offset: 200} }, state.CopyLost},
+		"unknown epoch": {func(c *c) { c.reached = state.Position{Offset: 200} }, state.CopyReady},
+		"reached":       {func(c *c) { c.reached.Offset++ }, state.CopyReady},
+		"replaying":     {func(c *c) { c.server.drained = false }, state.CopyBusy},
+		"paused":        {func(c *c) { c.server.drained, c.server.paused = false, true }, state.CopyReady},
+		"out of sync":   {func(c *c) { c.view.Nodes[1].Complete = false }, state.CopyReady},
+	} {
+		stopped := func(c *c) {
+			c.view.Owner, c.view.Stop, c.reached = "", state.Position{Epoch: 10, Offset: 101}, state.Position{Epoch: 10, Offset: 100}
+		}
+		if got := newStandbyCase(whenInSync, stopped, tt.change).decide(); got.status.Is != tt.want {
+			t.Errorf("%s: got %+v, want %s", name, got, tt.want)
+		}
+	}
+}
+
 func TestDowntimeIsNotTakenForRemovedWAL(t *testing.T) {
 	for _, interruption := range given(whenStartFails, whenPassive, whenForeign) {
 		c := newStandbyCase(whenStarved, interruption)

@@ -52,7 +52,7 @@ type resyncPlan struct {
 }
 
 func (p resyncPlan) status() resources.ReplicaStatus {
-	return busyStatus(cmp.Or(p.detail, causeTexts[p.cause]))
+	return resources.ReplicaStatus{Is: state.CopyBusy, Cause: state.CauseResync, Why: cmp.Or(p.detail, causeTexts[p.cause])}
 }
 
 // repairHistory keeps a standby from repeating a repair that has not helped.
@@ -129,6 +129,8 @@ func (m *standbyMachine) decideStartFailure(f standbyFacts, now time.Time) decis
 	switch {
 	case f.dataDirProblem != "":
 		err = errors.New(f.dataDirProblem)
+	case len(f.untried.Values) > 0 && !m.lastStart.lacksWAL:
+		return decision{phase: phaseStartFailed, status: f.untried.failedStatus(err)}
 	case !f.reachesPrimary() || f.isInSync():
 	case m.lastStart.lacksWAL && !m.repairs.replacedWAL:
 		return m.decideResync(f, resyncPlan{cause: causeCheckpointLost}, now)

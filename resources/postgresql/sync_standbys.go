@@ -46,7 +46,7 @@ func (k *inSyncKeeper) reset() {
 // its slot.
 type walSender struct {
 	connected, streaming bool
-	flushed              int64
+	flushed, replayed    int64
 }
 
 // standbyTracker tracks the progress of one standby across calls of Tend.
@@ -54,6 +54,8 @@ type standbyTracker struct {
 	// target is the primary's WAL position at the time since. The standby must reach it within ackTimeout.
 	target int64
 	since  time.Time
+	// replayed is where its replay was when it was last connected.
+	replayed int64
 	// notBefore is the end of the standby's probation.
 	notBefore time.Time
 	// barrier determines a WAL position after which all commits wait for the standby.
@@ -77,6 +79,9 @@ func unavailableReason(p resources.Peer) string {
 // cannot be in the in-sync set, if there is one, and whether the standby has caught up far enough to begin
 // joining the set.
 func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLoss int64, now time.Time) (why string, caughtUp bool) {
+	if s.connected {
+		w.replayed = s.replayed
+	}
 	lag := position - s.flushed
 	if reached := s.connected && (s.flushed >= w.target || maxLoss > 0); reached || w.since.IsZero() {
 		caughtUp = reached && (lag == 0 || !w.since.IsZero() && now.Sub(w.since) < ackTimeout/2)
@@ -125,6 +130,9 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 		if s.flushed > 0 {
 			c.Lag[p.Name] = max(position-s.flushed, 0)
 		}
+		if slices.Contains(active, missingStandby) {
+			w.notBefore = time.Time{} // A slow standby is better than no commits.
+		}
 		why, caughtUp := w.evaluate(p, s, position, k.MaxLoss, time.Now())
 		named := slices.Contains(awaited, p.Name)
 		if !named {
@@ -148,14 +156,14 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 			}
 		case counts || caughtUp:
 			names = append(names, p.Name)
-			if !p.Complete && (!waits && caughtUp || named && k.hasAllEarlierCommits(w, s)) {
+			if !p.Complete && s.flushed >= v.Stop.Offset && (!waits && caughtUp || named && k.hasAllEarlierCommits(w, s)) {
 				toInclude = append(toInclude, p.Name)
 			}
 		}
 	}
 	for _, n := range active {
 		// Such a node is not in the set, but its addition may still be committed until a removal has been.
-		if v.Node(n).Name == "" && !k.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0) {
+		if n != missingStandby && v.Node(n).Name == "" && !k.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0) {
 			names = append(names, n)
 		}
 	}
@@ -163,6 +171,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	if k.MaxLoss > 0 {
 		names = nil
 	}
+	names = withMinStandbys(names, v)
 	if err = k.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
 		if err = k.awaitSyncStandbyConfig(ctx, names); err == nil {
 			k.cluster.Wake()
@@ -177,6 +186,19 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 		_ = k.cluster.Include(ctx, toInclude[0], v) // The next Tend retries.
 	}
 	return c
+}
+
+// missingStandby is not a valid name of a node, so commits wait for as long as synchronous_standby_names lists it.
+const missingStandby ids.Node = "picket: too few standbys"
+
+// withMinStandbys adds missingStandby to the nodes that commits wait for, if too few of them are in the in-sync set. One value
+// therefore both ends the wait for a failed standby and blocks the commits.
+func withMinStandbys(names []ids.Node, v resources.View) []ids.Node {
+	inSync := slices.DeleteFunc(slices.Clone(names), func(n ids.Node) bool { return !v.Node(n).Complete })
+	if v.Config.BlocksWritesWith(len(inSync)) {
+		return append(slices.Clone(names), missingStandby)
+	}
+	return names
 }
 
 // hasAllEarlierCommits reports whether a standby has all commits that were acknowledged without it. It is the
@@ -249,7 +271,7 @@ func (d *dbServer) reconcileSlots(ctx context.Context, peers []resources.Peer) (
 			then least(flush_lsn, replay_lsn) else flush_lsn end`
 	}
 	rows, err := d.query(ctx, `select slot_name, active, wal_status = 'lost' or restart_lsn is null, application_name, state,
-		coalesce(`+confirmed+`, restart_lsn) - '0/0', flush_lsn is not null
+		coalesce(`+confirmed+`, restart_lsn) - '0/0', flush_lsn is not null, replay_lsn - '0/0'
 		from pg_replication_slots left join pg_stat_replication on pid = active_pid where `+ownSlotsCondition)
 	if err != nil {
 		return nil, err
@@ -262,7 +284,7 @@ func (d *dbServer) reconcileSlots(ctx context.Context, peers []resources.Peer) (
 			_, err = d.query(ctx, "select pg_drop_replication_slot('"+r[0]+"')")
 		case i >= 0:
 			connected := r[3] == string(peers[i].Name) && r[6] == "t"
-			senders[peers[i].Name] = walSender{connected, connected && r[4] == "streaming", parseInt(r[5])}
+			senders[peers[i].Name] = walSender{connected, connected && r[4] == "streaming", parseInt(r[5]), parseInt(r[7])}
 		}
 	}
 	for _, p := range peers {

@@ -1,22 +1,19 @@
 package postgresql
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/state"
 )
 
 const (
-	// A file system is almost full when its free space is less than both lowSpaceBytes and 1/lowSpaceDivisor of
-	// its size.
-	lowSpaceBytes, lowSpaceDivisor = 1 << 30, 20
 	// maxReplayBacklog is the amount of WAL, in bytes, that a standby may have received but not replayed before
 	// it causes a warning.
 	maxReplayBacklog = 1 << 30
 
 	warnReplayPaused = "WAL replay is paused, so a failover would first have to replay the backlog; to resume it, run: " +
 		"select pg_wal_replay_resume()"
-	warnDiskFull = "the file system of the data directory is almost full, and PostgreSQL shuts down when it cannot write WAL"
 )
 
 var warnReplayBacklog = "the standby has more than " + state.FormatBytes(maxReplayBacklog) +
@@ -24,13 +21,16 @@ var warnReplayBacklog = "the standby has more than " + state.FormatBytes(maxRepl
 
 // warnings lists what is wrong with a replica that still works. A failover prefers a replica that has none.
 type warnings struct {
-	diskFull, replayPaused, replayBacklog, lacksSlots bool
-	missingLocales                                    []string
+	fullVolumes                             []volume
+	replayPaused, replayBacklog, lacksSlots bool
+	missingLocales                          []string
 }
 
-// update returns the warnings after a poll. size and free describe the file system of the data directory.
-func (w warnings) update(st serverStatus, size, free int64) warnings {
-	w.diskFull = free < min(lowSpaceBytes, size/lowSpaceDivisor)*hysteresis(w.diskFull)
+// update returns the warnings after a poll.
+func (w warnings) update(st serverStatus, volumes []volume) warnings {
+	w.fullVolumes = slices.DeleteFunc(slices.Clone(volumes), func(v volume) bool {
+		return !v.isAlmostFull(slices.ContainsFunc(w.fullVolumes, func(o volume) bool { return o.dir == v.dir }))
+	})
 	w.replayPaused = st.paused
 	w.replayBacklog = !st.paused && (st.received-st.replayed)*hysteresis(w.replayBacklog) > maxReplayBacklog
 	return w
@@ -53,7 +53,9 @@ func (w warnings) String() string {
 			all = append(all, text)
 		}
 	}
-	add(w.diskFull, warnDiskFull)
+	for _, v := range w.fullVolumes {
+		all = append(all, v.describeFull())
+	}
 	add(w.replayPaused, warnReplayPaused)
 	add(w.replayBacklog, warnReplayBacklog)
 	add(len(w.missingLocales) > 0, "clients cannot connect to some databases, because this node lacks the locale "+

@@ -144,11 +144,17 @@ func renderDatabase(db database, c postgresql.Comparison) string {
 			inSync = "yes"
 		}
 		if replica.LagBytes != nil {
-			lag = state.FormatBytes(*replica.LagBytes)
+			lag = state.FormatBytes(*replica.LagBytes + replica.UnappliedBytes)
 		}
 		rows = append(rows, []string{string(s.Node), role, replica.State, inSync, orDash(lag), orDash(sanitizeLine(s.Version)),
 			orDash(sanitizeLine(strings.Join(s.PendingRestart, ", ")))})
 		problems = append(problems, serverProblems(s)...)
+		if s.ReplayPaused {
+			problems = append(problems, fmt.Sprintf("%s: WAL replay is paused; to resume it, run: select pg_wal_replay_resume()", s.Node))
+		}
+		for _, text := range s.Raised {
+			overrides = append(overrides, fmt.Sprintf("%s: %s", s.Node, text))
+		}
 		for _, locale := range s.MissingLocales {
 			problems = append(problems, fmt.Sprintf("%s: the locale %s is not installed", s.Node, locale))
 		}
@@ -180,7 +186,7 @@ func writeSection(b *strings.Builder, heading string, lines []string) {
 
 // serverProblems lists the reasons why a server must not be restarted.
 func serverProblems(s postgresql.ServerReport) (problems []string) {
-	for _, text := range append([]string{s.Error, s.Rejected}, s.ConfigErrors...) {
+	for _, text := range append([]string{s.Error, s.SettingsFailure(), s.Rejected}, s.ConfigErrors...) {
 		if text != "" {
 			problems = append(problems, fmt.Sprintf("%s: %s", s.Node, text))
 		}

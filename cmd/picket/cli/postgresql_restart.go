@@ -138,9 +138,13 @@ func (x *rollingRestart) involves(n ids.Node) bool { return x.node == "" || x.no
 func (x *rollingRestart) refuseProblems() error {
 	var problems []string
 	for _, s := range x.servers.Servers {
-		if x.involves(s.Node) {
-			problems = append(problems, serverProblems(s)...)
+		if !x.involves(s.Node) {
+			continue
 		}
+		if why := x.servers.RestartHazard(s.Node); why != "" {
+			return control.Refused("", "no server is restarted with settings that have failed", sanitizeLine(why))
+		}
+		problems = append(problems, serverProblems(s)...)
 	}
 	if len(problems) == 0 {
 		return nil
@@ -269,8 +273,11 @@ func (x *rollingRestart) refresh(ctx context.Context) string {
 
 // giveUp ends the command with an exit code.
 func (x *rollingRestart) giveUp(code int, why string) error {
-	x.printedError = control.Refused("", "no further server is restarted: "+sanitizeLine(why),
-		"fix the problem, then run: picket postgresql restart "+x.db.group.Name+" --pending")
+	advice := "fix the problem, then run: picket postgresql restart " + x.db.group.Name + " --pending"
+	for _, s := range x.servers.Servers {
+		advice = cmp.Or(sanitizeLine(x.servers.RestartHazard(s.Node)), advice)
+	}
+	x.printedError = control.Refused("", "no further server is restarted: "+sanitizeLine(why), advice)
 	x.notef("picket: %s", x.printedError)
 	return exitCode(code)
 }

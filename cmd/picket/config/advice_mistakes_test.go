@@ -102,6 +102,7 @@ func specimens() []specimen {
 		resourceSpecimen("- ocf: pacemaker:Stateful", "  promote: true"),
 		resourceSpecimen("- drbd: r0"),
 		resourceSpecimen("- postgresql: 15/main", "  max_loss: 16MB"),
+		resourceSpecimen("- postgresql: 16/main", "  min_standbys: 1"),
 		resourceSpecimen("- postgresql: 18/main", "  data_dir: /srv/data", "  config_dir: /srv/etc", "  bin_dir: /opt/pg/bin",
 			"  parameters: {work_mem: 8MB}", "  pg_hba: [host all all 10.0.0.0/8 md5]", "  may_differ: [shared_buffers]", "  restore_backup: pgbackrest restore"),
 		resourceSpecimen("- follow: https://127.0.0.1:8008/primary", "  ca: /etc/picket/ca.pem", "  expect: primary"),

@@ -16,7 +16,7 @@ import (
 func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface announce bgp_socket dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
-		drbd postgresql max_loss data_dir config_dir bin_dir may_differ program rcd severity groups link keepalive to from server tls format
+		drbd postgresql max_loss min_standbys data_dir config_dir bin_dir may_differ program rcd severity groups link keepalive to from server tls format
 		tcp method status expect_regex redirects server_name cert_file interval rise fall
 		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)
 	examples := map[string][]string{

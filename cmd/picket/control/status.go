@@ -519,6 +519,8 @@ type CopyStatus struct {
 	Cost string `json:"cost,omitempty"`
 	// LagBytes is how far the replica is currently behind. It is nil unless the primary reports it.
 	LagBytes *int64 `json:"lag_bytes,omitempty"`
+	// UnappliedBytes is how much the replica has received, but does not show to its clients yet.
+	UnappliedBytes int64 `json:"unapplied_bytes,omitempty"`
 	// Progress describes how far the replica has caught up.
 	Progress string `json:"progress,omitempty"`
 	// Text summarizes the replica's state for a person.

@@ -148,7 +148,8 @@ func (j *checker) checkServices() {
 		case t != nil && t.IsOutage():
 		case code.Has(reason.DoubtsService):
 			j.report(c.Subject, Warn, c.Text, "for the next step, run: picket status")
-		case code == reason.CannotStartThere, code == reason.ClientCheckUnavailable, code == reason.ClientCheckFailedHere:
+		case code == reason.CannotStartThere, code == reason.ClientCheckUnavailable, code == reason.ClientCheckFailedHere,
+			code == reason.DatabaseStatementTimeout:
 			j.report(c.Subject, Warn, c.Text, c.Action)
 		}
 	}

@@ -103,8 +103,11 @@ func (l ReplicaProgressByNode) addToReplicas(replicas []control.CopyStatus) {
 		if c.LagBytes != nil && *c.LagBytes > 0 {
 			c.Text = joinClauses(c.Text, "lags by "+state.FormatBytes(*c.LagBytes))
 		}
-		if backlog := l[n][r].Unapplied; backlog >= minShownBacklog && !c.Primary {
-			c.Text = joinClauses(c.Text, "has "+state.FormatBytes(backlog)+" to replay")
+		if !c.Primary {
+			c.UnappliedBytes = l[n][r].Unapplied
+		}
+		if c.UnappliedBytes >= minShownBacklog {
+			c.Text = joinClauses(c.Text, "has "+state.FormatBytes(c.UnappliedBytes)+" to replay")
 		}
 		c.Progress = l[n][r].Progress
 		c.Text = joinClauses(c.Text, c.Progress)

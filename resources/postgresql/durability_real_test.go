@@ -1,0 +1,200 @@
+//go:build integration && slow
+
+package postgresql
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// stopAndRecord stops both servers as "picket group stop" does.
+func (p *testPair) stopAndRecord(primary *testNode) {
+	p.Helper()
+	p.must(primary.db.Stop(p.ctx()))
+	p.updatePeer("a", func(*resources.Peer) { p.view.Owner, p.view.Stop = "", primary.db.StopPosition() })
+	p.must(errors.Join(p.a.db.Halt(p.ctx()), p.b.db.Halt(p.ctx())))
+}
+
+// TestSnapshotBehindStop restores a snapshot that includes the record, and that lacks only the last commit.
+func TestSnapshotBehindStop(t *testing.T) {
+	inBothLayouts(t, func(p *testPair) {
+		a, b := p.a, p.b
+		files := fmt.Sprintf("D=%s R=%s; ", b.db.dataDir, b.db.recordFile())
+		p.must(b.db.Halt(p.ctx()))
+		p.sh(files + "cp -a $D $D.other; cp $R $R.other")
+		const swap = "for f in $D $R; do mv $f $f.x; mv $f.other $f; mv $f.x $f.other; done"
+		p.awaitInSync()
+		a.sql("insert into public.t values (2)")
+		p.stopAndRecord(a)
+		p.sh(files + swap)
+
+		p.updatePeer("b", func(*resources.Peer) { p.view.Owner, p.view.Epoch = "b", 20 })
+		if err := b.db.Start(p.ctx(), 20, false); err == nil || !strings.Contains(err.Error(), "restored") || b.tend().Cause != state.CauseBehindStop {
+			p.Fatalf("the promotion of the snapshot returned %v", err)
+		}
+
+		p.must(b.db.Halt(p.ctx()))
+		p.sh(files + swap)
+		b.promote()
+		p.awaitInSync()
+		if got := b.sql("select max(n) from public.t"); got != "2" {
+			p.Errorf("the last row is %s", got)
+		}
+
+		p.Log("a standby that misses only the shutdown is not taken for a snapshot")
+		a.crash()
+		p.updatePeer("b", func(*resources.Peer) { p.view.Owner = "b" })
+		b.sql(localCommit + "insert into public.t values (-1)")
+		p.stopAndRecord(b)
+		a.promote()
+	})
+}
+
+func TestMinStandbys(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	a, b := p.a, p.b
+	b.crash()
+	p.updatePeer("a", func(*resources.Peer) { p.view.Owner, p.view.Config.MinStandbys = "a", 1 })
+	commit := a.beginBlockedCommit()
+	a.tend()
+	p.must(a.db.Start(p.ctx(), a.View().Epoch, true)) // as after a restart of the daemon
+	a.sql("checkpoint")
+	if a.View().Node("b").Complete || a.sql("select count(*) from public.t") != "1" || len(commit) > 0 {
+		t.Fatal("the commit was acknowledged without a standby, or b is still in sync")
+	}
+
+	t.Log("a standby can be rebuilt while commits wait, and releases them")
+	p.sh("rm -r " + b.db.dataDir)
+	b.boot()
+	p.tendUntil("the commit returns", func() bool { return len(commit) > 0 })
+	p.must(<-commit)
+
+	t.Log("after a failover, commits wait until the minimum is lowered")
+	a.crash()
+	b.tend()
+	b.promote()
+	commit = b.beginBlockedCommit()
+	p.updatePeer("a", func(*resources.Peer) { p.view.Config.MinStandbys = 0 })
+	b.tend()
+	p.must(<-commit)
+}
+
+// TestRewindOfBusyPrimary checks that a primary is rewound although its last checkpoint is older than wal_keep_size.
+func TestRewindOfBusyPrimary(t *testing.T) {
+	for name, create := range map[string]func(*testing.T) *testPair{"partition": newPair, "archive": newPair, "archive-redhat": newRedHatPair} {
+		t.Run(name, func(t *testing.T) {
+			parameters := settings{"archive_mode": "on", "archive_command": "cp %p /run/store/wal/%f", "wal_keep_size": "0", "wal_log_hints": "on"}
+			usesArchive := name != "partition"
+			if usesArchive {
+				parameters["restore_command"] = plainRestoreCommand
+			}
+			p := create(t).startArchiving(parameters)
+			if p == nil {
+				return
+			}
+			a, b := p.a, p.b
+			p.sawEvent("by a base backup")
+			a.completeSegments(2)
+			a.awaitArchived()
+			p.deposeA()
+			a.sql(localCommit + "insert into public.t values (-1)")
+			if usesArchive {
+				a.sql("checkpoint")
+			}
+			p.updatePeer("b", func(b *resources.Peer) { b.Silent, p.view.Deposed, p.view.Leaving = true, false, false })
+			p.must(a.db.Stop(p.ctx()))
+			p.updatePeer("a", func(a *resources.Peer) { a.Up = false })
+			b.promote()
+			if usesArchive { // The new primary gives the WAL up too.
+				b.awaitArchived()
+				b.sql("select pg_drop_replication_slot('picket_a')")
+				b.sql("checkpoint")
+			}
+			a.boot()
+			p.awaitInSync()
+			if !p.sawEvent("by pg_rewind") || p.sawEvent("by a base backup") || a.sql("select n from public.t") != "1" {
+				t.Error("the former primary was not repaired by pg_rewind alone")
+			}
+		})
+	}
+}
+
+func TestSeparateVolumes(t *testing.T) {
+	p := newPair(t)
+	if p == nil {
+		return
+	}
+	p.sh(`cd /var/lib/postgresql/$V; for d in wal space; do mkdir /run/$d; mount -t tmpfs -o size=256m,uid=postgres,mode=700 none /run/$d; done
+		mv a/pg_wal /run/wal; ln -s /run/wal/pg_wal a; pg_conftool $V a set max_wal_size 32MB; pg_conftool $V a set min_wal_size 32MB`)
+	p.start(0).b.crash()
+	p.updatePeer("a", func(*resources.Peer) { p.view.Owner = "a" })
+	for range 10 {
+		p.a.tend()
+		p.a.completeSegments(2)
+		p.a.sql("checkpoint")
+	}
+	p.a.sql("create tablespace space location '/run/space'")
+	p.sh(`fallocate -l 250M /run/space/x; fallocate -l $(($(df --output=avail /run/wal | tail -1) - 20000))K /run/wal/x`)
+	if why := p.a.tend().Why; !strings.Contains(why, "pg_wal is almost full") || !strings.Contains(why, "/run/space is almost full") {
+		t.Errorf("the warnings are %q", why)
+	}
+}
+
+func TestSettingsThatCannotStart(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	apply := func(revision uint64, parameters settings) {
+		p.declare(declaredSettings{Parameters: parameters})
+		p.updatePeer("a", func(*resources.Peer) { p.view.Revision = revision })
+		p.awaitInSync()
+	}
+	hazard := func() string {
+		return Compare([]ServerReport{p.a.db.inspectServer(p.ctx(), p.a.View()), p.b.db.inspectServer(p.ctx(), p.b.View())}).RestartHazard("a")
+	}
+	apply(7, settings{"work_mem": "8MB"})
+	apply(8, settings{"work_mem": "9MB", "huge_pages": "on", "shared_buffers": "4TB"})
+	p.must(p.b.db.Halt(p.ctx()))
+	if why := hazard(); why != "" {
+		t.Errorf("before any start has failed: %s", why)
+	}
+	p.tendUntil("b fails", func() bool { return p.b.tend().Cause == state.CauseSettings })
+	for _, text := range []string{p.b.tend().Why, hazard()} {
+		if !strings.Contains(text, "(huge_pages = on; shared_buffers = 4TB)") || !strings.Contains(text, "rollback 7") || strings.Contains(text, "reinit") {
+			t.Error(text)
+		}
+	}
+	apply(9, settings{"work_mem": "8MB"})
+}
+
+func TestReportedSettings(t *testing.T) {
+	p := newRedHatPair(t)
+	if p == nil {
+		return
+	}
+	a := p.a
+	a.appendToConf("max_prepared_transactions = 5\n" + originsLimit + " = 20\nstatement_timeout = '0s'\n")
+	p.start(0)
+	if got := p.b.sql("show " + originsLimit); got != "20" {
+		t.Errorf("the standby has room for %s origins", got)
+	}
+	a.sql("create role app; alter role app set statement_timeout = '1s'; alter database postgres set statement_timeout = 0")
+	a.awaitConditionText(reason.DatabaseStatementTimeout, "for role app, so")
+	a.sql("begin; insert into public.t values (2); prepare transaction 'x'")
+	a.sql("checkpoint")
+	p.declare(declaredSettings{Parameters: settings{"max_prepared_transactions": "0", "statement_timeout": "5s"}})
+	a.awaitConditionText(reason.DatabaseSettingRaised, "max_prepared_transactions is raised from 0 to 1")
+	if o := a.db.Examine(p.ctx()); o == nil || !o.Works || !strings.Contains(o.Text, "for the server; role app, so") {
+		t.Errorf("Examine: %+v", o)
+	}
+}

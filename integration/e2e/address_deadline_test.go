@@ -31,7 +31,9 @@ func withExpiry(timing string) func(*cluster.Options) {
 }
 
 // awaitArmed waits until every node has armed its deadline. It skips the test if this host cannot support that.
-func (s *scenario) awaitArmed() {
+func (s *scenario) awaitArmed() { s.Helper(); s.awaitArmedOn(s.Nodes) }
+
+func (s *scenario) awaitArmedOn(nodes []string) {
 	s.Helper()
 	lab, err := s.Lab.Status(s.ctx)
 	s.must(err)
@@ -39,7 +41,7 @@ func (s *scenario) awaitArmed() {
 		s.Skip("needs root, to load eBPF programs")
 	}
 	s.awaitStatus("every deadline is armed", func(st cluster.Status) bool {
-		return !slices.ContainsFunc(s.Nodes, func(n string) bool {
+		return !slices.ContainsFunc(nodes, func(n string) bool {
 			d := st.NodeNamed(n).AddressDeadline
 			if strings.Contains(d.Why, "Linux 6.6") {
 				s.Skip(d.Why)

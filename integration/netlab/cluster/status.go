@@ -102,6 +102,10 @@ type (
 			Text   string `json:"text"`
 			Action string `json:"action"`
 		} `json:"reason"`
+		Deadline struct {
+			Covers string `json:"covers"`
+			Why    string `json:"why"`
+		} `json:"deadline"`
 		ClientCheck struct {
 			Moves   int      `json:"moves"`
 			Probers []Prober `json:"probers"`

@@ -1,0 +1,128 @@
+package overlap
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+const (
+	pollInterval = 50 * time.Millisecond
+	// reconnectInterval is longer, because PostgreSQL starts a process for each session.
+	reconnectInterval = 400 * time.Millisecond
+	dialTimeout       = 300 * time.Millisecond
+	// firstAnswerTimeout limits the wait on a connection that has not been answered yet.
+	firstAnswerTimeout = 2 * time.Second
+)
+
+// Statements for the database postgres, which the user postgres must be able to use without a password.
+const (
+	// CreateMarker creates the value that the SQL clients read.
+	CreateMarker = "create table marker as select 0 as n"
+	// AdvanceMarker increases that value and returns it.
+	AdvanceMarker = "update marker set n = n + 1 returning n"
+	readMarker    = "select pg_read_file('/etc/hostname'), pg_is_in_recovery(), n from marker"
+)
+
+func (o *Observer) runClient(c Client, p Path) {
+	pause := pollInterval
+	if p.Mode.reconnects() {
+		pause = reconnectInterval
+	}
+	for ; o.ctx.Err() == nil; time.Sleep(pause) {
+		answered, err := o.useConnection(c, p)
+		if answered && !p.Mode.reconnects() {
+			o.mu.Lock()
+			o.lost[p] = err
+			o.mu.Unlock()
+			return
+		}
+	}
+}
+
+// useConnection records the answers on one connection.
+func (o *Observer) useConnection(c Client, p Path) (answered bool, err error) {
+	conn, err := dial(c, p)
+	if err != nil {
+		return false, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(o.ctx, func() { conn.Close() })()
+	unanswered := time.AfterFunc(firstAnswerTimeout, func() { conn.Close() })
+	defer unanswered.Stop()
+	isSQL, begin := p.Mode == Session || p.Mode == NewSessions, beginLines
+	if isSQL {
+		begin = beginSQL
+	}
+	next, err := begin(conn, p)
+	if err != nil {
+		return false, err
+	}
+	var last answer
+	var lastRequested time.Time
+	for {
+		requested := time.Now()
+		a, err := next()
+		if err != nil {
+			if answered { // An error message or a part of an answer is data too.
+				o.record(p, last, lastRequested, conn.lastArrival())
+			}
+			return answered, err
+		}
+		o.record(p, a, requested, conn.lastArrival())
+		if p.Mode.reconnects() || !answered && !unanswered.Stop() {
+			return false, nil
+		}
+		answered, last, lastRequested = true, a, requested
+		if isSQL {
+			time.Sleep(pollInterval)
+		}
+	}
+}
+
+// beginLines returns a function that reads the next answer of the program in ./server.
+func beginLines(conn net.Conn, p Path) (next func() (answer, error), err error) {
+	if p.Mode == Datagrams {
+		_, err = io.WriteString(conn, p.String())
+	}
+	lines := bufio.NewReader(conn)
+	return func() (answer, error) {
+		line, err := lines.ReadString('\n')
+		return answer{node: strings.TrimSpace(line)}, err
+	}, err
+}
+
+// beginSQL logs in to PostgreSQL, and returns a function that reads the marker.
+func beginSQL(conn net.Conn, p Path) (next func() (answer, error), err error) {
+	conf, err := pgconn.ParseConfig("postgres://postgres@" + p.Address + "/postgres?sslmode=disable")
+	if err != nil {
+		return nil, err
+	}
+	// After an error, pgconn dials again to cancel the query. That must not reach the host's network.
+	unused := make(chan net.Conn, 1)
+	unused <- conn
+	close(unused)
+	conf.DialFunc = func(context.Context, string, string) (net.Conn, error) {
+		c, ok := <-unused
+		if !ok {
+			return nil, net.ErrClosed
+		}
+		return c, nil
+	}
+	session, err := pgconn.ConnectConfig(context.Background(), conf)
+	return func() (answer, error) {
+		results, err := session.Exec(context.Background(), readMarker).ReadAll()
+		if err != nil {
+			return answer{}, err
+		}
+		row := results[0].Rows[0]
+		marker, err := strconv.Atoi(string(row[2]))
+		return answer{strings.TrimSpace(string(row[0])), string(row[1]) == "t", marker}, err
+	}, err
+}

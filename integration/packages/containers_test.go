@@ -44,9 +44,8 @@ func TestQuadletRecipe(t *testing.T) {
 	}
 }
 
-// newContainerCluster forms a cluster on a Debian release, installs the unit as the page describes under unitHeading, and
-// applies the example. Like newTestLab, it returns nil in the parent process.
-func newContainerCluster(t *testing.T, release, runtime, unitHeading string) *lab {
+// newPodmanLab boots machines that have Podman and picket. Like newTestLab, it returns nil in the parent process.
+func newPodmanLab(t *testing.T, release, runtime string) *lab {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to boot Debian in namespaces")
 	}
@@ -65,9 +64,23 @@ func newContainerCluster(t *testing.T, release, runtime, unitHeading string) *la
 	for _, n := range s.nodes {
 		n.mustRun("sh", "-ec", prepareForPodman)
 	}
+	return s
+}
+
+func (s *lab) formCluster() {
+	s.runSteps(step{nodes: nodeNames[:1], command: "picket init --cluster demo"}, step{nodes: nodeNames[1:], command: "picket join 192.168.60.11"})
+}
+
+// newContainerCluster forms a cluster on a Debian release, installs the unit as the page describes under unitHeading, and
+// applies the example. Like newTestLab, it returns nil in the parent process.
+func newContainerCluster(t *testing.T, release, runtime, unitHeading string) *lab {
+	s := newPodmanLab(t, release, runtime)
+	if s == nil {
+		return nil
+	}
 	s.runSteps(readSteps(t, containersPage, "Build the image")...)
 	s.runSteps(readSteps(t, containersPage, unitHeading)...)
-	s.runSteps(step{nodes: nodeNames[:1], command: "picket init --cluster demo"}, step{nodes: nodeNames[1:], command: "picket join 192.168.60.11"})
+	s.formCluster()
 	s.runSteps(readSteps(t, containersPage, "Apply the configuration")...)
 	if strings.Contains(s.lastOutput, "containers.md") {
 		t.Errorf("picket apply warns about the example's container:\n%s", s.lastOutput)

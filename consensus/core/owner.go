@@ -17,6 +17,7 @@ type owner struct {
 	reports  *reportQueue
 	watchdog *watchdog
 	deadline *addressDeadline
+	services *serviceDeadlines
 	lease    lease.Owner
 	// renewedWith is the leader and term for which the newest renewal was sent.
 	renewedWith Leadership
@@ -52,6 +53,7 @@ func newOwner(s *shared, r *reportQueue) *owner {
 		o.put(l)
 	}
 	o.deadline = newAddressDeadline(o, r)
+	o.services = newServiceDeadlines(s, o.deadline, r, o.sortedGroups())
 	return o
 }
 
@@ -78,6 +80,7 @@ func (o *owner) step() {
 	o.renewLease()
 	o.trackAppliedLease()
 	o.deadline.step(o.servingCache.leaseStart, o.servingCache.hasLease)
+	o.services.step(o.servingCache.leaseStart, o.servingCache.hasLease)
 	o.extendExpiringResources()
 	o.wakeAt(o.lease.Deadlines()...)
 	o.stopBeforeLeaseEnds()
@@ -308,7 +311,7 @@ func (o *owner) stepGroup(l *localGroup) {
 			o.reports.enqueue("started/"+string(l.name),
 				state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch, Restart: g.RestartAt})
 		}
-		o.deadline.services.reportCoverage(l, g)
+		o.services.reportCoverage(l, g)
 		o.restartIfOrdered(l, g)
 		o.stepAddedResources(l, g)
 	}
@@ -394,7 +397,7 @@ func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 			}
 			r.Right = l.right
 			o.deadline.beforeRun(l, &conf, &r)
-			o.deadline.services.beforeRun(l, &conf, &r)
+			o.services.beforeRun(l, &conf, &r)
 			o.emit(Run{Serial: l.serial, Resource: conf, Request: r})
 		}
 	}
@@ -410,7 +413,7 @@ func (o *owner) handleRunDone(e RunDone) {
 			l.firstStoppedAt = o.now
 		}
 		o.deadline.afterRun(l, &e.Result)
-		o.deadline.services.afterRun(l, &e.Result)
+		o.services.afterRun(l, &e.Result)
 		o.measureStart(l, e.Result)
 		o.emitRuns(l, l.runner.HandleResult(o.now, e.Result))
 	}
@@ -448,7 +451,7 @@ func (o *owner) leaseView() *LeaseView {
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
 		out = append(out, LocalGroup{Name: l.name, Phase: l.runner.Phase(), MayRun: l.state.holdsGrant() && !l.isStopped(),
-			Expired: o.areAddressesSilent(l) || o.deadline.services.areSilent(l), Resources: l.runner.Resources(),
+			Expired: o.areAddressesSilent(l) || o.services.areSilent(l), Resources: l.runner.Resources(),
 			Kept: l.mayBeKept(), Failure: l.runner.Failure()})
 	}
 	return out

@@ -50,9 +50,8 @@ func (SuspendAddressDeadline) event() {}
 // this process (rule 29).
 type addressDeadline struct {
 	*shared
-	owner    *owner
-	reports  *reportQueue
-	services *serviceDeadlines
+	owner   *owner
+	reports *reportQueue
 	// filter has the ID of the newest request, or 0 if the filter is not enabled.
 	filter         AddressFilterState
 	declared       state.AddressDeadline // the newest declaration, which the log may not have yet
@@ -100,7 +99,6 @@ func newAddressDeadline(o *owner, r *reportQueue) *addressDeadline {
 			}
 		}
 	}
-	d.services = newServiceDeadlines(d)
 	return d
 }
 
@@ -127,7 +125,6 @@ func (d *addressDeadline) suspend(span time.Duration) { d.suspendedUntil = d.now
 // leaseStart is the send time of the newest granted renewal whose preceding entries this node has applied.
 func (d *addressDeadline) step(leaseStart time.Duration, hasLease bool) {
 	d.leaseStart, d.hasLease = leaseStart, hasLease
-	defer d.services.writeDeadlines() // A declaration is sent only at the end of the core's step.
 	if !d.opt.FiltersAddresses {
 		return
 	}
@@ -173,7 +170,7 @@ func (d *addressDeadline) desired() (after time.Duration, problem string) {
 		return 0, ""
 	case !d.filter.Open || d.filter.Problem != "":
 		return 0, d.filter.Problem
-	case !d.reachedOrWakeAt(d.suspendedUntil), !d.hasLease && (len(d.addrs) > 0 || d.services.awaitLease()):
+	case !d.reachedOrWakeAt(d.suspendedUntil), !d.hasLease && (len(d.addrs) > 0 || d.owner.hasMovableServiceDeadline()):
 		return 0, "" // Without a lease, the deadline of an inherited address would already have passed.
 	}
 	return d.timing.EffectiveAddressDeadline(), ""

@@ -106,6 +106,8 @@ func (o *owner) maySkipExtension(l *localGroup, at time.Duration) bool {
 		since < o.timing.Renew-o.timing.DeadlineRenewInterval()/2 && since+o.deadline.inEffect() <= l.serving.lifetime
 }
 
+func (o *owner) hasMovableServiceDeadline() bool { return o.services.awaitLease() }
+
 func (o *owner) enforcedDeadline() time.Duration { return o.deadline.inEffect() }
 
 // awaitsOnlyStartedEntry reports whether the group runs, but the log does not show that yet. While many groups start, each batch

@@ -28,7 +28,9 @@ type serviceDeadlines struct {
 	*shared
 	deadline *addressDeadline
 	byID     map[ids.Resource]*guardedService
-	written  deadlineInputs
+	reports  *reportQueue
+	inputs   deadlineInputs // of the latest step
+	hasLease bool
 }
 
 // guardedService is a service from the beginning of its start until its stop is verified.
@@ -40,12 +42,12 @@ type guardedService struct {
 	coverage resources.Coverage
 }
 
-func newServiceDeadlines(d *addressDeadline) *serviceDeadlines {
-	s := &serviceDeadlines{shared: d.shared, deadline: d, byID: map[ids.Resource]*guardedService{}}
-	for _, id := range d.opt.InheritedServiceDeadlines {
+func newServiceDeadlines(sh *shared, d *addressDeadline, r *reportQueue, inherited []*localGroup) *serviceDeadlines {
+	s := &serviceDeadlines{shared: sh, deadline: d, reports: r, byID: map[ids.Resource]*guardedService{}}
+	for _, id := range s.opt.InheritedServiceDeadlines {
 		s.byID[id] = &guardedService{}
 	}
-	for _, l := range d.owner.sortedGroups() {
+	for _, l := range inherited {
 		for _, r := range slices.Concat(l.dropped, l.held) {
 			if r.HasServiceDeadline() {
 				s.byID[r.ID] = &guardedService{group: l, lifetime: r.NetworkLife}
@@ -55,13 +57,14 @@ func newServiceDeadlines(d *addressDeadline) *serviceDeadlines {
 	return s
 }
 
-// writeDeadlines moves the deadlines after a lease grant or a change of the enforced deadline.
-func (s *serviceDeadlines) writeDeadlines() {
-	in := deadlineInputs{gen: s.inc.Gen, leaseStart: s.deadline.leaseStart, enforced: s.deadline.enforced}
-	if len(s.byID) == 0 || in == s.written {
+// step moves the deadlines after a lease grant or a change of the enforced deadline. It must follow addressDeadline.step, whose
+// parameters it has, and precede the sending of reports, one of which may declare that change.
+func (s *serviceDeadlines) step(leaseStart time.Duration, hasLease bool) {
+	in := deadlineInputs{gen: s.inc.Gen, leaseStart: leaseStart, enforced: s.deadline.inEffect()}
+	if in == s.inputs {
 		return
 	}
-	s.written = in
+	s.inputs, s.hasLease = in, hasLease
 	for _, id := range slices.Sorted(maps.Keys(s.byID)) {
 		if x := s.byID[id]; s.mayMove(x) {
 			s.write(id, x, s.permittedUntil(x))
@@ -70,7 +73,7 @@ func (s *serviceDeadlines) writeDeadlines() {
 }
 
 func (s *serviceDeadlines) mayMove(x *guardedService) bool {
-	return x.group != nil && s.deadline.hasLease && s.deadline.mayMoveDeadline(x.group)
+	return x.group != nil && s.hasLease && s.deadline.mayMoveDeadline(x.group)
 }
 
 // awaitLease reports whether a service has a deadline that the next lease grant will move.
@@ -84,7 +87,7 @@ func (s *serviceDeadlines) awaitLease() bool {
 }
 
 func (s *serviceDeadlines) permittedUntil(x *guardedService) time.Duration {
-	return s.deadline.leaseStart + lease.SilenceAfter(x.lifetime, s.deadline.enforced)
+	return s.inputs.leaseStart + lease.SilenceAfter(x.lifetime, s.inputs.enforced)
 }
 
 func (s *serviceDeadlines) write(id ids.Resource, x *guardedService, at time.Duration) {
@@ -144,7 +147,7 @@ func (s *serviceDeadlines) reportCoverage(l *localGroup, g *state.Group) {
 		}
 	}
 	if report.Changes(g) {
-		s.deadline.reports.enqueue("coverage/"+string(l.name), report)
+		s.reports.enqueue("coverage/"+string(l.name), report)
 	}
 }
 

@@ -26,9 +26,9 @@ var deadlineMutants = []mutant{
 	{"deadline of services: a stop does not lift it", []sourceEdit{
 		{"core/owner_service_deadline.go", "		s.lift(res.Resource)\n", ""}}, 300, caughtByDeadline},
 	{"deadline of services: it moves after the Lapse", []sourceEdit{
-		{"core/owner_service_deadline.go", "s.deadline.hasLease && s.deadline.mayMoveDeadline(x.group)", "s.deadline.hasLease"}}, 300, caughtByDeadline},
+		{"core/owner_service_deadline.go", "s.hasLease && s.deadline.mayMoveDeadline(x.group)", "s.hasLease"}}, 300, caughtByDeadline},
 	{"deadline of services: it ignores the shorter address deadline", []sourceEdit{
-		{"core/owner_service_deadline.go", "(x.lifetime, s.deadline.enforced)", "(x.lifetime, 0)"}}, 300, caughtByDeadline},
+		{"core/owner_service_deadline.go", "(x.lifetime, s.inputs.enforced)", "(x.lifetime, 0)"}}, 300, caughtByDeadline},
 	{"deadline of services: a report outlives a restart or a change", []sourceEdit{
 		{"state/service_deadline.go", "if g.RestartAt != 0 || g.Coverage.At <= max(g.HeldAt, g.Owner.Gen) {", "if false {"}}, 300, caughtByAvailability},
 	{"deadline of services: a reload in maintenance mode lets it pass", []sourceEdit{

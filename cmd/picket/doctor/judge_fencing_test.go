@@ -20,3 +20,17 @@ func TestAddressDeadlineFindings(t *testing.T) {
 		t.Errorf("got %+v", f)
 	}
 }
+
+// TestServiceDeadlineFindings checks that only a service that escapes its deadline causes a warning, which names it.
+func TestServiceDeadlineFindings(t *testing.T) {
+	j := checker{facts: Facts{Deadlines: collectDeadlineCoverage(control.Status{Groups: []control.GroupStatus{
+		{Name: "a", Deadline: &control.DeadlineCoverage{Covers: control.CoversServices}},
+		{Name: "b", Deadline: &control.DeadlineCoverage{Covers: control.CoversAddresses, Cause: control.UncoveredNotEnabled}},
+		{Name: "c", Deadline: &control.DeadlineCoverage{Covers: control.CoversAddresses, Cause: control.UncoveredEscapes, Why: "a container"}},
+		{Name: "fenced"},
+	}})}}
+	j.checkServiceDeadline()
+	if f := j.findings; len(f) != 3 || f[0].Level != OK || f[1].Level != OK || f[2].Level != Warn || !strings.Contains(f[2].Text, "a container") {
+		t.Errorf("got %+v", f)
+	}
+}

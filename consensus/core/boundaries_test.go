@@ -12,13 +12,13 @@ import (
 
 // components maps the name of each field that holds a component to the name of the component's type.
 var components = map[string]string{
-	"shared":    "shared",
-	"peers":     "peers",
-	"reports":   "reportQueue",
-	"lifecycle": "lifecycle",
-	"owner":     "owner",
-	"watchdog":  "watchdog",
-	"deadline":  "addressDeadline",
+	"shared":       "shared",
+	"peers":        "peers",
+	"reports":      "reportQueue",
+	"lifecycle":    "lifecycle",
+	"owner":        "owner",
+	"watchdog":     "watchdog",
+	"deadline":     "addressDeadline",
 	"services":     "serviceDeadlines",
 	"exec":         "executor",
 	"lead":         "leader",

@@ -12,20 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/internal/pacemaker"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 	"github.com/picket-ha/picket/integration/stall"
 )
 
-// inserterScript starts a background client that inserts numbered rows into the database on the host $1. It
-// opens a new connection for each row, and records the number and time of each acknowledged row.
-const inserterScript = `(n=$2
-PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1):$PATH # The wrapper in /usr/bin costs more than psql itself.
-while n=$((n + 1)); do
-	timeout 1 psql -qw -h $1 -d "$3" -c "insert into acked values ($n)" && echo $n $(date +%s%N) >>/run/acked
-	sleep 0.05
-done) >/dev/null 2>&1 &`
+// inserterScript runs inserterMain in the background.
+const inserterScript = "/proc/1/exe " + argInserter + ` "$@" >>/run/acked 2>/dev/null &`
 
 // managedDatabase describes how to operate PostgreSQL on node1 and node2 under one cluster manager.
 type managedDatabase struct {
@@ -35,6 +30,8 @@ type managedDatabase struct {
 	// performs a switchover.
 	awaitReady, revive func(node string)
 	move               func(from, to string)
+	// timeline, if set, lists the cluster's events since a harness time, which shows the parts of an outage.
+	timeline func(since int64) string
 }
 
 // ackedRows returns the numbers of the rows that inserterScript has had acknowledged, and the sorted times of
@@ -90,6 +87,7 @@ func (s *scenario) measureOutages(db managedDatabase) outageResults {
 		db.awaitReady(to)
 		s.awaitAckedRows()
 		_, before := s.ackedRows()
+		began := check.Now()
 		fault()
 		s.retryShell(netlab.Client, "timeout 5 "+psql(to)+"'select pg_is_in_recovery()' | grep -x f")
 		s.awaitAckedRows()
@@ -104,6 +102,9 @@ func (s *scenario) measureOutages(db managedDatabase) outageResults {
 		result.seconds[what], result.acked, result.lost = append(result.seconds[what], longest.Seconds()), len(times), len(lost)
 		load := strings.Fields(s.readNodeFile(to, "/proc/loadavg"))[0]
 		s.Logf("%s: outage %.2f s, %d acknowledged rows lost so far, load %s", what, longest.Seconds(), len(lost), load)
+		if db.timeline != nil {
+			s.Logf("events around the %s:\n%s", what, db.timeline(began))
+		}
 	}
 	repair := func(node string) {
 		s.must(s.Lab.Heal(s.ctx, "", ""))
@@ -200,7 +201,7 @@ func formatComparison(managers []comparedManager) string {
 
 // measurePicket measures picket with its default timing, either with fence devices or with "proof: replication".
 func measurePicket(t *testing.T, fenced bool) (r outageResults) {
-	db := newDBCluster(t, "node1", "node2")
+	db := newDBClusterWith(t, func(o *cluster.Options) { o.Lab.Privileged = true }, "node1", "node2") // for the address deadline
 	file := db.unfencedConfigFile()
 	if fenced {
 		file = db.configFile("")
@@ -213,6 +214,9 @@ func measurePicket(t *testing.T, fenced bool) (r outageResults) {
 			awaitReady: func(string) { (&dbScenario{scenario: s, db: db}).awaitInSync() },
 			move:       func(_, to string) { s.runPicket("node3", "group", "move", "db", "--to", to) },
 			revive:     func(string) { s.healFaults() },
+			timeline: func(since int64) string {
+				return (&scenario{Cluster: s.Cluster, ctx: s.ctx, startedAt: since}).eventLog()
+			},
 		})
 		if r.lost > 0 {
 			s.Errorf("%d acknowledged rows were lost", r.lost)

@@ -104,6 +104,10 @@ func runHelperProcess() {
 		fmt.Fprintln(os.Stderr, directWritersMain(os.Args[2:]))
 		os.Exit(1)
 	}
+	if len(os.Args) > 4 && os.Args[1] == argInserter {
+		fmt.Fprintln(os.Stderr, inserterMain(os.Args[2], os.Args[3], os.Args[4]))
+		os.Exit(1)
+	}
 	if len(os.Args) > 1 && os.Args[1] == argSite {
 		fmt.Fprintln(os.Stderr, siteMain())
 		os.Exit(1)

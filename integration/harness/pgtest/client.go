@@ -1,6 +1,7 @@
 package pgtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -20,6 +21,8 @@ const NodeSetting = "lab.node"
 // A Client is a connection to the database that StartPrimary creates. It reconnects after an error.
 type Client struct {
 	Host string
+	// Login is a connection string that selects another user and database. It is optional.
+	Login string
 	// Conn is the current connection, or nil.
 	Conn *pgconn.PgConn
 }
@@ -30,7 +33,7 @@ func (c *Client) Query(sql string) (value string, ok bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	if c.Conn == nil {
-		conf, err := pgconn.ParseConfig("user=shop password=shop dbname=shop sslmode=disable host=" + c.Host)
+		conf, err := pgconn.ParseConfig(cmp.Or(c.Login, "user=shop password=shop dbname=shop") + " sslmode=disable host=" + c.Host)
 		if err != nil {
 			return "", false
 		}

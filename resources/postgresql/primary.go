@@ -41,13 +41,13 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if err := d.checkStopPosition(ctx, v); err != nil {
 		return err
 	}
-	if st := d.queryStatus(ctx); !st.primary {
+	st := d.queryStatus(ctx)
+	if !st.primary {
 		if err := d.promote(ctx, v, epoch, st); err != nil {
 			return err
 		}
-		if err := d.refreshControlData(ctx); err != nil {
-			return err
-		}
+		// Clients should not wait for pg_controldata. The next load reads the other fields.
+		d.control.state, d.control.raw = "in production", nil
 	}
 	// The promotion has removed standby.signal. The server reads the file only when it starts, so it can be
 	// restored now.
@@ -59,7 +59,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	}
 	// The checkpoint after a promotion is spread over minutes. A crash before it completes would force this
 	// node to be reinitialized, so request an immediate one.
-	if disk := d.diskState; d.Version < 16 && d.control.minRecoveryTimeline > d.control.timeline {
+	if disk := d.diskState; d.Version < 16 && (!st.primary || d.control.minRecoveryTimeline > d.control.timeline) {
 		d.promotionCheckpoint = startTask(d.cluster, func(ctx context.Context) (int64, error) { return disk.checkpointAndSelect(ctx, "0") })
 	}
 	if err := d.updateRecord(func(r *replicaRecord) { r.Epoch, r.PrimaryEpoch, r.Promoted, r.DataDir = epoch, epoch, true, d.dataDir }); err != nil {

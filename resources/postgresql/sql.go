@@ -192,7 +192,7 @@ func (d *dbServer) createRoles(ctx context.Context) error {
 		password = rand.Text()
 		err = d.writePassword(password)
 	}
-	if err != nil {
+	if err != nil || d.hasRoles(ctx, password) {
 		return err
 	}
 	const local = "set local synchronous_commit = local; "
@@ -214,9 +214,10 @@ func (d *dbServer) createRoles(ctx context.Context) error {
 
 // scramVerifier returns the SCRAM-SHA-256 verifier of a password (RFC 5803), so that no statement contains the
 // password itself.
-func scramVerifier(password string) string {
+func scramVerifier(password string) string { return saltedVerifier(password, []byte(rand.Text())) }
+
+func saltedVerifier(password string, salt []byte) string {
 	const rounds = 4096
-	salt := []byte(rand.Text())
 	key, _ := pbkdf2.Key(sha256.New, password, salt, rounds, sha256.Size) // Key fails only for other key lengths.
 	sign := func(text string) []byte {
 		h := hmac.New(sha256.New, key)

@@ -8,7 +8,7 @@
 //   - Before a start: [Examiner], [IdentityReporter], [TimeoutAdvisor], [Preparer], [Prober] and [Confiner].
 //   - While the resource runs: [Settler], [MonitorAdvisor], [DeepMonitor], [Announcer] and, for replicas,
 //     [Answerer].
-//   - For stops: [OwnStopper], [Cleaner] and [HolderReporter].
+//   - For stops: [OwnStopper], [Cleaner], [Pauser] and [HolderReporter].
 //   - io.Closer, whose Close method releases what the value keeps open and must leave the service itself
 //     running.
 //

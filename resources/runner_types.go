@@ -67,6 +67,9 @@ type Request struct {
 	Adopt bool
 	// Right is the authority for a stop. The caller of the Runner sets it.
 	Right StopRight
+	// Handover is set on the stop of a Pauser if its group is healthy and is about to start again, on this node or another.
+	// The caller of the Runner sets it.
+	Handover bool
 	// Ends is the Seq of a pending operation on the same resource that must end first, or 0 if there is none.
 	// The caller cancels the context of that operation, and still delivers its Result.
 	Ends uint64

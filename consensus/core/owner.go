@@ -396,6 +396,10 @@ func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 				l.serial = o.nextID()
 			}
 			r.Right = l.right
+			r.Handover = r.Op == resources.OpStop && o.isHandover(l, conf)
+			if r.Op == resources.OpStart {
+				l.plannedInterruption = false // If the start fails, the stop that follows is not planned.
+			}
 			o.deadline.beforeRun(l, &conf, &r)
 			o.services.beforeRun(l, &conf, &r)
 			o.emit(Run{Serial: l.serial, Resource: conf, Request: r})

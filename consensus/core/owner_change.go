@@ -29,6 +29,7 @@ func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources
 		}
 		l.startedAt = o.now
 	}
+	o.noteInterruption(l, true)
 	l.heldAt = g.HeldAt
 	l.held = g.Held
 	l.parallel = g.HeldParallel
@@ -96,6 +97,7 @@ func (o *owner) restartIfOrdered(l *localGroup, g *state.Group) {
 		o.isDrainingConnections(l) || !o.leaseAllowsStart(l) || !o.admitStart(l) {
 		return
 	}
+	o.noteInterruption(l, true)
 	l.lastRestart, l.startedAt = g.RestartAt, o.now
 	l.pendingFailures = nil // Dependent resources are restarted too, and any that still fail will be reported again.
 	o.raiseTimeouts(l)

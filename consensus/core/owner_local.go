@@ -52,6 +52,8 @@ type localGroup struct {
 	keep           keepState
 	expeditedTo    time.Duration               // reset deadline for which the stop was last expedited
 	retries        map[ids.Resource]startRetry // start attempts of added resources
+	// plannedInterruption is true while a healthy group is being stopped on purpose; see noteInterruption.
+	plannedInterruption bool
 	// wasUnmanaged is true if recent health check failures were not reported because the group was unmanaged.
 	wasUnmanaged bool
 	// pendingFailures holds the failed health checks that have not been reported yet, at most one per resource.

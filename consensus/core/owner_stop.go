@@ -46,6 +46,7 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 	if l.drainPhase == drainWaiting {
 		l.drainPhase = drainDone
 	}
+	o.noteInterruption(l, o.isPlannedStop(l, why))
 	o.raiseTimeouts(l)
 	if l.state == localActive { // A stray remains a stray while it stops.
 		l.state = localStopping

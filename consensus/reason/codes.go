@@ -19,6 +19,13 @@ const (
 	NotOfGroup Code = "NOT_OF_GROUP"
 )
 
+// Codes for connection pools.
+const (
+	PoolNotPaused   Code = "POOL_NOT_PAUSED"
+	PoolResumed     Code = "POOL_RESUMED"
+	PoolUnreachable Code = "POOL_UNREACHABLE"
+)
+
 // Codes for placement and ownership.
 const (
 	PreferredNode  Code = "PREFERRED_NODE"

@@ -87,7 +87,7 @@ func TestMutants(t *testing.T) {
 func (m mutant) dir() string {
 	switch m.suite {
 	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck,
-		caughtByReservedDisks, caughtByUnreached, caughtByAlerts, caughtByAvailability:
+		caughtByReservedDisks, caughtByUnreached, caughtByStorageDrain, caughtByPool, caughtByAlerts, caughtByAvailability:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -137,6 +137,10 @@ func (m mutant) run(n int, program string) (string, error) {
 		tries = [][]string{{"-test.run", "TestServing", "-test.failfast", "-serving-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByClientCheck:
 		tries = [][]string{{"-test.run", "TestClientCheckFaults"}, {"-test.run", "TestClientCheck(Recovery|Seeds)", "-client-check-runs", fmt.Sprint(m.seeds)}}
+	case m.suite == caughtByStorageDrain:
+		tries = [][]string{{"-test.run", "TestStorageDrain$"}}
+	case m.suite == caughtByPool:
+		tries = [][]string{{"-test.run", "TestPool"}}
 	case m.suite == caughtByDivergence:
 		tries = [][]string{{"-test.run", "TestDivergence"}}
 	case m.suite == caughtByConfirmation:

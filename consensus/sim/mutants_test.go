@@ -46,6 +46,10 @@ const (
 	caughtByUnreached testSuite = "unreached"
 	// caughtByDrain runs the tests of rolling reboots, in mutant.seeds worlds.
 	caughtByDrain testSuite = "drain"
+	// caughtByStorageDrain runs TestStorageDrain.
+	caughtByStorageDrain testSuite = "storage drain"
+	// caughtByPool runs the tests of paused connection pools.
+	caughtByPool testSuite = "pool"
 	// caughtByServing runs the tests of the health endpoint, with mutant.seeds random worlds.
 	caughtByServing testSuite = "serving"
 	// caughtByClientCheck runs the tests of client checks, with mutant.seeds random worlds.
@@ -170,4 +174,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, availabilityMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, poolMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)

@@ -140,6 +140,7 @@ func (p *process) runOp(a core.Run) {
 func (p *process) applyOp(a core.Run) string {
 	m, r := p.m, a.Request
 	cur := m.running[r.Resource]
+	m.w.pool.applyOp(a, cur != nil)
 	switch r.Op {
 	case resources.OpStart:
 		if cur != nil && !r.Adopt {

@@ -267,11 +267,19 @@ func (r ResourceConfig) Kind() string {
 
 // NeedsDrain reports whether the resource's writes may still reach storage after its owner has gone down, so
 // that a failover must wait for Timing.Drain after the power-off was read back. It is false for an IP address,
-// which holds no data, and for a resource that may run on several nodes.
+// which holds no data, and for a resource that may run on several nodes. See also [ResourceConfig.ToleratesLateWrites].
 func (r ResourceConfig) NeedsDrain() bool { return r.IP == nil && !r.Twice && !r.needsNoProof() }
 
 // needsNoProof reports whether the resource may run on a new owner regardless of what the previous one does.
-func (r ResourceConfig) needsNoProof() bool { return r.RunsEverywhere() || r.IsCheck() }
+func (r ResourceConfig) needsNoProof() bool {
+	return r.RunsEverywhere() || r.IsCheck() || r.PausesClients()
+}
+
+// PoolKind is the resource type that pauses a connection pool (format 10).
+const PoolKind = "pgbouncer"
+
+// PausesClients reports whether the resource only pauses and resumes a connection pool, and runs nothing on its node.
+func (r ResourceConfig) PausesClients() bool { return r.Other != nil && r.Other.Kind == PoolKind }
 
 // RunsEverywhere reports whether the resource runs in the same way on every node of its group, so that the
 // owner has no special role for it.

@@ -182,6 +182,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			if r.IsCheck() {
 				needs(RuleBuiltInChecks, "'checks'")
 			}
+			if r.PausesClients() {
+				needs(RulePoolPause, PoolKind)
+			}
 			if r.ProofLife != 0 {
 				needs(RuleFencingByReplication, "proof: replication")
 			}

@@ -209,6 +209,8 @@ const (
 	RuleServiceDeadline Rule = 10
 	// RuleStuckStartCounts records a failed start even if the stop that follows it fails too.
 	RuleStuckStartCounts Rule = 10
+	// RulePoolPause lets a resource pause a connection pool during a switchover.
+	RulePoolPause Rule = 10
 	// RuleStructuredAlerts stores the parts of an alert item, and not only its sentences.
 	RuleStructuredAlerts Rule = 10
 	// RuleOutagesPage lets an alert move open topics to a new incident, and an outage displace another topic.

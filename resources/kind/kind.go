@@ -15,6 +15,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/process"
@@ -142,6 +143,9 @@ type Node struct {
 	// OnBlocked must be called when a stop begins to terminate processes that keep it from succeeding. who
 	// describes those processes.
 	OnBlocked func(who string)
+	// Group returns the group in which the resource was last started, and Tell emits an event for that group.
+	Group func() ids.Group
+	Tell  func(reason.Reason)
 }
 
 // Restored reports that someone else removed an address from an interface, and that the resource added it

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/follow"
 	"github.com/picket-ha/picket/resources/internal/check"
+	"github.com/picket-ha/picket/resources/internal/pgbouncer"
 	"github.com/picket-ha/picket/resources/ip"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/ocf"
@@ -30,7 +31,11 @@ var All = []kind.Kind{
 	postgresql.Kind,
 	follow.Kind,
 	drbd.Kind,
+	pgbouncer.Kind,
 }
+
+// PoolGuard is the part of the pgbouncer type that runs on every node.
+type PoolGuard = pgbouncer.Guard
 
 // Checks lists the kinds of built-in health checks. They run as resources, but the cluster configuration lists them
 // under 'checks' instead of 'resources'.

@@ -54,7 +54,7 @@ func (r *clusterReader) applyExpiryProof() {
 		for j := range g.Resources {
 			res := &g.Resources[j]
 			switch {
-			case res.RunsEverywhere(), res.IsCheck():
+			case res.RunsEverywhere(), res.IsCheck(), res.PausesClients():
 			case res.Copies == state.Promoted:
 				r.applyReplicationProof(g, res)
 			case res.IP != nil:

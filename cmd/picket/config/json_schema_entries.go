@@ -97,6 +97,15 @@ func resourceJSONSchema() *jsonSchema {
 			"restore_backup": jsonText("A shell command that restores a base backup into $PGDATA, to rebuild a standby."),
 			"may_differ":     jsonTexts("The parameters and extensions that may differ between nodes without a warning.", 0, postgresql.MaxDeclared),
 		}),
+		"pgbouncer": resource(jsonProperties{
+			"pgbouncer":     jsonTexts("Each PgBouncer to pause during a switchover, as HOST or HOST:PORT.", 1, 16),
+			"databases":     jsonTexts("The databases to pause, by their names in PgBouncer.", 1, 16),
+			"user":          jsonText("One of PgBouncer's admin_users.").withDefault("picket"),
+			"password_file": jsonPath("A file that contains the user's password. It must have mode 0600 and exist on every node of the group."),
+			"ca":            jsonPath("A PEM file with the certificates to trust. It makes TLS mandatory."),
+			"pause_timeout": jsonDuration("How long a switchover waits for transactions to end.", 100*time.Millisecond, 15*time.Second).withDefault(5 * time.Second),
+			"max_pause":     jsonDuration("The time after which any node of the group ends a pause.", time.Second, 10*time.Minute).withDefault(30 * time.Second),
+		}, "databases", "password_file"),
 		"follow": resource(jsonProperties{
 			"follow": jsonPattern("A URL or a script that succeeds only on the node where the group should run.", httpURLSyntax+`|^/`,
 				"an http:// or https:// URL, or the path of a script"),

@@ -31,6 +31,8 @@ func (r *clusterReader) readClone(f field, res *state.ResourceConfig) {
 	case !r.readBool(f, "clone"), res.Copies == state.Promoted && res.OCF != nil:
 	case res.IP != nil || programNameHasPrefix(res, addressPrograms):
 		r.fail(f.key, r.adviceToRemove(f)+"; to keep the virtual IP on a node where a service is healthy, "+cloneHint, "a virtual IP runs on one node and cannot be a clone")
+	case res.PausesClients():
+		r.fail(f.key, r.adviceToRemove(f), "a resource of kind 'pgbouncer' only pauses and resumes PgBouncer, and cannot be a clone")
 	case res.Copies != "":
 		r.fail(f.key, r.adviceToRemove(f), "%s already runs on every node of its group without 'clone'", res.ID)
 	case res.Filesystem != nil && shared:
@@ -78,6 +80,7 @@ func (r *clusterReader) checkReplicatedResources() {
 			}
 		}
 		r.checkPromotedFirst(g)
+		r.checkPoolsLast(g)
 		r.checkBesideConstraints(g)
 		r.checkReplicaOf(g)
 		extendMonitorTimeoutsForDRBD(g)

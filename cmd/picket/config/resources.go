@@ -84,7 +84,7 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 					mixed = true
 				}
 				kind = f.name
-				if s, ok := f.val.(*ast.SequenceNode); ok && len(s.Values) > 1 {
+				if s, ok := f.val.(*ast.SequenceNode); ok && len(s.Values) > 1 && kind != state.PoolKind { // Pools are paused together.
 					r.fail(f.val, "write a separate entry for each", "%s accepts only one '%s'", subject, kind)
 					mixed = true
 				}

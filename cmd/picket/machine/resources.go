@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/consensus/driver"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
@@ -178,6 +179,12 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 	}
 	env.OnRestored = func(b kind.Restored) { r.reportRestoredAddress(x, b) }
 	env.OnBlocked = func(who string) { r.reportProcessesToKill(x, who) }
+	env.Group = func() ids.Group { return ids.Group(x.group.Load()) }
+	env.Tell = func(why reason.Reason) {
+		if req := x.lastStart.Load(); req != nil {
+			r.report(*req, true, why)
+		}
+	}
 	env.FormerMACs = func(ctx context.Context) []net.HardwareAddr {
 		if from := x.formerOwner.Load(); from != "" && r.opts.Ask != nil {
 			return r.formerOwnerAddrs.get(ctx, ids.Node(from), r.opts.Ask)

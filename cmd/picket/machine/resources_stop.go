@@ -45,8 +45,11 @@ func (o *occupant) set(why reason.Reason) {
 func (r *Resources) stop(ctx context.Context, x *instance, req resources.Request) error {
 	ownStopper, ok := x.resource.(resources.OwnStopper)
 	cleaner, cleans := x.resource.(resources.Cleaner)
+	pauser, pauses := x.resource.(resources.Pauser)
 	var err error
 	switch {
+	case req.Handover && pauses:
+		pauser.Pause(ctx)
 	case req.Right == resources.RightListed && cleans:
 		err = cleaner.CleanUp(ctx)
 	case req.Right == resources.RightOwner || req.Right == resources.RightListed && !ok:

@@ -29,6 +29,7 @@ func (n *Node) registerConditionSources() {
 		n.listenerFailures.conditions,
 		n.trust.Votes.Conditions,
 		n.replicaConditions,
+		n.poolConditions,
 	)
 }
 

@@ -152,6 +152,18 @@ func (n *Node) createMachineComponents() {
 	})
 }
 
+// emitGroupEvent emits and logs an event about a resource of group g.
+func (n *Node) emitGroupEvent(g ids.Group, why reason.Reason) {
+	ev := control.NewEvent("resource", why)
+	ev.Node, ev.Group = string(n.self), string(g)
+	n.events.Append(ev)
+	level := slog.LevelInfo
+	if why.Code.Severity() >= reason.Warning {
+		level = slog.LevelWarn
+	}
+	n.log.Log(n.lifecycle.Context, level, why.Text(), "code", why.Code, "group", g)
+}
+
 // createReplicaManager creates the component that manages this node's replicas of replicated resources. That component
 // creates no replica before createMachineComponents has run.
 func (n *Node) createReplicaManager() {
@@ -175,16 +187,7 @@ func (n *Node) createReplicaManager() {
 		Silent:  n.unreachablePeers,
 		Clock:   BootClock,
 		Serving: n.health.endpoint.Serving,
-		Tell: func(g ids.Group, why reason.Reason) {
-			ev := control.NewEvent("resource", why)
-			ev.Node, ev.Group = string(n.self), string(g)
-			n.events.Append(ev)
-			level := slog.LevelInfo
-			if why.Code.Severity() >= reason.Warning {
-				level = slog.LevelWarn
-			}
-			n.log.Log(n.lifecycle.Context, level, why.Text(), "code", why.Code, "group", g)
-		},
+		Tell:    n.emitGroupEvent,
 		Command: []string{program, "--socket", n.opt.Socket},
 		Shadow:  n.ca.Shadow,
 	}, n.handlers)

@@ -37,6 +37,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/heartbeat/udp"
+	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -131,6 +132,7 @@ type Node struct {
 
 	machineParts
 	resourceReplicas *replicas.Replicas
+	poolGuard        *kinds.PoolGuard
 
 	earlyElection *cluster.EarlyElection
 	udp           *udp.Service
@@ -328,6 +330,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	}
 	run("fence device checks", n.fences.RunHealthChecks)
 	run("resource replicas", n.resourceReplicas.RunReconcilers)
+	run("connection pools", n.poolGuard.Run)
 	run("duplicate resource detection", n.duplicates.RunChecks)
 	run("reports of repairs", func(ctx context.Context) error { return n.repairs.Run(ctx, n.cluster) })
 	run("output of failed actions", n.failedActions.Run)
@@ -417,6 +420,7 @@ func (n *Node) Shutdown(ctx context.Context) (isClean bool) {
 		}
 		// Stop the replicas last, because that may take a long time.
 		n.resourceReplicas.StopForShutdown(ctx)
+		n.poolGuard.ResumeUnwatched(context.WithoutCancel(ctx), n.unreachablePeers())
 		return clean
 	case <-ctx.Done():
 		return false

@@ -139,6 +139,7 @@ func (n *Node) openRaftLog() error {
 	n.missedEvents = status.NewMissedEvents(n.events, n.handlers)
 	n.cluster = &cluster.Member{Caller: n.caller, Name: n.self, Replica: n.replica, Now: n.opt.Now}
 	n.createReplicaManager()
+	n.poolGuard = n.newPoolGuard()
 	var previous state.State // Raft makes one of these calls at a time.
 	n.replica.AppliedBatch = func(a core.AppliedBatch) {
 		n.driver.Post(a)

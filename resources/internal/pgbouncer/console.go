@@ -1,0 +1,214 @@
+package pgbouncer
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/picket-ha/picket/resources/internal/neterr"
+	"github.com/picket-ha/picket/resources/process"
+)
+
+const (
+	adminDatabase = "pgbouncer"
+	// requestTimeout limits a login, and a request that PgBouncer answers at once.
+	requestTimeout = 2 * time.Second
+	// maxMessageBytes keeps a service that is not PgBouncer from exhausting the daemon's memory.
+	maxMessageBytes = 64 << 10
+)
+
+// console is a connection to the admin console of one PgBouncer. It connects when needed, and is not safe for concurrent use.
+type console struct {
+	options
+	address string
+	// conn is taken from pgconn after the login. pgconn would send a cancel request after a timeout, which ends an
+	// operator's pause of the whole PgBouncer.
+	conn *pgconn.HijackedConn
+}
+
+func (c *console) connect(ctx context.Context) error {
+	if c.conn != nil {
+		return nil
+	}
+	conf, err := c.loginConfig()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	conn, err := pgconn.ConnectConfig(ctx, conf)
+	if err != nil {
+		return err
+	}
+	c.conn, err = conn.Hijack()
+	return err
+}
+
+// loginConfig reads the password and the certificates, so that they can be replaced without a reload.
+func (c *console) loginConfig() (*pgconn.Config, error) {
+	conf, err := pgconn.ParseConfig("postgres://" + c.address + "/" + adminDatabase + "?sslmode=prefer&application_name=picket")
+	if err != nil {
+		return nil, err
+	}
+	conf.User, conf.MaxProtocolMessageBodyLen = c.User, maxMessageBytes
+	conf.Password, err = process.ReadSecret(c.PasswordFile)
+	if err != nil {
+		return nil, err
+	}
+	if c.dial != nil {
+		conf.DialFunc = c.dial
+	}
+	if c.CA == "" {
+		conf.RequireAuth = "!password" // An unverified server must not get the password itself.
+		return conf, nil
+	}
+	pem, err := os.ReadFile(c.CA)
+	if err != nil {
+		return nil, err
+	}
+	conf.TLSConfig, conf.Fallbacks = &tls.Config{ServerName: conf.Host, RootCAs: x509.NewCertPool()}, nil
+	if !conf.TLSConfig.RootCAs.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("%s contains no PEM certificate", c.CA)
+	}
+	return conf, nil
+}
+
+func (c *console) close() {
+	if c.conn != nil {
+		_ = transport(c.conn.Conn).Close()
+		c.conn = nil
+	}
+}
+
+// transport returns the connection beneath TLS, which can be closed without blocking.
+func transport(conn net.Conn) net.Conn {
+	if t, ok := conn.(*tls.Conn); ok {
+		return t.NetConn()
+	}
+	return conn
+}
+
+// exec sends a command and passes each row of the response to onRow, by column name.
+func (c *console) exec(ctx context.Context, command string, onRow func(map[string]string)) error {
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	conn := c.conn.Conn
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
+	c.conn.Frontend.Send(&pgproto3.Query{String: command})
+	err := c.conn.Frontend.Flush()
+	if err == nil {
+		err = readResponse(c.conn.Frontend, onRow)
+	}
+	if !stop() || err != nil {
+		c.close()
+	}
+	return err
+}
+
+// readResponse reads up to the end of a response, or up to an error.
+func readResponse(from *pgproto3.Frontend, onRow func(map[string]string)) error {
+	var columns []string
+	for {
+		message, err := from.Receive()
+		if err != nil {
+			return err
+		}
+		switch m := message.(type) {
+		case *pgproto3.RowDescription:
+			columns = nil
+			for _, f := range m.Fields {
+				columns = append(columns, string(f.Name))
+			}
+		case *pgproto3.DataRow:
+			row := map[string]string{}
+			for i := range min(len(columns), len(m.Values)) {
+				row[columns[i]] = string(m.Values[i])
+			}
+			onRow(row)
+		case *pgproto3.ErrorResponse:
+			return pgconn.ErrorResponseToPgError(m)
+		case *pgproto3.ReadyForQuery:
+			return nil
+		}
+	}
+}
+
+// pause returns when the database has no server connections left. After an error, the database may be paused anyway.
+func (c *console) pause(ctx context.Context, database string) error {
+	return c.exec(ctx, `PAUSE "`+database+`"`, func(map[string]string) {})
+}
+
+// pausedStates reports, for each configured database that PgBouncer lists, whether it is paused.
+func (c *console) pausedStates(ctx context.Context) (map[string]bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	paused, reused := map[string]bool{}, c.conn != nil
+	err := c.exec(ctx, "SHOW DATABASES", func(row map[string]string) {
+		if slices.Contains(c.Databases, row["name"]) {
+			paused[row["name"]] = row["paused"] == "1"
+		}
+	})
+	if err != nil && reused && ctx.Err() == nil {
+		return c.pausedStates(ctx) // PgBouncer may have restarted, or closed the idle connection.
+	}
+	return paused, err
+}
+
+// resume resumes the paused databases that wanted selects, and returns their names. It calls wanted for every database.
+func (c *console) resume(ctx context.Context, wanted func(database string, paused bool) bool) (resumed []string, err error) {
+	paused, err := c.pausedStates(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for _, database := range c.Databases {
+		if !wanted(database, paused[database]) || !paused[database] {
+			continue
+		}
+		refusal := c.exec(ctx, `RESUME "`+database+`"`, func(map[string]string) {})
+		if refusal == nil {
+			resumed = append(resumed, database)
+			continue
+		}
+		// PgBouncer also refuses if another node was faster, and has only one error code.
+		now, err := c.pausedStates(ctx)
+		if err != nil || now[database] {
+			return resumed, refusal
+		}
+	}
+	return resumed, nil
+}
+
+// resumeAll resumes every paused database, and returns their names.
+func (c *console) resumeAll(ctx context.Context) ([]string, error) {
+	return c.resume(ctx, func(string, bool) bool { return true })
+}
+
+func isTimeout(err error) bool {
+	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// describeError returns one line that stays the same for as long as the cause does.
+func describeError(err error) string {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return process.SanitizeLine(e.Message)
+	}
+	if isTimeout(err) {
+		return "PgBouncer does not respond"
+	}
+	return process.SanitizeLine(neterr.StripVaryingDetails(err).Error())
+}

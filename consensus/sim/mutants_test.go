@@ -174,4 +174,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, availabilityMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, poolMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, storageDrainMutants, poolMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)

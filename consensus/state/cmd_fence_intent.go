@@ -3,7 +3,6 @@ package state
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -101,20 +100,6 @@ func (s *State) trimMarkedBoots(node ids.Node, boots []ids.Boot) []ids.Boot {
 		boots = slices.Delete(boots, i, i+1)
 	}
 	return boots
-}
-
-// drainTime returns Timing.Drain if any resource that the groups' owners may be running needs it, and 0
-// otherwise.
-func (c applyContext) drainTime(groups []ids.Group) time.Duration {
-	for _, name := range groups {
-		g := c.s.Group(name)
-		for _, r := range slices.Concat(g.Held, g.Dropped) {
-			if r.NeedsDrain() {
-				return c.s.Config.Timing.Drain
-			}
-		}
-	}
-	return 0
 }
 
 // trimFences sets s.Fences to f, without the oldest confirmed fences in excess of MaxFences. It keeps a fence

@@ -209,6 +209,8 @@ const (
 	RuleServiceDeadline Rule = 10
 	// RuleStuckStartCounts records a failed start even if the stop that follows it fails too.
 	RuleStuckStartCounts Rule = 10
+	// RuleNoDrainForOwnCopy omits the drain time for a database that tolerates the late writes of a fenced node.
+	RuleNoDrainForOwnCopy Rule = 10
 	// RulePoolPause lets a resource pause a connection pool during a switchover.
 	RulePoolPause Rule = 10
 	// RuleStructuredAlerts stores the parts of an alert item, and not only its sentences.

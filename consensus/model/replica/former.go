@@ -3,6 +3,7 @@ package replica
 // A formerPrimary is a primary that keeps running after its ownership has lapsed (rule 28).
 type formerPrimary struct {
 	running   bool
+	inFlight  bool // its machine is off, but what it has sent may still arrive (see lateWrites)
 	writes    writeSet
 	awaited   nodeSet
 	followers nodeSet            // nodes that may still receive its writes
@@ -48,18 +49,23 @@ func (m *model) lapseSteps(w world) {
 		}
 	}
 	if w.role == primary {
-		f := formerPrimary{running: true, writes: w.primaryWrites, awaited: w.awaited, pending: w.primaryWrites &^ w.acked}
-		f.followers = w.awaited &^ w.detached
-		for i := range m.Nodes {
-			if f.awaited.has(i) {
-				f.confirmed[i] = w.disks[i] & f.pending
-			}
-		}
-		w.former[o] = f
+		w.former[o] = m.asFormerPrimary(w)
 	}
 	if w.resetOwner(); m.applyOp(&w, opLapsed, o, 0) {
 		m.emit(w, "the ownership of %[1]s lapses", o)
 	}
+}
+
+// asFormerPrimary returns the owner's primary as it is when its ownership ends.
+func (m *model) asFormerPrimary(w world) formerPrimary {
+	f := formerPrimary{running: true, writes: w.primaryWrites, awaited: w.awaited, pending: w.primaryWrites &^ w.acked}
+	f.followers = w.awaited &^ w.detached
+	for i := range m.Nodes {
+		if f.awaited.has(i) {
+			f.confirmed[i] = w.disks[i] & f.pending
+		}
+	}
+	return f
 }
 
 // formerPrimarySteps yields the steps of the former primary on node o.
@@ -69,7 +75,7 @@ func (m *model) formerPrimarySteps(w world, o int) {
 	next.former[o] = formerPrimary{}
 	m.emit(next, "the former primary on %[1]s stops", o)
 
-	if next = w; int(w.writes) < m.Writes {
+	if next = w; f.running && int(w.writes) < m.Writes {
 		next.former[o].writes |= 1 << w.writes
 		next.former[o].late |= 1 << w.writes
 		next.writes++

@@ -49,7 +49,7 @@ func (m *model) promotionSteps(w world) {
 		return
 	case w.hasOrphanPrimary || !adopts && w.reported != 0:
 		w.violation = TwoPrimaries
-	case !m.Async && !w.disks[o].contains(w.acked):
+	case !m.Async && !w.disks[o].contains(w.acked), w.awaitsAcknowledgedWrite(o):
 		w.violation = LostWrite
 	case !w.disks[o].contains(w.required):
 		w.violation = LossySwitchover

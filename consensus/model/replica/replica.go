@@ -49,6 +49,9 @@ const (
 	BlockWithExclude   Rule = "the owner blocks its writes in the step in which it stops waiting for a required standby"
 )
 
+// SeparateStorage is the condition on which a fence may omit the drain time (rule 11).
+const SeparateStorage Rule = "a node writes only to its own disk"
+
 // A Violation is a safety property that does not hold.
 type Violation uint8
 
@@ -108,6 +111,8 @@ type Config struct {
 	Restores bool
 	// MinStandbys is the resource's min_standbys. It excludes Async and Detach.
 	MinStandbys int
+	// NoDrain lets the writes and acknowledgements of a fenced primary arrive at any time after the confirmation.
+	NoDrain bool
 
 	Without Rule      // a rule to remove, if any
 	Apply   ApplyFunc // nil for state.Apply

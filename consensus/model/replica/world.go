@@ -81,7 +81,8 @@ func (m *model) allSteps(w world) {
 	for i := range m.Nodes {
 		m.ownershipSteps(w, i)
 		m.reportStep(w, i)
-		if w.former[i].running {
+		if w.former[i].running || w.former[i].inFlight {
+			m.sharedStorageStep(w, i)
 			m.formerPrimarySteps(w, i)
 		}
 		if m.Faults&LostDisks != 0 {
@@ -133,6 +134,9 @@ func (m *model) ownershipSteps(w world, i int) {
 		}
 		next.stray, next.reported = w.stray.without(i), w.reported.without(i)
 		next.former[i] = formerPrimary{}
+		if m.NoDrain && w.isPrimary(i) {
+			next.former[i] = m.lateWrites(w)
+		}
 		if m.applyOp(&next, opConfirmFence, i, 0) {
 			m.emit(next, "%[1]s is confirmed off and boots again", i)
 		}

@@ -17,7 +17,7 @@ func (o *owner) noteInterruption(l *localGroup, planned bool) {
 func (o *owner) isPlannedStop(l *localGroup, why reason.Reason) bool {
 	g := o.groupInLog(l)
 	ordered := g != nil && g.Phase == state.PhaseRevoked && g.Why.Code == why.Code
-	return why.Code == reason.CleanStop || ordered && !plan.LeavesForClients(why)
+	return why.Code == reason.CleanStop || ordered && !plan.LeavesForClients(why) && why.Code != reason.AfterGone
 }
 
 // isHandover reports whether the stop of resource r may take the time to pause clients. That is worthwhile only if the

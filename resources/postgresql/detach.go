@@ -27,7 +27,7 @@ func (sb *standby) tendNonPrimary(ctx context.Context, v resources.View, st serv
 	}
 	if sb.rec.Promoted && st.server == serverUnresponsive {
 		// This may be a former primary that is shutting down. The settings of a standby could release its waiting commits.
-		if err := sb.stopServerWith(ctx, shutdownMode(sb.rec, v)); err != nil {
+		if err := sb.stopServerWith(ctx, shutdownMode(sb.rec, v, false)); err != nil {
 			return failedStatus(err)
 		}
 		st = serverStatus{}

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -86,6 +88,27 @@ func TestMinStandbys(t *testing.T) {
 	p.updatePeer("a", func(*resources.Peer) { p.view.Config.MinStandbys = 0 })
 	b.tend()
 	p.must(<-commit)
+}
+
+// TestMinStandbysLeavesRoomForRewind checks that waiting commits cannot use up the connections that the missing standby needs.
+func TestMinStandbysLeavesRoomForRewind(t *testing.T) {
+	p := newPair(t).startArchiving(settings{"superuser_reserved_connections": "98", "archive_mode": "on", "archive_command": "cp %p /run/store/wal/%f"})
+	if p == nil {
+		return
+	}
+	p.b.crash()
+	p.updatePeer("a", func(*resources.Peer) { p.view.Owner, p.view.Config.MinStandbys = "a", 1 })
+	commit := p.a.beginBlockedCommit()
+	p.a.tend()
+	p.a.tend()
+	if len(commit) > 0 {
+		t.Fatal("the session was ended although no standby needs a connection")
+	}
+	p.updatePeer("b", func(b *resources.Peer) { b.Up, b.Copy = true, state.Copy{Is: state.CopyBusy, Cause: state.CauseResync} })
+	wait.Until(t, time.Minute, "the session ends", func() bool { p.a.tend(); return len(commit) > 0 })
+	if <-commit == nil {
+		t.Error("the commit was acknowledged without a standby")
+	}
 }
 
 // TestRewindOfBusyPrimary checks that a primary is rewound although its last checkpoint is older than wal_keep_size.

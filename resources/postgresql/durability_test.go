@@ -40,11 +40,14 @@ func TestShutdownMode(t *testing.T) {
 		"alone in sync": {func(v *view) { v.Nodes[0].Silent, v.Nodes[0].Complete = true, false }, false},
 		"deposed":       {func(v *view) { v.Deposed, v.Leaving = true, true }, true},
 		"replaced":      {func(v *view) { v.Owner, v.Epoch = "b", 20 }, true},
-		"log not read":  {func(v *view) { *v = view{} }, false},
+		"one of two is silent": {func(v *view) {
+			v.Nodes = []resources.Peer{{Name: "b", Complete: true, Silent: true}, {Name: "c", Complete: true, Up: true}}
+		}, false},
+		"log not read": {func(v *view) { *v = view{} }, false},
 	} {
 		v := view{Self: "a", Owner: "a", Epoch: 10, Founded: true, Nodes: []resources.Peer{{Name: "b", Complete: true}}}
 		c.change(&v)
-		if got := shutdownMode(replicaRecord{Epoch: 10, Promoted: true}, v); (got == immediateShutdown) != c.immediate {
+		if got := shutdownMode(replicaRecord{Epoch: 10, Promoted: true}, v, true); (got == immediateShutdown) != c.immediate {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

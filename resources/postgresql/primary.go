@@ -251,7 +251,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 		// The flag matters only if the daemon exits during the stop.
 		_ = d.updateRecord(func(r *replicaRecord) { r.HandingOver = true })
 	}
-	if err := d.stopServerWith(ctx, shutdownMode(d.rec, v)); err != nil {
+	if err := d.stopServerWith(ctx, shutdownMode(d.rec, v, handover)); err != nil {
 		return err
 	}
 	d.unconfine(ctx)

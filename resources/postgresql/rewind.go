@@ -17,17 +17,27 @@ import (
 
 // shutdownMode chooses how a primary is stopped. If another node may take over without its last WAL, it must write no checkpoint,
 // because that would remove the WAL since the previous one, which pg_rewind reads (findLastCheckpoint in parsexlog.c).
-func shutdownMode(rec replicaRecord, v resources.View) unix.Signal {
+// isHandover is set for a healthy asynchronous primary, which must send its last WAL to any standby that it can reach.
+func shutdownMode(rec replicaRecord, v resources.View, isHandover bool) unix.Signal {
 	isReplaced := v.Deposed || v.Epoch > rec.Epoch || v.Founded && v.Owner == ""
 	// A primary that has quorum removes a silent standby from the in-sync set at once.
 	isCutOff := !v.Leaving && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete && p.Silent })
-	if rec.Promoted && (isReplaced || isCutOff) {
+	canHandOver := isHandover && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete && p.Up && !p.Silent })
+	if rec.Promoted && (isReplaced || isCutOff && !canHandOver) {
 		return immediateShutdown
 	}
 	return fastShutdown
 }
 
 // Unlike a base backup, pg_rewind competes with the clients for max_connections, and they all reconnect after a failover.
+
+// freeConnectionsForRewind ends a few sessions of a full server whose commits wait for a standby, because they would never leave before
+// that standby has been rewound. Unlike a cancellation, a termination acknowledges nothing.
+const freeConnectionsForRewind = `select pg_terminate_backend(pid) from (
+	select pid from pg_stat_activity where wait_event = 'SyncRep' and backend_type = 'client backend'
+		and (select count(*) from pg_stat_activity where backend_type = 'client backend') >= current_setting('max_connections')::int
+			- current_setting('superuser_reserved_connections')::int - coalesce(current_setting('reserved_connections', true)::int, 0)
+	order by backend_start desc limit 5) waiting`
 
 // rewindPatience returns how long a rewind waits for a connection. That is roughly the time that the alternative, a base
 // backup of size bytes, would take.

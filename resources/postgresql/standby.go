@@ -89,7 +89,8 @@ func (sb *standby) perform(ctx context.Context, next decision, f *standbyFacts) 
 		st, err := sb.restart(ctx)
 		sb.observeServer(f, st)
 		if errors.Is(ctx.Err(), context.Canceled) {
-			err = nil // A demotion has interrupted the start, which says nothing about the server.
+			// A demotion has interrupted the start, which does not count as an attempt.
+			err, sb.machine.lastStart.at = nil, time.Time{}
 		}
 		f.started = &startOutcome{err: err, lacksWAL: lacksWAL}
 	case actPollSoon:

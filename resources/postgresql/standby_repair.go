@@ -130,6 +130,9 @@ func (m *standbyMachine) decideStartFailure(f standbyFacts, now time.Time) decis
 	case f.dataDirProblem != "":
 		err = errors.New(f.dataDirProblem)
 	case len(f.untried.Values) > 0 && !m.lastStart.lacksWAL:
+		if f.reachesPrimary() && !f.isInSync() {
+			err = fmt.Errorf("%w; if the data files are damaged instead, run: %s", err, reinitAdvice(f.view))
+		}
 		return decision{phase: phaseStartFailed, status: f.untried.failedStatus(err)}
 	case !f.reachesPrimary() || f.isInSync():
 	case m.lastStart.lacksWAL && !m.repairs.replacedWAL:

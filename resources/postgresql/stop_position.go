@@ -86,7 +86,7 @@ func behindStopStatus(v resources.View, end state.Position) resources.ReplicaSta
 	why := fmt.Sprintf("its data seems to have been restored, because it ends at %s and the primary stopped at %s",
 		formatLSN(end.Offset), formatLSN(v.Stop.Offset))
 	if !slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete }) {
-		why += fmt.Sprintf("; put the newer data back, or to continue without it, run: picket group accept-loss %s --node %s", v.Group, v.Self)
+		why += fmt.Sprintf("; put the newer data back, or run 'picket why %s' to see which node would lose the least with accept-loss", v.Group)
 	}
 	return resources.ReplicaStatus{Is: state.CopyLost, Cause: state.CauseBehindStop, Why: why}
 }

@@ -121,6 +121,9 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 		return failedStatus(err)
 	}
 	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders})
+	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && reportsResync(p.Copy) }) {
+		_, _ = k.query(ctx, freeConnectionsForRewind) // The next call tries again.
+	}
 	c := readyStatus()
 	c.Lag, c.Synchronous = map[ids.Node]int64{}, k.MaxLoss == 0
 	var names, toInclude []ids.Node

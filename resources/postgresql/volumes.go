@@ -28,14 +28,19 @@ type volume struct {
 	role       volumeRole
 	dir        string
 	device     uint64
+	fsType     uint32
 	size, free int64
+	// mayShareSpace is set if the data directory may compete with this volume for its free space.
+	mayShareSpace bool
 }
 
 func measureVolume(role volumeRole, dir string) volume {
 	var st unix.Stat_t
 	_ = unix.Stat(dir, &st) // The server reports a missing directory.
+	var fs unix.Statfs_t
+	_ = unix.Statfs(dir, &fs)
 	size, free := diskSpace(dir)
-	return volume{role: role, dir: dir, device: st.Dev, size: size, free: free}
+	return volume{role: role, dir: dir, device: st.Dev, fsType: uint32(fs.Type), size: size, free: free}
 }
 
 // walVolume returns the file system of pg_wal, which may be a symbolic link or a mount point.
@@ -44,7 +49,15 @@ func (s *diskState) walVolume() volume {
 	if wal.size == 0 || wal.device == data.device {
 		return data
 	}
+	wal.mayShareSpace = wal.mayBeInPoolOf(data)
 	return wal
+}
+
+// mayBeInPoolOf recognizes Btrfs subvolumes and ZFS datasets, which have device numbers of their own but one pool of free space.
+func (v volume) mayBeInPoolOf(o volume) bool {
+	const zfsMagic = 0x2fc12fc1
+	isPooled := v.fsType == unix.BTRFS_SUPER_MAGIC || v.fsType == zfsMagic
+	return isPooled && v.fsType == o.fsType
 }
 
 // volumes lists each file system of the database once.
@@ -69,7 +82,7 @@ func (v volume) retentionLimit() int64 {
 	switch {
 	case v.size == 0:
 		return usualMinimum
-	case v.role == separateWALVolume:
+	case v.role == separateWALVolume && !v.mayShareSpace:
 		return min(v.size/2, maximum)
 	}
 	return min(max(v.size/10, usualMinimum), v.size/2, maximum)

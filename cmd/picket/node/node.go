@@ -409,6 +409,8 @@ func (n *Node) Shutdown(ctx context.Context) (isClean bool) {
 	}()
 	n.fileRestorer.RestoreIfMissing(true)
 	n.driver.Post(core.Shutdown{})
+	resumePools := func() { n.poolGuard.ResumeUnwatched(context.WithoutCancel(ctx), n.unreachablePeers()) }
+	defer resumePools() // The shutdown may be cut short, and other nodes may leave while the replicas stop.
 	select {
 	case clean := <-n.exited:
 		if n.raft.IsLeader() {
@@ -418,9 +420,9 @@ func (n *Node) Shutdown(ctx context.Context) (isClean bool) {
 				n.log.Info("leadership was not transferred", "err", err)
 			}
 		}
+		resumePools()
 		// Stop the replicas last, because that may take a long time.
 		n.resourceReplicas.StopForShutdown(ctx)
-		n.poolGuard.ResumeUnwatched(context.WithoutCancel(ctx), n.unreachablePeers())
 		return clean
 	case <-ctx.Done():
 		return false

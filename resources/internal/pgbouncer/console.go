@@ -22,6 +22,9 @@ const (
 	adminDatabase = "pgbouncer"
 	// requestTimeout limits a login, and a request that PgBouncer answers at once.
 	requestTimeout = 2 * time.Second
+	// maxConnectionAge limits the reuse of a connection. A PgBouncer that is shutting down waits for its admin clients too, and
+	// its successor may already have the address.
+	maxConnectionAge = 10 * time.Second
 	// maxMessageBytes keeps a service that is not PgBouncer from exhausting the daemon's memory.
 	maxMessageBytes = 64 << 10
 )
@@ -32,7 +35,8 @@ type console struct {
 	address string
 	// conn is taken from pgconn after the login. pgconn would send a cancel request after a timeout, which ends an
 	// operator's pause of the whole PgBouncer.
-	conn *pgconn.HijackedConn
+	conn        *pgconn.HijackedConn
+	connectedAt time.Time
 }
 
 func (c *console) connect(ctx context.Context) error {
@@ -50,6 +54,7 @@ func (c *console) connect(ctx context.Context) error {
 		return err
 	}
 	c.conn, err = conn.Hijack()
+	c.connectedAt = time.Now()
 	return err
 }
 
@@ -155,6 +160,9 @@ func (c *console) pause(ctx context.Context, database string) error {
 func (c *console) pausedStates(ctx context.Context) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	if time.Since(c.connectedAt) > maxConnectionAge {
+		c.close()
+	}
 	paused, reused := map[string]bool{}, c.conn != nil
 	err := c.exec(ctx, "SHOW DATABASES", func(row map[string]string) {
 		if slices.Contains(c.Databases, row["name"]) {

@@ -104,10 +104,14 @@ func (g *Guard) watch(ctx context.Context, t target, o options) {
 		delete(g.watched, t)
 	}()
 	began, configuredAt, failures := time.Now(), time.Now(), 0
-	timers := map[string]resources.PauseTimer{}
+	timers, observedAt := map[string]resources.PauseTimer{}, began
 	for {
 		anyPaused := false
 		resumed, err := c.resume(ctx, func(database string, paused bool) bool {
+			if time.Since(observedAt) > o.MaxPause {
+				clear(timers) // The pause that this node last saw may have ended, and this one may belong to another switchover.
+			}
+			observedAt = time.Now()
 			timer := timers[database]
 			overdue := timer.Observe(time.Since(began), paused, o.MaxPause)
 			timers[database], anyPaused = timer, anyPaused || paused

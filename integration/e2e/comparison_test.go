@@ -128,11 +128,15 @@ func (s *scenario) measureOutages(db managedDatabase) outageResults {
 }
 
 // newClusterWithoutPicket starts a three-node lab that does not run picket.
-func newClusterWithoutPicket(t *testing.T) *testCluster {
+func newClusterWithoutPicket(t *testing.T, options ...func(*netlab.Options)) *testCluster {
 	t.Helper()
 	stall.LogStallsOnFailure(t)
 	nodes := []string{"node1", "node2", "node3"}
-	lab, err := netlab.Start(t.Context(), netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Nodes: nodes, EchoEvery: echoInterval})
+	o := netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Nodes: nodes, EchoEvery: echoInterval}
+	for _, f := range options {
+		f(&o)
+	}
+	lab, err := netlab.Start(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -64,7 +64,10 @@ func upCmd(f *globalFlags) *cobra.Command {
 			if !foreground {
 				return nil
 			}
-			<-cmd.Context().Done()
+			select {
+			case <-cmd.Context().Done():
+			case <-l.Done():
+			}
 			return l.Close()
 		},
 	}

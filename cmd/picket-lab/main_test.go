@@ -3,13 +3,16 @@
 package main
 
 import (
+	"bufio"
 	"errors"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestMain lets the test binary act as picket-lab, so that the tests can run the program as a user does.
@@ -97,5 +100,29 @@ func TestCommands(t *testing.T) {
 	}
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("picket-lab down did not remove the lab directory")
+	}
+}
+
+func TestForegroundEndsWithLab(t *testing.T) {
+	dir := t.TempDir() + "/lab"
+	up := exec.CommandContext(wait.Context(t, 2*time.Minute), "/proc/self/exe", "--dir", dir, "up", "--foreground", "--nodes", "1", "--picket", "/bin/true")
+	var errs strings.Builder
+	up.Env, up.Stderr = append(os.Environ(), "PICKET_LAB_TEST_MAIN=1"), &errs
+	out, err := up.StdoutPipe()
+	if err == nil {
+		err = up.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if bufio.NewScanner(out).Scan() { // The first line says that the lab has started.
+		runPicketLab(t, dir, "", "down")
+	}
+	err = up.Wait()
+	if strings.Contains(errs.String(), netlab.ErrUnsupported.Error()) {
+		t.Skipf("needs namespaces, ip and nft: %s", &errs)
+	}
+	if err != nil {
+		t.Fatalf("up: %v: %s", err, &errs)
 	}
 }

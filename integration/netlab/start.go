@@ -207,6 +207,9 @@ func handshake(c *net.UnixConn, h startRequest) error {
 	return nil
 }
 
+// Done returns a channel that is closed when a lab that this handle started has stopped. It is nil for a handle from Open.
+func (l *Lab) Done() <-chan struct{} { return l.supervisorExited }
+
 // Close stops the lab and returns when all of its processes have exited. It does not remove the directory.
 func (l *Lab) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)

@@ -72,7 +72,7 @@ var causePatterns = []*regexp.Regexp{
 	regexp.MustCompile(`(?i)\b(fatal|panic|emerg|critical|crit|caused by)\b.*\w{3}`),
 	regexp.MustCompile(`(?i)(error|exception)\b.*\w{3}`),
 	regexp.MustCompile(`(?i)\b(cannot|can't|could not|unable|denied|refused|no such|not found|invalid|missing|in use|timed out|` +
-		`failed to|does not|syntax)\b`),
+		`failed to|does not|syntax|unknown (keyword|directive|option))\b|\[alert\]`),
 	regexp.MustCompile(`^(.*\w{3}.*\s.*\w)`), // several words, unlike "[FAILED]"
 	regexp.MustCompile(``),
 }
@@ -82,6 +82,9 @@ const firstGenericPattern = 3
 
 // hintPattern matches a line that only says where to find more information.
 var hintPattern = regexp.MustCompile(`(?i)^\W*(see|try|run|check|hint|for (more|details)|more information)\b|for (more )?(details|information)\W*$`)
+
+// closingPattern matches a line with which a program gives up because of the errors that it has printed before.
+var closingPattern = regexp.MustCompile(`(?i)\berror(s|\(s\)) found in\b|\bfailed to [^:]*[.!] (exiting|aborting)\W*$`)
 
 // Summary returns the output line that best explains a failure, sanitized by [SanitizeLine]. Among equally good
 // lines it prefers Stderr to Stdout, and later lines to earlier ones.
@@ -95,6 +98,8 @@ func (o Outcome) Summary() string {
 			rank := slices.IndexFunc(causePatterns, func(r *regexp.Regexp) bool { return r.MatchString(l) })
 			if hintPattern.MatchString(l) {
 				rank = len(causePatterns) - 1
+			} else if closingPattern.MatchString(l) {
+				rank = firstGenericPattern
 			}
 			if rank < best {
 				best, message = rank, l

@@ -47,7 +47,7 @@ type serviceProbe struct {
 
 // probeRun is the part of a serviceProbe that is discarded when the group starts again.
 type probeRun struct {
-	run                 uint64 // see state.State.ClientCheckRun; 0 while this node does not probe the group
+	run                 uint64 // see plan.ProbeRun; 0 while this node does not probe the group
 	token               uint64 // of the probe in progress, or 0
 	sentAt, nextAt      time.Duration
 	graceUntil          time.Duration
@@ -132,7 +132,7 @@ func (c *clientChecks) syncProbes() {
 		}
 	}
 	for _, p := range c.probes {
-		run := c.st.ClientCheckRun(p.group)
+		run := plan.ProbeRun(&c.st, p.group)
 		if run != 0 && c.st.Group(p.group).Owner.Node == c.opt.Self {
 			run = 0
 		}

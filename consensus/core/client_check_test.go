@@ -206,3 +206,18 @@ func TestProbesWaitForGroupWithAddress(t *testing.T) {
 		}
 	}
 }
+
+// TestProbesDuringFencing checks that a node keeps probing an owner that is being fenced, and that no decision sees the results.
+func TestProbesDuringFencing(t *testing.T) {
+	b := newProber(t)
+	b.answerProbes("s")
+	b.commit("intent n2 why=LOST_SILENT")
+	if b.ownResult().Outcome != plan.ProbePending {
+		t.Errorf("a probe from before the fence counts: %+v", b.ownResult())
+	}
+	b.answerProbes("ss")
+	f := plan.Facts{ClientChecks: b.c.clients.facts()}
+	if b.ownResult().Outcome != plan.ProbeReachable || len(f.ClientCheckResults(&b.s, "web")) > 0 {
+		t.Errorf("got %+v and %+v", b.ownResult(), f.ClientChecks)
+	}
+}

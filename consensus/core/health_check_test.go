@@ -231,7 +231,7 @@ func TestFailingProbesAreReported(t *testing.T) {
 	offers := func(command string) bool {
 		return slices.ContainsFunc(got.Problem.Remedy, func(s reason.Step) bool { return s.Command == command })
 	}
-	if !got.Down || got.Ordered || got.For < 14*secs || got.Problem.DeadlineMS == 0 || !offers("picket why web") || !offers("picket group move web") {
+	if !got.Down || !got.Problem.Overdue || got.Ordered || got.For < 14*secs || got.Problem.DeadlineMS == 0 || !offers("picket why web") || !offers("picket group move web") {
 		t.Errorf("during the restart: %+v", got)
 	}
 }

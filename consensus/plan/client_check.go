@@ -26,7 +26,7 @@ const (
 // ProbeResult is one node's report on the client check of one group.
 type ProbeResult struct {
 	Group ids.Group `json:"group"`
-	// Run is the value of state.State.ClientCheckRun for which the probes were made.
+	// Run is the value of ProbeRun for which the probes were made.
 	Run     uint64       `json:"run"`
 	Outcome ProbeOutcome `json:"outcome"`
 	// LatestFailed is true if the latest probe failed, whether or not that has changed the outcome.
@@ -47,6 +47,20 @@ type ClientCheckFact struct {
 
 func compareClientChecks(a, b ClientCheckFact) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Node, b.Node))
+}
+
+// ProbeRun returns the run for which the nodes probe a group, or 0 if they do not. It is state.State.ClientCheckRun, except that a
+// started group whose owner is being fenced has a run of its own. Only the status uses the results of that run.
+func ProbeRun(s *state.State, name ids.Group) uint64 {
+	g, conf := s.Group(name), s.Config.Group(name)
+	if g == nil || conf == nil || conf.ClientCheck == nil {
+		return 0
+	}
+	fence := s.OpenFence(g.Owner.Node, g.Owner.Boot)
+	if fence == nil || g.Phase != state.PhaseStarted || g.LapseAt != 0 {
+		return s.ClientCheckRun(name)
+	}
+	return max(fence.ID, s.Revision)
 }
 
 // ClientCheckResults returns the results that apply to the current run of a group.

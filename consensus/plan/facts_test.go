@@ -107,7 +107,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 				Off: splitList(l.Args["off"]), Absent: splitList(l.Args["absent"]), NICs: splitList(l.Args["nics"])})
 		case "probe":
 			g, outcome := ids.Group(l.Word(1)), plan.ProbeOutcome(l.Word(3))
-			r := plan.ProbeResult{Group: g, Run: l.Uint("run", s.ClientCheckRun(g)), Outcome: outcome, Discounted: l.HasWord("discounted"),
+			r := plan.ProbeResult{Group: g, Run: l.Uint("run", plan.ProbeRun(&s, g)), Outcome: outcome, Discounted: l.HasWord("discounted"),
 				LatestFailed: outcome == plan.ProbeUnreachable && !l.HasWord("recovering"), Why: l.Args["why"]}
 			f.ClientChecks = append(f.ClientChecks, plan.ClientCheckFact{ProbeResult: r, Node: ids.Node(l.Word(2)), For: l.Duration("for", time.Minute)})
 		case "vote":

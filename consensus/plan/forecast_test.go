@@ -26,6 +26,9 @@ func runForecastCommand(t *testing.T, d *datadriven.TestData, s state.State, f p
 			if x.For > 0 {
 				age = fmt.Sprintf(" for %v", x.For)
 			}
+			if x.Problem.Overdue {
+				age += ", overdue"
+			}
 			fmt.Fprintf(&b, "%s [%s]%s\n-> %s\n", x.Text(), x.Code, age, x.Action)
 		}
 		return b.String()
@@ -36,6 +39,9 @@ func runForecastCommand(t *testing.T, d *datadriven.TestData, s state.State, f p
 			fmt.Fprintf(&b, "%s %t", x.Node, x.OK)
 			if !x.OK {
 				fmt.Fprintf(&b, " %v [%s]", x.Groups, x.Reason)
+			}
+			if !x.Doubt.IsZero() {
+				fmt.Fprintf(&b, " despite [%s]", x.Doubt)
 			}
 			if x.Bound != 0 {
 				fmt.Fprintf(&b, " after %v", x.Bound)

@@ -20,6 +20,8 @@ type Survival struct {
 	// Bound is how long the failover would wait for the node's watchdog because no fence device would confirm a
 	// power-off. It is 0 if there would be no such wait.
 	Bound time.Duration
+	// Doubt is set if a group would fail over to a node on which its client check has failed. Nothing can test that node in advance.
+	Doubt reason.Reason
 }
 
 // PredictSurvival predicts, for each node that is present and stores the Raft log, whether the cluster would
@@ -49,6 +51,13 @@ func simulateNodeLoss(s state.State, f Facts, a Assumptions) Survival {
 	for _, st := range r.Steps {
 		if d, err := time.ParseDuration(st.Reason.Get("bound")); st.Kind == StepProof && st.Reason.Code == reason.ProvenWatchdog && err == nil {
 			out.Bound = max(out.Bound, d)
+		}
+	}
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		out.Doubt = (&placement{group: g}).clientFailureReason(r.Owners[g.Name])
+		if !out.Doubt.IsZero() {
+			break
 		}
 	}
 	switch {

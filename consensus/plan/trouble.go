@@ -27,6 +27,8 @@ type Trouble struct {
 	Where string
 	// Unconfirmed is true if Down is, but nothing shows that the groups have stopped on a node that picket no longer controls.
 	Unconfirmed bool
+	// Reachable is true if Unconfirmed is, and the client check still succeeds. That does not show that the service can write.
+	Reachable bool
 	// Problem has the causes and the remedy. The remaining fields are derived from it by WithProblem.
 	Problem reason.Problem
 
@@ -64,9 +66,16 @@ func (t Trouble) Text() string {
 // Impact describes the state of the groups, such as "DOWN on all nodes".
 func (t Trouble) Impact() string {
 	how := [...]string{"at risk", "NOT RESPONDING", "DOWN"}[t.severity()]
-	if t.Silent && t.Code == reason.Releasing {
+	switch {
+	case t.Code == reason.DatabaseConnectionsFull:
+		how = "REFUSING CLIENTS"
+	case t.Code == reason.DatabaseDiskFull:
+		how = "FAILING WRITES"
+	case t.Reachable:
+		how = "still reachable, but UNMONITORED"
+	case t.Silent && t.Code == reason.Releasing:
 		how = "BEING STOPPED"
-	} else if t.Unconfirmed || t.Silent && t.Code == reason.LeaseLost {
+	case t.Unconfirmed, t.Silent && t.Code == reason.LeaseLost:
 		how = "PROBABLY DOWN"
 	}
 	return strings.TrimSpace(how + " " + t.Where)
@@ -86,7 +95,7 @@ func (t Trouble) severity() int {
 // Troubles returns the troubles of all groups that should be running and are down, silent or at risk, in that
 // order. p must be the plan for s and f, and survivals is the result of PredictSurvival. A group that is
 // waiting for another group has that group's cause, and groups with the same cause and impact share one
-// Trouble.
+// Trouble. The caller may add conditions with the trait reason.DeniesService to p.
 func Troubles(s state.State, f Facts, p Plan, survivals []Survival) []Trouble {
 	type identity struct {
 		impact, problem string

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -35,8 +36,13 @@ func (c *troubleCase) isHeldOrFailed() *Trouble {
 	if c.group.Epoch == 0 || r.Code == reason.StopFailed || isRejoining(r) {
 		return t
 	}
+	probers := c.probersReachingLostOwner()
+	t.Reachable = t.Unconfirmed && len(probers) > 0
 	c.explainLostOwner(t)
 	switch x, _ := c.f.node(c.group.Owner.Node); {
+	case t.Reachable:
+		t.Problem.Causes = append(t.Problem.Causes, reason.Remark("the client check still succeeds from {probers}, so {node} seems to have power",
+			"probers", state.JoinNodes(probers), "node", c.owner()))
 	case !t.Unconfirmed, r.Code == reason.StopBlocked: // The text of that code says that the group may still be running.
 	case x.Ever && x.Boot != c.group.Owner.Boot:
 	case x.Refused || x.Ever && !x.Silent:
@@ -45,6 +51,20 @@ func (c *troubleCase) isHeldOrFailed() *Trouble {
 		t.Problem.Causes = append(t.Problem.Causes, reason.Remark("if {node} has power, it may still be serving clients", "node", c.owner()))
 	}
 	return t
+}
+
+// probersReachingLostOwner returns the nodes whose latest probe succeeded, and was made after the fencing of the owner had begun.
+func (c *troubleCase) probersReachingLostOwner() (nodes []ids.Node) {
+	run := ProbeRun(&c.s, c.group.Name)
+	if run == 0 || c.s.IsRunning(c.group) {
+		return nil
+	}
+	for _, x := range c.f.ClientChecks {
+		if x.Group == c.group.Name && x.Run == run && x.Outcome == ProbeReachable && !x.LatestFailed {
+			nodes = append(nodes, x.Node)
+		}
+	}
+	return nodes
 }
 
 // mayStillServe reports whether nothing shows that the owner of a held or stopping group has stopped serving it.
@@ -76,7 +96,9 @@ func (c *troubleCase) explainLostOwner(t *Trouble) {
 	}
 	loss := fence.Reason.PastCause(c.owner())
 	if x, _ := c.f.node(owner.Node); x.Silent && owner.Node != c.f.Self {
-		loss = fence.Reason.BriefCause(c.owner())
+		if !t.Reachable {
+			loss = fence.Reason.BriefCause(c.owner())
+		}
 		t.Summary = loss.Text()
 	}
 	p.Subject, p.Causes = c.owner(), []reason.Cause{loss, fenceWaitCause(c.view.Reason)}

@@ -34,6 +34,7 @@ var troubleRules = []func(*troubleCase) *Trouble{
 	(*troubleCase).hasFailedLocalProbes,
 	(*troubleCase).failsWhileUnmanaged,
 	(*troubleCase).recoversSlowly,
+	(*troubleCase).deniesService,
 	(*troubleCase).hasInconclusiveCheck,
 	(*troubleCase).startsAfterFailure,
 	(*troubleCase).stopsSlowly,
@@ -162,6 +163,7 @@ func (c *troubleCase) recoversSlowly() *Trouble {
 	if c.code() == reason.RestartLasts && c.activity.check(c.group) != nil {
 		p.Causes[0] = c.view.Reason.CauseAs("the check {resource} does not pass on {node} yet: {why}")
 		p.Remedy = c.unblockingRemedy()
+		c.escalateFailingCheck(&p)
 	}
 	for _, f := range c.group.Failures { // The reason has only the latest error, and not the failure that began the outage.
 		if c.outage.Failed && f.Node == c.group.Owner.Node && !f.Start && f.Why != c.view.Reason.Get("why") {
@@ -170,6 +172,35 @@ func (c *troubleCase) recoversSlowly() *Trouble {
 		}
 	}
 	return &Trouble{Down: true, Unconfirmed: c.code() == reason.StopLasts && c.mayStillServe(), Ordered: !c.outage.Failed, Problem: p}
+}
+
+// deniesService applies if a running resource has reported that it cannot serve its clients.
+func (c *troubleCase) deniesService() *Trouble {
+	if !c.view.Is(state.GroupRunning, state.GroupUnmanaged) {
+		return nil
+	}
+	var t *Trouble
+	for _, x := range c.p.Conditions {
+		if x.Subject != string(c.group.Name) || !x.Reason.Code.Has(reason.DeniesService) {
+			continue
+		}
+		if t == nil {
+			t = &Trouble{Down: true, Problem: reason.Problem{Code: x.Reason.Code}}
+		}
+		age, _ := time.ParseDuration(x.Reason.Get("age"))
+		t.For = max(t.For, age)
+		t.Problem.Causes, t.Problem.Remedy = append(t.Problem.Causes, x.Reason.Cause()), append(t.Problem.Remedy, x.Reason.Remedy()...)
+	}
+	return t
+}
+
+// escalateFailingCheck asks for an operator if a service has been started again after a failure, and its check still does not pass.
+// All that picket does from then on is to wait, which takes minutes by default.
+func (c *troubleCase) escalateFailingCheck(p *reason.Problem) {
+	if c.outage.Failed && c.activity.Op == "start" && c.activity.For >= SlowOperationThreshold {
+		p.Overdue = true
+		p.Causes = append(p.Causes, reason.Remark("starting the service again has not helped so far, and picket only waits until the start_timeout expires"))
+	}
 }
 
 func (c *troubleCase) hasInconclusiveCheck() *Trouble {
@@ -190,6 +221,7 @@ func (c *troubleCase) startsAfterFailure() *Trouble {
 	p.Causes, p.Remedy = append(p.Causes, c.view.Reason.Cause()), nil
 	if c.activity.check(c.group) != nil && c.activity.For >= SlowOperationThreshold {
 		p.Causes, p.Remedy = append(p.Causes, c.awaitedResource()), c.unblockingRemedy()
+		c.escalateFailingCheck(&p)
 	}
 	return &Trouble{Down: true, Problem: p}
 }
@@ -229,9 +261,11 @@ func (c *troubleCase) unblockingRemedy() reason.Remedy {
 	if !c.view.Is(state.GroupStarting) || c.activity.check(c.group) == nil {
 		return reason.Remedy{reason.Do(fmt.Sprintf("find out what is blocking %s on %s, and fix it", c.activity.Resource, c.owner()))}
 	}
-	steps := reason.Remedy{whyStep(c.group.Name), reason.Do("read the service's own log on " + c.owner())}
+	steps := reason.Remedy{whyStep(c.group.Name), reason.Do("read the service's own log on " + c.owner()),
+		reason.Do("check what the service depends on, such as its backends or its database")}
 	if !areAllExcluded(c.otherNodes().Nodes) { // A stop never waits for a check.
-		steps = append(steps, reason.Run("unless the service is recovering its data, try another node now with", "picket group move "+string(c.group.Name)))
+		steps = append(steps, reason.Run("if the cause is limited to "+c.owner()+" and the service is not recovering its data, run",
+			"picket group move "+string(c.group.Name)))
 	}
 	return steps
 }

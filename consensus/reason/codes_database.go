@@ -4,6 +4,8 @@ package reason
 const (
 	DatabaseConfigInvalid     Code = "DATABASE_CONFIG_INVALID"
 	DatabaseFileChanged       Code = "DATABASE_FILE_CHANGED"
+	DatabaseConnectionsFull   Code = "DATABASE_CONNECTIONS_FULL"
+	DatabaseDiskFull          Code = "DATABASE_DISK_FULL"
 	DatabaseNodesDiffer       Code = "DATABASE_NODES_DIFFER"
 	DatabaseRestartPending    Code = "DATABASE_RESTART_PENDING"
 	DatabaseSessionsEnded     Code = "DATABASE_SESSIONS_ENDED"
@@ -20,6 +22,14 @@ var databaseCatalogue = []definition{
 		"{resource} may fail to reload, restart or take over on {node}, because its configuration is invalid: {what}",
 		Remedy{Do("correct it on {node}")}},
 	{DatabaseFileChanged, Info, Informs, "on {node}, picket has {what} in {file}; the original file is kept as {copy}", nil},
+	{DatabaseConnectionsFull, Critical, Urgent | DeniesService,
+		"all connection slots on {node} are in use; {resource} refuses new clients, but existing sessions still work",
+		Remedy{Do("find the clients that hold the connections in pg_stat_activity on {node}, and stop them or end their idle sessions"),
+			Do("if they need that many, use a connection pool or raise max_connections")}},
+	{DatabaseDiskFull, Critical, Urgent | DeniesService,
+		"the disk of the primary on {node} is full; writes to {resource} fail if they need more space in {dir}",
+		Remedy{Do("on {node}, free or add space in the file system of {dir}, but never delete files from pg_wal"),
+			Run("or, if an in-sync standby has more space, run", "picket group move {group}")}},
 	{DatabaseNodesDiffer, Warning, NeedsRepair,
 		"{resource} may behave differently after a failover, because its nodes differ in {what}",
 		Remedy{Do("set the parameters under 'parameters' and install the same packages on all nodes, or list intended differences under 'may_differ'"),

@@ -45,6 +45,9 @@ const (
 	// Standing marks a warning that picket wait healthy ignores, because waiting would not end it, or because it affects
 	// neither the services nor failover.
 	Standing
+	// DeniesService marks a condition with which a running resource reports that it cannot serve its clients. That is an outage
+	// of the argument "group" while it runs on "node", but not a failure. The argument "age" says how long it has lasted.
+	DeniesService
 )
 
 // Has reports whether c has any of the traits t. A code from a newer version has none.

@@ -18,12 +18,14 @@ const inspectionInterval = 5 * time.Second
 type monitors struct {
 	configuration periodic[configurationCheck]
 	archive       archiveKeeper
+	capacity      capacityCheck
 }
 
 // stop ends the checks and discards their results.
 func (m *monitors) stop() {
 	m.configuration.stop()
 	m.archive.stop()
+	m.capacity = capacityCheck{}
 }
 
 // pollConditions runs the periodic checks, and returns the problems that they have found so far.

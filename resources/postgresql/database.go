@@ -143,6 +143,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 			c.Cause = state.CauseMissingSlots
 		}
 	}
+	c.Conditions = append(c.Conditions, d.capacityConditions(ctx, v, st, time.Now())...)
 	return c
 }
 

@@ -32,6 +32,8 @@ type serverStatus struct {
 	blocked bool
 	// refusal is set if an unresponsive server refuses every session for a reason that waiting does not remove.
 	refusal error
+	// connectionsFull is set if an unresponsive server has no free connection slot, not even a reserved one.
+	connectionsFull bool
 }
 
 func (st serverStatus) isRunning() bool    { return st.server != serverDown }
@@ -55,7 +57,7 @@ func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
 		if postmasterPID(d.processes()) != 0 {
 			server = serverUnresponsive
 		}
-		return serverStatus{server: server, primary: d.isRunningPrimary(), refusal: lastingRefusal(err)}
+		return serverStatus{server: server, primary: d.isRunningPrimary(), refusal: lastingRefusal(err), connectionsFull: sqlState(err) == "53300"}
 	}
 	f := r[0]
 	return serverStatus{

@@ -41,6 +41,7 @@ func TestDelayedPages(t *testing.T) {
 		reason.Starting:           {control.Trouble{Ordered: true}, 2 * time.Minute},
 		reason.GroupUnmanaged:     {control.Trouble{Ordered: true}, time.Minute},
 		reason.ProbeFailed:        {control.Trouble{State: control.TroubleUnknown}, 30 * time.Second},
+		reason.DatabaseDiskFull:   {control.Trouble{}, 0},
 		reason.RestartLasts:       {control.Trouble{}, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

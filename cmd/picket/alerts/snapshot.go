@@ -112,6 +112,7 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 			if b.Moved {
 				how = "failed over to "
 				snap.FailedOver = append(snap.FailedOver, ids.Group(b.Group))
+				b = withFailedRestart(&v.State, b)
 			}
 			list = append(list, compose.Recovery{
 				Group:  ids.Group(b.Group),
@@ -127,6 +128,22 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 	}
 	snap.Happened = append(snap.Happened, compose.RecoveryItems(list)...)
 	return snap
+}
+
+// withFailedRestart adds to a failover the error of the restart that was tried first. That error is why the group moved.
+func withFailedRestart(s *state.State, r status.Recovery) status.Recovery {
+	g := s.Group(ids.Group(r.Group))
+	if g == nil || r.Code != string(reason.MonitorFailed) {
+		return r
+	}
+	for _, f := range g.Failures {
+		if f.Start && string(f.Node) == r.From {
+			why, _ := reason.ParseResourceError(f.Why)
+			note := "; the restart on " + r.From + " failed: " + why
+			r.Cause, r.Text = r.Cause+note, r.Text+note
+		}
+	}
+	return r
 }
 
 // repairStep returns the advice for the fault that made a group leave a node that is still online, or the zero Step.

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // TestNetworkFaultIsReportedWithItsMove checks that the first alert names the group, and has advice for the node that it left.
@@ -51,5 +52,15 @@ func TestOverrideIsCauseOfOutage(t *testing.T) {
 	l.Items = append(l.Items, i)
 	if !strings.HasSuffix(l.Title(), ban.Text()) {
 		t.Errorf("got %q", l.Title())
+	}
+}
+
+func TestFailoverNamesFailedRestart(t *testing.T) {
+	v := core.View{State: state.State{Groups: []state.Group{{Name: "web", Failures: []state.Failure{{Node: "n1", Start: true, Why: "port in use"}}}}}}
+	h := control.Happening{Group: "web", Node: "n2", Code: string(reason.MonitorFailed), Cause: "not running", Text: "web failed over to n2: not running"}
+	snap := NewSnapshot(v, control.Status{}, []status.Recovery{{Happening: h, From: "n1", Failed: true, Moved: true}}, 0)
+	body := compose.Notification{Items: snap.Happened}.Body()
+	if !strings.Contains(body, "the restart on n1 failed: port in use") {
+		t.Errorf("got %s", body)
 	}
 }

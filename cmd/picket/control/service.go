@@ -81,7 +81,7 @@ func (s *Status) doubtAbout(g GroupStatus) ReasonText {
 		return g.Reason
 	}
 	for _, c := range s.Conditions {
-		if c.Subject == g.Name && reason.Code(c.Code).Has(reason.DoubtsService) {
+		if c.Subject == g.Name && reason.Code(c.Code).Has(reason.DoubtsService|reason.DeniesService) {
 			return ReasonText{Code: c.Code, Text: c.Text}
 		}
 	}

@@ -257,6 +257,8 @@ func dropRedundantConditions(list []plan.Condition) []plan.Condition {
 			switch c.Reason.Code {
 			case reason.LogStands:
 				return x.Reason.Code == reason.DiskHangs && x.Subject == c.Subject
+			case reason.CopyAils:
+				return x.Reason.Code == reason.DatabaseDiskFull && x.Subject == c.Subject && x.Reason.Get("node") == c.Reason.Get("node")
 			case reason.LinkDead:
 				return x.Subject == c.Subject && slices.Contains([]reason.Code{reason.LinkNoNIC, reason.LinkDown,
 					reason.LinkNoCarrier, reason.LinkNoAddress, reason.LinkNoRoute}, x.Reason.Code)
@@ -292,10 +294,10 @@ func mergeLocalConditions(s *control.Status, own control.Status, local []plan.Co
 func (r *Status) reportedConditions(s state.State, leading bool) []plan.Condition {
 	out := r.Conditions.All()
 	if !leading {
-		return out
+		return dropOutdatedDenials(&s, out)
 	}
 	isReachable := func(n ids.Node) bool { return !slices.Contains(r.Silent(), n) }
-	return slices.Concat(out, r.Keys(s), r.Reports.FailedStarts.Conditions(isReachable), r.Reports.Conditions())
+	return dropOutdatedDenials(&s, slices.Concat(out, r.Keys(s), r.Reports.FailedStarts.Conditions(isReachable), r.Reports.Conditions()))
 }
 
 // conditionPollInterval is how often the conditions are evaluated, even if nobody requests the status. Polling

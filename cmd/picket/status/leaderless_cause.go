@@ -106,6 +106,9 @@ func findLeaderlessCause(self ids.Node, port int, voters []voterProbe) leaderles
 		separator = "; or "
 	}
 	c.why, c.remedy = strings.Join(why, "; "), strings.Join(remedy, separator)
+	if len(voters) > 1 && !slices.ContainsFunc(voters, voterProbe.isPeerInContact) {
+		c.remedy += isolationAdvice
+	}
 	if slices.ContainsFunc(faults, func(f voterFault) bool { return f.mayHaveNewAddress }) {
 		c.remedy += renumberAdvice
 	}
@@ -181,6 +184,14 @@ func (v voterProbe) findFault(self ids.Node, port int) voterFault {
 	}
 	return voterFault{why: "heartbeats are arriving from %s, but TCP requests get no response", remedy: "read the log on %s: " + showLogCommand}
 }
+
+// isPeerInContact reports whether the voter is another node from which anything arrives.
+func (v voterProbe) isPeerInContact() bool {
+	return !v.isSelf && (v.hasHeartbeats || v.responded || v.connRefused || v.startError != "")
+}
+
+// isolationAdvice is appended to the remedy of a node that hears from no peer, which makes a local cause likely.
+const isolationAdvice = "; to find a firewall rule on this node that drops the cluster's traffic, run: picket doctor"
 
 // renumberAdvice is appended to the remedy if a missing node may have a new address. The text is the same on
 // every node, because quorum returns as soon as a majority of the nodes have found each other, and those nodes

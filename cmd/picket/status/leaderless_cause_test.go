@@ -194,3 +194,14 @@ func TestLocalLinkCause(t *testing.T) {
 		}
 	}
 }
+
+func TestIsolatedNodeSuspectsItsFirewall(t *testing.T) {
+	for _, isRefused := range []bool{false, true} {
+		c := findLeaderlessCause("node1", 6940, []voterProbe{
+			{name: "node1", isVoter: true, isSelf: true}, {name: "node2", isVoter: true}, {name: "node3", isVoter: true, connRefused: isRefused},
+		})
+		if strings.Contains(c.remedy, "picket doctor") == isRefused {
+			t.Errorf("a peer refuses connections: %t, remedy: %s", isRefused, c.remedy)
+		}
+	}
+}

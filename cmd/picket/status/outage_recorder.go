@@ -70,7 +70,7 @@ func (r *Status) observeServices(ctx context.Context, v core.View) {
 	}
 	// A healthy cluster is spared the cost of a status.
 	isOutage := func(t plan.Trouble) bool { return t.Down || t.Silent }
-	troubles := plan.Troubles(v.State, v.Facts, v.Plan, nil)
+	troubles := r.findTroubles(v, nil)
 	if o.isWatching || slices.ContainsFunc(troubles, isOutage) {
 		s := r.renderServices(v, troubles)
 		o.record(o.replay(&v.State), &s, v.Facts.Settled >= reportsGrace)

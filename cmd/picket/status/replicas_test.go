@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status/statustest"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -120,7 +121,7 @@ node2 starts group db: script:/data`)
 	assertText(t, sceneText(r, scene.RemoveNode2FromInSyncSet(), ReplicaProgressByNode{"node1": {statustest.DataResource: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
 soon: no node can take over if node1 fails; db is at risk
 node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
-the replica catches up automatically while db runs; to see its progress and any obstacles, run: picket why db
+check that the replica catches up, which is automatic while db runs; to see its progress and any obstacles, run: picket why db
 survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut")
 node1 ready: has every acknowledged write
 node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut; lags by 20 MiB`)
@@ -194,4 +195,13 @@ survives the loss of node2 or node3, but not of node1 (proxy could not fail over
 node1 ready:
 node2 failed: exit 1
 runs on node1`)
+}
+
+func TestLinkFaultLeadsAdviceForReplica(t *testing.T) {
+	r, cable := newSceneStatus(), reason.New(reason.LinkNoCarrier, "node", "node2", "interface", "eth0")
+	r.Conditions.Add(func() []plan.Condition { return []plan.Condition{{Subject: "node2:eth0", Reason: cable}} })
+	h := renderScene(r, statustest.NewReplicatedScene(t).AddNode2ToInSyncSet().RemoveNode2FromInSyncSet(), nil).Headlines[0]
+	if h.Remedy[0] != cable.Remedy()[0] || !slices.Contains(h.Why, cable.Text()) {
+		t.Errorf("got %+v", h)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -84,6 +85,8 @@ type Reports struct {
 	firstSeen    firstSeenTracker
 	mu           sync.Mutex
 	latest       map[ids.Node]Report
+	// lastAnswered also has the recent reports of the nodes that are missing from latest.
+	lastAnswered map[ids.Node]Report
 }
 
 // RPC methods.
@@ -135,7 +138,13 @@ func (r *Reports) CollectAndStore(ctx context.Context) map[ids.Node]Report {
 			out[name] = x
 		}
 	}
-	r.latest = out
+	answered := maps.Clone(out)
+	for name, x := range r.lastAnswered {
+		if answered[name].Got.IsZero() && time.Since(x.Got) < denialRetention {
+			answered[name] = x
+		}
+	}
+	r.latest, r.lastAnswered = out, answered
 	for _, x := range out {
 		r.firstSeen.mergeRemoteAges(x.Got, x.AgesMS)
 	}
@@ -184,10 +193,22 @@ func (r *Reports) Conditions() []plan.Condition {
 		if x.Name == r.Self() {
 			continue
 		}
+		out = append(out, r.retainedDenials(x.Name)...)
 		a := r.Latest(x.Name)
 		if out = append(out, a.Conditions...); a.skewedCount >= minSkewedReports {
 			out = append(out, r.Skewed(x.Name, a.skew)...)
 		}
 	}
 	return out
+}
+
+// retainedDenials returns the recent denials of a node that has missed the latest request for its report.
+func (r *Reports) retainedDenials(name ids.Node) []plan.Condition {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, hasAnswered := r.latest[name]
+	if hasAnswered || time.Since(r.lastAnswered[name].Got) >= denialRetention {
+		return nil
+	}
+	return onlyDenials(r.lastAnswered[name].Conditions)
 }

@@ -169,14 +169,17 @@ func equalIgnoringRenewals(a, b state.State) bool {
 // summarizeSurvival builds the survival summary from the predicted effect of losing each node.
 func summarizeSurvival(s state.State, list []plan.Survival) *control.Promise {
 	out := &control.Promise{Nodes: []control.PromiseNode{}}
-	var tolerated, notTolerated, slow []string
+	var tolerated, notTolerated, caveats []string
 	why := ""
 	for _, x := range list {
 		n := control.PromiseNode{Node: string(x.Node), OK: x.OK}
 		if x.OK {
 			tolerated = append(tolerated, n.Node)
 			if n.BoundS = x.Bound.Seconds(); x.Bound > 0 {
-				slow = append(slow, fmt.Sprintf("failover from %s relies on its watchdog and takes %.1f s", x.Node, n.BoundS))
+				caveats = append(caveats, fmt.Sprintf("failover from %s relies on its watchdog and takes %.1f s", x.Node, n.BoundS))
+			}
+			if !x.Doubt.IsZero() {
+				caveats = append(caveats, x.Doubt.CauseAs("but {group} would fail over to {node}, where clients could not reach it earlier").Text())
 			}
 		} else {
 			r := ReasonText(x.Reason)
@@ -199,8 +202,8 @@ func summarizeSurvival(s state.State, list []plan.Survival) *control.Promise {
 	default:
 		out.Text = fmt.Sprintf("the loss of %s, but not of %s (%s)", strings.Join(tolerated, " or "), strings.Join(notTolerated, " or "), why)
 	}
-	if len(slow) > 0 {
-		out.Text += " (" + strings.Join(slow, "; ") + ")"
+	if len(caveats) > 0 {
+		out.Text += " (" + strings.Join(caveats, "; ") + ")"
 	}
 	return out
 }

@@ -40,6 +40,8 @@ func TestSurvivalSummary(t *testing.T) {
 		{[]plan.Survival{ok("node1"), ok("node2"), ok("node3")}, true, "the loss of any one node"},
 		{[]plan.Survival{ok("node1"), ok("node2")}, true, "the loss of any one more node"},
 		{[]plan.Survival{{Node: "node1", OK: true, Bound: 13013 * time.Millisecond}, ok("node2"), ok("node3")}, true, "the loss of any one node (failover from node1 relies on its watchdog and takes 13.0 s)"},
+		{[]plan.Survival{{Node: "node1", OK: true, Doubt: reason.New(reason.ClientCheckFailedHere, "group", "db", "node", "node2")}, ok("node2"), ok("node3")}, true,
+			"the loss of any one node (but db would fail over to node2, where clients could not reach it earlier)"},
 		{[]plan.Survival{held, ok("node2"), ok("node3")}, false, "the loss of node2 or node3, but not of node1 (web could not fail over: node1 has no fence device)"},
 		{[]plan.Survival{few("node1"), few("node2")}, false, "only while no further node fails (only 1 of 3 voters would remain)"},
 		{[]plan.Survival{few("node1"), few("node2"), few("node3")}, false, "only while no node fails (only 1 of 3 voters would remain)"},

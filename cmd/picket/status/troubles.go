@@ -23,7 +23,7 @@ func (r *Status) listTroubles(v core.View, q control.Quorum, conditions []timedC
 		return withDeadlines(r.troublesWithoutLeader(v, q, conditions), conditions)
 	}
 	out, isStartedManually := []control.Trouble{}, r.startedByHandPredicate(v)
-	for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survival.getPredictions(v)) {
+	for _, t := range r.findTroubles(v, r.survival.getPredictions(v)) {
 		if t.Groups = slices.DeleteFunc(t.Groups, isStartedManually); len(t.Groups) > 0 {
 			out = append(out, renderTrouble(r.refineTrouble(v, t, conditions)))
 		}
@@ -58,6 +58,8 @@ func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCo
 			reason.Do("do not start any services here, because another cluster counts this machine as one of its nodes and may be running them"),
 			reason.Do("to rejoin that cluster, stop picket here, move /var/lib/picket and /etc/picket/node.yaml aside, and run picket join"),
 		}
+	case t.Code == reason.CopyBehind && !t.Down:
+		p = withLinkFaults(p, conditions)
 	case t.Code == reason.WaitsForNewer:
 		if root := plan.RootCauseGroup(v.Plan, t.Groups[0]); root != nil && root.Reason.Code == t.Code {
 			nodes := strings.Split(root.Reason.Get("nodes"), ", ")
@@ -75,6 +77,19 @@ func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCo
 		t.For = max(t.For, downtimePredatingDaemon(v, t.Groups))
 	}
 	return t.WithProblem(p)
+}
+
+// withLinkFaults adds the link faults of the nodes whose replicas are behind. Their remedy comes first, because a replica may catch up
+// without an operator, but a cable does not repair itself.
+func withLinkFaults(p reason.Problem, conditions []timedCondition) reason.Problem {
+	for _, c := range conditions {
+		why := c.Reason
+		isBehind := func(x reason.Cause) bool { return x.Code == reason.CopyBehind && x.Get("node") == why.Get("node") }
+		if why.Code.Has(reason.AboutLink) && why.Code.Has(reason.NeedsRepair) && slices.ContainsFunc(p.Causes, isBehind) && !p.Remedy.Includes(why.Remedy()) {
+			p.Causes, p.Remedy = append(p.Causes, why.Cause()), append(why.Remedy(), p.Remedy...)
+		}
+	}
+	return p
 }
 
 func renderTrouble(t plan.Trouble) control.Trouble {

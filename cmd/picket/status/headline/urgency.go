@@ -21,7 +21,7 @@ const (
 // LimitWait gives a deadline to a problem that picket has been handling for the given time, unless it has one. If no time
 // is left, it marks the problem as overdue.
 func LimitWait(p *reason.Problem, waited time.Duration) {
-	if p.DeadlineMS > 0 {
+	if p.DeadlineMS > 0 || p.Overdue {
 		return
 	}
 	limit := maxWait

@@ -15,3 +15,13 @@ func TestUnansweredHealthCheckNeedsNoOperator(t *testing.T) {
 		t.Errorf("act: %s", got)
 	}
 }
+
+func TestOverdueProblemGetsNoNewDeadline(t *testing.T) {
+	p := reason.New(reason.RestartLasts).Problem("")
+	p.Overdue = true
+	LimitWait(&p, 0)
+	got := TroubleUrgency(control.Trouble{State: control.TroubleDown, Problem: &p})
+	if got != control.ActNow || p.DeadlineMS != 0 {
+		t.Errorf("act: %s, deadline: %d", got, p.DeadlineMS)
+	}
+}

@@ -141,7 +141,9 @@ func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
 		}
 		startDaemon(m)
 	}
-	awaitMachineStatus(t, ctx, one, formTimeout, "three voters", func(s cluster.Status) bool { return s.Quorum.Voters == 3 && s.Quorum.Reachable == 3 })
+	awaitMachineStatus(t, ctx, one, formTimeout, "every machine votes", func(s cluster.Status) bool {
+		return s.Quorum.Voters == len(l.Machines) && s.Quorum.Reachable == len(l.Machines)
+	})
 	apply(config)
 	// Do not wait for the state ok, because status warns permanently about "watchdog_evidence: any" and about
 	// watchdogs that have not been drilled.

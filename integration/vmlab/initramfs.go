@@ -122,4 +122,4 @@ func writeInitramfs(path, guest, picket, busybox string, modules []string, files
 
 // applets are the busybox programs that the tests call by name.
 var applets = []string{"sh", "cat", "ls", "ip", "mount", "umount", "mkdir", "rm", "sleep", "kill", "killall", "ps", "dmesg", "grep", "sync", "date", "echo",
-	"insmod", "rmmod", "touch", "head", "tail", "wc", "dd", "df", "uname", "cut", "sed", "awk", "pidof", "mv", "test", "true", "false"}
+	"setsid", "insmod", "rmmod", "touch", "head", "tail", "wc", "dd", "df", "uname", "cut", "sed", "awk", "pidof", "mv", "test", "true", "false"}

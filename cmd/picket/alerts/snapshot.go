@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
@@ -130,16 +131,16 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 	return snap
 }
 
-// withFailedRestart adds to a failover the error of the restart that was tried first. That error is why the group moved.
+// withFailedRestart adds to a failover the last error on the former node, such as that of the restart that was tried first.
 func withFailedRestart(s *state.State, r status.Recovery) status.Recovery {
 	g := s.Group(ids.Group(r.Group))
 	if g == nil || r.Code != string(reason.MonitorFailed) {
 		return r
 	}
 	for _, f := range g.Failures {
-		if f.Start && string(f.Node) == r.From {
-			why, _ := reason.ParseResourceError(f.Why)
-			note := "; the restart on " + r.From + " failed: " + why
+		why, _ := reason.ParseResourceError(f.Why)
+		if f.Barred && string(f.Node) == r.From && !strings.Contains(r.Cause, why) {
+			note := "; the last error on " + r.From + " was: " + why
 			r.Cause, r.Text = r.Cause+note, r.Text+note
 		}
 	}

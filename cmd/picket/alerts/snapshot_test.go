@@ -56,11 +56,11 @@ func TestOverrideIsCauseOfOutage(t *testing.T) {
 }
 
 func TestFailoverNamesFailedRestart(t *testing.T) {
-	v := core.View{State: state.State{Groups: []state.Group{{Name: "web", Failures: []state.Failure{{Node: "n1", Start: true, Why: "port in use"}}}}}}
+	v := core.View{State: state.State{Groups: []state.Group{{Name: "web", Failures: []state.Failure{{Node: "n1", Barred: true, Away: true, Why: "port in use"}}}}}}
 	h := control.Happening{Group: "web", Node: "n2", Code: string(reason.MonitorFailed), Cause: "not running", Text: "web failed over to n2: not running"}
 	snap := NewSnapshot(v, control.Status{}, []status.Recovery{{Happening: h, From: "n1", Failed: true, Moved: true}}, 0)
 	body := compose.Notification{Items: snap.Happened}.Body()
-	if !strings.Contains(body, "the restart on n1 failed: port in use") {
+	if !strings.Contains(body, "the last error on n1 was: port in use") {
 		t.Errorf("got %s", body)
 	}
 }

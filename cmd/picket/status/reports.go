@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/ip"
 )
 
@@ -195,6 +197,9 @@ func (r *Reports) Conditions() []plan.Condition {
 		}
 		out = append(out, r.retainedDenials(x.Name)...)
 		a := r.Latest(x.Name)
+		if time.Since(a.Got) >= denialRetention { // The report is from an earlier term of this leader.
+			a.Conditions = slices.DeleteFunc(slices.Clone(a.Conditions), func(c plan.Condition) bool { return c.Reason.Code.Has(reason.DeniesService) })
+		}
 		if out = append(out, a.Conditions...); a.skewedCount >= minSkewedReports {
 			out = append(out, r.Skewed(x.Name, a.skew)...)
 		}

@@ -50,7 +50,7 @@ func compareClientChecks(a, b ClientCheckFact) int {
 }
 
 // ProbeRun returns the run for which the nodes probe a group, or 0 if they do not. It is state.State.ClientCheckRun, except that a
-// started group whose owner is being fenced has a run of its own. Only the status uses the results of that run.
+// started group whose owner is being fenced has a run of its own. The results of that run move no group.
 func ProbeRun(s *state.State, name ids.Group) uint64 {
 	g, conf := s.Group(name), s.Config.Group(name)
 	if g == nil || conf == nil || conf.ClientCheck == nil {

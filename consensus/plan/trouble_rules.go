@@ -199,7 +199,7 @@ func (c *troubleCase) deniesService() *Trouble {
 func (c *troubleCase) escalateFailingCheck(p *reason.Problem) {
 	if c.outage.Failed && c.activity.Op == "start" && c.activity.For >= SlowOperationThreshold {
 		p.Overdue = true
-		p.Causes = append(p.Causes, reason.Remark("starting the service again has not helped so far, and picket only waits until the start_timeout expires"))
+		p.Causes = append(p.Causes, reason.Remark("starting the service again has not helped so far, and nothing else is tried until the start_timeout expires"))
 	}
 }
 

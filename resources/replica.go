@@ -117,7 +117,7 @@ type View struct {
 	Version, Accepted uint64
 	// Stop is state.Replica.Stop.
 	Stop state.Position
-	// Revision is that of the cluster configuration.
+	// Revision is the revision of the cluster configuration.
 	Revision uint64
 	// Passive is set if nothing may be started, stopped or copied on this node, because an operator or another
 	// cluster manager is in control. An owner must still maintain the in-sync set, or its writes would wait

@@ -105,7 +105,7 @@ func (c *clientChecks) handleReport(from ids.Node, m ClientCheckMessage) {
 	c.store(m)
 	for _, r := range m.Results {
 		if c.st.ClientCheckRun(r.Group) == 0 {
-			continue // A failure to reach a node that is being fenced says nothing about the prober.
+			continue // Even a working prober may fail to reach a node that is being fenced.
 		}
 		if i := slices.IndexFunc(c.probes, func(p *serviceProbe) bool { return p.group == r.Group }); i >= 0 {
 			c.probes[i].compare(r)

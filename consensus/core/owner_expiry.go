@@ -106,7 +106,7 @@ func (o *owner) maySkipExtension(l *localGroup, at time.Duration) bool {
 		since < o.timing.Renew-o.timing.DeadlineRenewInterval()/2 && since+o.deadline.inEffect() <= l.serving.lifetime
 }
 
-func (o *owner) hasMovableServiceDeadline() bool { return o.services.awaitLease() }
+func (o *owner) hasMovableServiceDeadline() bool { return o.services.hasMovableDeadline() }
 
 func (o *owner) enforcedDeadline() time.Duration { return o.deadline.inEffect() }
 

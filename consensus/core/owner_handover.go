@@ -7,7 +7,7 @@ import (
 )
 
 // noteInterruption records whether a stop, restart or change that is about to begin interrupts a working service on
-// purpose. It must be called before the runner is told, because the group does not count as healthy afterward.
+// purpose. It must be called before the runner begins that operation, because the group does not count as healthy afterward.
 func (o *owner) noteInterruption(l *localGroup, planned bool) {
 	g := o.groupInLog(l)
 	l.plannedInterruption = planned && g != nil && o.isHealthy(l, g)

@@ -76,8 +76,8 @@ func (s *serviceDeadlines) mayMove(x *guardedService) bool {
 	return x.group != nil && s.hasLease && s.deadline.mayMoveDeadline(x.group)
 }
 
-// awaitLease reports whether a service has a deadline that the next lease grant will move.
-func (s *serviceDeadlines) awaitLease() bool {
+// hasMovableDeadline reports whether a service has a deadline that the next lease grant will move.
+func (s *serviceDeadlines) hasMovableDeadline() bool {
 	for _, x := range s.byID {
 		if x.group != nil && s.deadline.mayMoveDeadline(x.group) {
 			return true

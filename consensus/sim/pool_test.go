@@ -84,8 +84,8 @@ func TestPoolPausesOnlyForHandovers(t *testing.T) {
 func TestPoolIsNeverLeftPaused(t *testing.T) {
 	for name, fault := range map[string]func(*World){
 		"the daemon dies":      func(w *World) { w.machines[0].killDaemon() },
-		"the machine dies":     func(w *World) { w.machines[0].powerOff("the test says so") },
-		"the successor dies":   func(w *World) { w.machines[1].powerOff("the test says so") },
+		"the machine dies":     func(w *World) { w.machines[0].powerOff("a power failure") },
+		"the successor dies":   func(w *World) { w.machines[1].powerOff("a power failure") },
 		"only the owner lives": loseOtherMachines,
 		"only a third lives":   func(w *World) { w.machines[0].freeze(); w.machines[1].freeze() },
 	} {

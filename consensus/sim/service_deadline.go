@@ -53,8 +53,8 @@ func (m *machine) coverageAfter(a core.Run, err string) resources.Coverage {
 	return c
 }
 
-// checkServiceDeadlines checks that the machine's services are silent where the log says so, and that those which it records as covered
-// would fall silent in time if the daemon froze now.
+// checkServiceDeadlines checks that the services which the log records as silenced cannot use the network, and that those which it
+// records as covered would lose the network in time if the daemon froze now.
 func (w *World) checkServiceDeadlines(m *machine) {
 	if !m.isOn() {
 		return

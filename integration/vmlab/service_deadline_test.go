@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestServiceDeadline checks on kernels with and without tcx that the service of a frozen daemon falls silent, stays
+// TestServiceDeadline checks on kernels with and without tcx that the service of a frozen daemon stops responding, stays
 // silent when the daemon is killed, and is reachable again under the next daemon.
 func TestServiceDeadline(t *testing.T) {
 	for _, suite := range []string{suiteWithTCX, suiteWithoutTCX} {

@@ -27,7 +27,7 @@ type controlData struct {
 	limits                        settings
 }
 
-// isShutDown reports whether the latest checkpoint is that of a primary's clean shutdown, which all commits precede.
+// isShutDown reports whether a primary's clean shutdown wrote the latest checkpoint, which then follows all commits.
 func (c controlData) isShutDown() bool { return c.state == "shut down" }
 
 // firstUserOID is the lowest object identifier that initdb does not assign.

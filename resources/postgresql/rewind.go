@@ -34,9 +34,7 @@ func shutdownMode(rec replicaRecord, v resources.View, isHandover bool) unix.Sig
 // freeConnectionsForRewind ends a few sessions of a full server whose commits wait for a standby, because they would never leave before
 // that standby has been rewound. Unlike a cancellation, a termination acknowledges nothing.
 const freeConnectionsForRewind = `select pg_terminate_backend(pid) from (
-	select pid from pg_stat_activity where wait_event = 'SyncRep' and backend_type = 'client backend'
-		and (select count(*) from pg_stat_activity where backend_type = 'client backend') >= current_setting('max_connections')::int
-			- current_setting('superuser_reserved_connections')::int - coalesce(current_setting('reserved_connections', true)::int, 0)
+	select pid from pg_stat_activity where wait_event = 'SyncRep' and backend_type = 'client backend' and (` + connectionsFullQuery + `)
 	order by backend_start desc limit 5) waiting`
 
 // rewindPatience returns how long a rewind waits for a connection. That is roughly the time that the alternative, a base

@@ -23,10 +23,15 @@ const (
 	UncoveredEscapes    = "escapes"
 )
 
-// Text describes the coverage for people.
+// Text returns a description for display. A group with services need not have an address.
 func (d DeadlineCoverage) Text() string {
-	if d.Covers == CoversServices {
-		return "the deadline covers its addresses and services"
+	switch {
+	case d.Covers == CoversServices:
+		return "the deadline covers its services"
+	case d.Cause == UncoveredNoServices:
+		return "the deadline covers only addresses: " + d.Why
+	case d.Cause == UncoveredUnverified:
+		return "the deadline may not cover its services: " + d.Why
 	}
-	return "the deadline covers only its addresses: " + d.Why
+	return "the deadline does not cover all of its services: " + d.Why
 }

@@ -208,7 +208,7 @@ func (o *Observer) AwaitTakeover(old string) (at time.Time) {
 	return at
 }
 
-// Overlap waits for a takeover, and returns what has been Heard from old since then.
+// Overlap waits for a takeover, and returns the answers that old has sent since then.
 func (o *Observer) Overlap(old string) map[Path]time.Duration {
 	o.t.Helper()
 	return o.Heard(old, o.AwaitTakeover(old))

@@ -119,7 +119,7 @@ func TestAddressFilter(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 		o.Names, o.VIP, o.Files = []string{"node1"}, netip.Addr{}, map[string]string{"bin/addrfilter.test": binary}
-		o.Modules = []string{"veth", "tun", "nf_tables", "sch_ingress"}
+		o.Modules = []string{"veth", "tun", "nf_tables", "sch_ingress", "nft_chain_nat", "nft_nat", "nft_fib_inet", "nf_conntrack_netlink"}
 		for _, program := range []string{"usr/bin/ip", "usr/sbin/tc", "usr/sbin/nft", "usr/bin/unshare", "usr/bin/setpriv"} {
 			files, err := distro.ProgramFiles(program)
 			if err != nil {

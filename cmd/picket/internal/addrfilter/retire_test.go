@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,8 +30,12 @@ func (n *network) addContainer() *testns.NS {
 	return container
 }
 
-func (n *network) runIn(ns *testns.NS, script string) {
-	must(n.t, ns.Do(func() error { run(n.t, "sh", "-ec", script); return nil }))
+// runIn runs commands that are separated by semicolons. It uses no shell, because BusyBox's would run its own ip.
+func (n *network) runIn(ns *testns.NS, commands string) {
+	for command := range strings.SplitSeq(commands, ";") {
+		argv := strings.Fields(command)
+		must(n.t, ns.Do(func() error { run(n.t, argv[0], argv[1:]...); return nil }))
+	}
 }
 
 func (n *network) removeVIPs() {

@@ -188,7 +188,7 @@ func (w *World) acceptAnyLoss(m *machine) {
 }
 
 // switchOverByHand simulates "picket group unmanage", a switchover with the database's own tools, and "picket
-// group manage --force".
+// group manage --accept-data-loss".
 func (w *World) switchOverByHand(to *machine) {
 	w.submitOperatorCommand(state.GroupManage{Group: dataGroup, Unmanaged: true, Operator: "root"})
 	w.after(w.randomDuration(time.Second, 3*time.Second), func() {

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/picket-ha/picket/cmd/picket/cli"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
@@ -35,6 +36,8 @@ var (
 	helpCommand = regexp.MustCompile(`(?m)^  ([a-z]+) {2,}\S`)
 	helpFlag    = regexp.MustCompile(`(?m)^  (?:(-\w), |    )(--[a-z-]+)(?: (\S+))?(?:  |$)`)
 	helpCode    = regexp.MustCompile(`(?m)^([A-Z][A-Z_]+)\s`)
+
+	completedCommand = regexp.MustCompile(`(?m)^([a-z]+)\t`)
 )
 
 func programOutput(t *testing.T, program string, args ...string) string {
@@ -49,6 +52,13 @@ func programOutput(t *testing.T, program string, args ...string) string {
 // parseCommands parses the help of program and returns the command named by words and all its subcommands.
 func parseCommands(t *testing.T, program string, words ...string) []cliCommand {
 	_, help, _ := strings.Cut(programOutput(t, program, append(slices.Clone(words), "--help")...), "Usage:\n")
+	if help == "" && len(words) == 0 { // Since version 0.4.0, the top-level help lists tasks instead of commands.
+		var out []cliCommand
+		for _, m := range completedCommand.FindAllStringSubmatch(programOutput(t, program, "__complete", ""), -1) {
+			out = append(out, parseCommands(t, program, m[1])...)
+		}
+		return out
+	}
 	head, flags, _ := strings.Cut(help, "\nFlags:\n")
 	own, _, _ := strings.Cut(flags, "Global Flags:")
 	c := cliCommand{words: words, flags: map[string]cliFlag{}}
@@ -75,17 +85,22 @@ func parseCommands(t *testing.T, program string, words ...string) []cliCommand {
 func TestOldCommands(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r release) {
 		old := r.program
-		oldCommands, newCommands, flags := parseCommands(t, old), parseCommands(t, suite.binary), 0
+		oldCommands, flags := parseCommands(t, old), 0
+		root := cli.Commands() // Unlike the help, the tree includes the older spellings.
+		root.InitDefaultHelpCmd()
+		root.InitDefaultCompletionCmd()
 		for _, c := range oldCommands {
-			i := slices.IndexFunc(newCommands, func(x cliCommand) bool { return slices.Equal(x.words, c.words) })
-			if i < 0 {
+			current, rest, err := root.Find(c.words)
+			if err != nil || len(rest) > 0 {
 				t.Errorf("the command picket %s was removed", strings.Join(c.words, " "))
 				continue
 			}
+			current.InitDefaultHelpFlag()
 			flags += len(c.ownFlags)
 			for name, f := range c.flags {
-				if now, ok := newCommands[i].flags[name]; !ok || f.short != "" && now.short != f.short || (now.value == "") != (f.value == "") {
-					t.Errorf("picket %s: the flag %s changed from %+v to %+v (still exists: %t)", strings.Join(c.words, " "), name, f, now, ok)
+				now := current.Flag(strings.TrimPrefix(name, "--"))
+				if now == nil || f.short != "" && "-"+now.Shorthand != f.short || (now.NoOptDefVal != "") != (f.value == "") {
+					t.Errorf("picket %s: the flag %s changed from %+v to %+v", strings.Join(c.words, " "), name, f, now)
 				}
 			}
 		}

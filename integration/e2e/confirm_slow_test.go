@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TestConfirmNeedsFinalizedUpgrade checks that --confirm is refused, and not ignored, by an older leader and by a
+// TestConfirmNeedsFinalizedUpgrade checks that --rollback-after is refused, and not ignored, by an older leader and by a
 // cluster that can still be downgraded.
 func TestConfirmNeedsFinalizedUpgrade(t *testing.T) {
 	forReleasesWithFormats(t, 1, 8, func(t *testing.T, old release) {
@@ -17,7 +17,7 @@ func TestConfirmNeedsFinalizedUpgrade(t *testing.T) {
 			s.setFileOnAllNodes("trial.yaml", clusterFile(s.Nodes, "", "")+trialGroup)
 			assertRefused := func(node string, code reason.Code) {
 				s.Helper()
-				s.assertRefusalCode(node, code, "apply", trialFile, "--confirm", "1h")
+				s.assertRefusalCode(node, code, "apply", trialFile, "--rollback-after", "1h")
 			}
 			s.installProgram(suite.binary, "picket")
 			leader := s.awaitHealthy().Leader

@@ -41,9 +41,9 @@ func (s *scenario) assertRefusalCode(node string, code reason.Code, args ...stri
 func (s *scenario) applyTrial(within string) string {
 	s.Helper()
 	s.setFileOnAllNodes("trial.yaml", clusterFile(s.Nodes, "", "")+trialGroup)
-	a := s.picketAnswer(s.otherMembers()[0], "apply", trialFile, "--confirm", within)
+	a := s.picketAnswer(s.otherMembers()[0], "apply", trialFile, "--rollback-after", within)
 	if p := a.PendingConfirmation; !a.Changed || p == nil || p.Revision != a.Revision || p.RollbackTo == 0 {
-		s.Fatalf("apply --confirm: %+v", a)
+		s.Fatalf("apply --rollback-after: %+v", a)
 	}
 	return fmt.Sprint(a.Revision)
 }
@@ -94,8 +94,8 @@ func TestConfirmInTime(t *testing.T) {
 				s.Errorf("config confirm: %+v, want changed %t", a, want)
 			}
 		}
-		if a := s.picketAnswer(s.owner, "apply", trialFile, "--confirm", "10s"); a.Changed || a.PendingConfirmation != nil {
-			s.Errorf("apply --confirm of the confirmed file: %+v", a)
+		if a := s.picketAnswer(s.owner, "apply", trialFile, "--rollback-after", "10s"); a.Changed || a.PendingConfirmation != nil {
+			s.Errorf("apply --rollback-after of the confirmed file: %+v", a)
 		}
 	})
 }

@@ -98,7 +98,7 @@ func (s *scenario) runCommand(args ...string) proto.Response {
 // the next boot reports how long the reset took, and that the rest of the cluster is unaffected.
 func testWatchdogDrill(s *scenario) {
 	two, drillArgs := s.node("node2"), func(node, confirm string) []string {
-		return []string{"fence", "test", "--watchdog", node, "--confirm", confirm}
+		return []string{"fence", "drill", "--watchdog", node, "--confirm", confirm}
 	}
 	boot, web := two.BootID(), s.status().Group("web")
 	before, _ := s.watchdogStatusOf("node1", "node2")

@@ -32,9 +32,6 @@ func commandPage(e edition, c *cobra.Command) string {
 		}
 		b.WriteString(formatParagraph(p, i == 0))
 	}
-	if len(c.Aliases) > 0 {
-		b.WriteString(".SH ALIASES\n" + escapeLines(strings.Join(c.Aliases, ", ")) + "\n")
-	}
 	if len(availableDescendants(c)) > 0 {
 		b.WriteString(".SH COMMANDS\n" + formatCommandList(c.Commands()))
 	}

@@ -54,13 +54,13 @@ configuration is refused unless you use --force.
 Renaming a group restarts its resources. If the group is unmanaged, or its node is in
 maintenance mode, the configuration is therefore refused unless you use --force.
 
-With --confirm, the cluster restores the previous configuration automatically unless you run
+With --rollback-after, the cluster restores the previous configuration automatically unless you run
 "picket config confirm" in time (docs/how-to/change-configuration.md). Until then, another
-configuration can be applied only with --confirm.`,
-		Example: "  picket apply --dry-run cluster.yaml && picket apply cluster.yaml\n  picket apply cluster.yaml --confirm 5m",
+configuration can be applied only with --rollback-after.`,
+		Example: "  picket apply --dry-run cluster.yaml && picket apply cluster.yaml\n  picket apply cluster.yaml --rollback-after 5m",
 		Args:    exactArgs("FILE"),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
-			op := withConfirmFlag(cmd, control.Operation{DryRun: dryRun, Force: force, Revision: revision}, confirm)
+			op := withRollbackAfterFlag(cmd, control.Operation{DryRun: dryRun, Force: force, Revision: revision}, confirm)
 			err := r.applyFile(cmd, args[0], op, asJSON)
 			if err == nil && !asJSON && r.stdoutIsTerminal() {
 				r.printText("\n" + hintAfterApply(dryRun))
@@ -70,7 +70,7 @@ configuration can be applied only with --confirm.`,
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file against the running cluster without applying it")
 	addForceFlag(c, &force)
-	addConfirmFlag(c, &confirm)
+	addRollbackAfterFlag(c, &confirm)
 	c.Flags().Uint64Var(&revision, "revision", 0, "apply only if `N` is the current revision (see picket config show)")
 	addJSONFlag(c, &asJSON)
 	return c
@@ -82,7 +82,7 @@ func addForceFlag(c *cobra.Command, v *bool) {
 }
 
 // applyFile applies a cluster configuration file with the options in op (DryRun, Force and Revision, and
-// those of withConfirmFlag). It first moves any passwords in the file to local password files, so that they never reach the Raft log.
+// those of withRollbackAfterFlag). It first moves any passwords in the file to local password files, so that they never reach the Raft log.
 func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation, asJSON bool) error {
 	clean, secrets, err := r.readConfigAndExtractPasswords(file)
 	if err != nil {

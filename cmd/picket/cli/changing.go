@@ -24,7 +24,6 @@ var changingCommands = []string{
 	"picket config cancel",
 	"picket config confirm",
 	"picket config rollback",
-	"picket fence",
 	"picket fence confirm",
 	"picket fence drill",
 	"picket fence test",
@@ -43,6 +42,7 @@ var changingCommands = []string{
 	"picket key rotate",
 	"picket node clear",
 	"picket node drain",
+	"picket node fence",
 	"picket node maintenance",
 	"picket node online",
 	"picket node remove",
@@ -55,7 +55,6 @@ var changingCommands = []string{
 	"picket postgresql restart",
 	"picket reload",
 	"picket shadow end",
-	"picket switchover",
 	"picket token create",
 	"picket token revoke",
 	"picket upgrade finalize",
@@ -118,7 +117,7 @@ func (r *runner) whyNoPrompt() string {
 // printFailureJSON prints err as the JSON output of a changing command, unless the command was not asked for JSON
 // or has already printed its result.
 func (r *runner) printFailureJSON(cmd *cobra.Command, err error) {
-	if r.printedJSON || !slices.Contains(changingCommands, cmd.CommandPath()) || !isJSONRequested(cmd, r.args) {
+	if r.printedJSON || !slices.Contains(changingCommands, currentPath(cmd)) || !isJSONRequested(cmd, r.args) {
 		return
 	}
 	e, ok := errors.AsType[*control.Error](err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -60,7 +61,7 @@ var programCommands = []string{"picket daemon", "picket witness serve", "picket 
 // commandGroups lists the commands that only hold subcommands.
 var commandGroups = []string{
 	"picket postgresql",
-	"picket", "picket ca", "picket config", "picket debug", "picket group", "picket import", "picket key", "picket node",
+	"picket", "picket ca", "picket config", "picket debug", "picket fence", "picket group", "picket import", "picket key", "picket node",
 	"picket token", "picket upgrade", "picket wait",
 }
 
@@ -75,6 +76,9 @@ func TestEveryCommandIsClassified(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(c *cobra.Command) {
 		path := c.CommandPath()
+		if c.Hidden && movedCommands[path] != "" {
+			return
+		}
 		if i := slices.Index(classified, path); i < 0 {
 			t.Errorf("add %q to changingCommands in changing.go, or to one of the lists in this file", path)
 		} else {
@@ -135,7 +139,7 @@ func runForJSON(t *testing.T, args ...string) (exit int, o jsonOutcome) {
 
 // TestChangingCommandsPrintJSONOnInvalidUsage checks the JSON output of a command line that cannot even be parsed.
 func TestChangingCommandsPrintJSONOnInvalidUsage(t *testing.T) {
-	for _, path := range changingCommands {
+	for _, path := range slices.AppendSeq(slices.Clone(changingCommands), maps.Keys(movedCommands)) {
 		exit, o := runForJSON(t, append(strings.Fields(path)[1:], "--no-such-flag")...)
 		if exit != control.ExitUsage || *o.Changed || o.Error == nil || o.Error.Class != control.ClassUsage {
 			t.Errorf("%s: exit code %d, changed %t, error %+v", path, exit, *o.Changed, o.Error)
@@ -173,7 +177,7 @@ func TestNoPromptInScripts(t *testing.T) {
 	for line, flag := range map[string]string{
 		"fence confirm node2":                 "--confirm node2",
 		"fence confirm node2 --confirm node2": "--reason",
-		"fence test --watchdog node2":         "--confirm node2",
+		"fence drill --watchdog node2":        "--confirm node2",
 		"fence drill node2":                   "--confirm node2",
 		"witness overrule node2":              "--confirm node2",
 		"shadow end --remove":                 "--yes",

@@ -189,21 +189,9 @@ func (r *runner) execute(args []string) int {
 func (r *runner) rootCommand() *cobra.Command {
 	var showVersion bool
 	root := &cobra.Command{
-		Use:   "picket",
-		Short: "High-availability cluster manager for Linux",
-		Long: `picket is a high-availability cluster manager. It runs a service, such as a virtual
-IP, a file system or a daemon, on exactly one node and fails over automatically. To
-prevent split brain, it fences a failed node (powers it off and verifies the power
-state) before it starts that node's services elsewhere.
-
-To troubleshoot a problem, run these commands in order:
-  picket status              show what is wrong and how to fix it
-  picket why GROUP|NODE      explain a group's placement or a node's state
-  picket explain CODE        describe a reason code such as FENCE_UNPROVEN
-  picket events --follow     show events as they happen`,
-		Example: `  picket init --name node1 --link eth0=192.168.60.11 --link eth1=10.10.10.11
-  picket apply cluster.yaml
-  picket switchover web --to node2`,
+		Use:              "picket",
+		Short:            "High-availability cluster manager for Linux",
+		Long:             "picket is a high-availability cluster manager. For details: picket help COMMAND",
 		SilenceErrors:    true,
 		SilenceUsage:     true,
 		Args:             rejectUnknownSubcommand,
@@ -229,20 +217,20 @@ To troubleshoot a problem, run these commands in order:
 	f.Var(&r.colorMode, "color", "`WHEN` to use colors: always, never or auto")
 	root.AddGroup(&cobra.Group{ID: "look", Title: "Inspection commands:"}, &cobra.Group{ID: "act", Title: "Management commands:"}, &cobra.Group{ID: "setup", Title: "Setup commands:"})
 	root.AddCommand(r.statusCommand(), r.whyCommand(), r.eventsCommand(), r.alertsCommand(), r.explainCommand(), r.shadowCommand(), r.metricsCommand(), r.doctorCommand(), r.supportCommand(), r.waitCommand())
-	root.AddCommand(r.applyCommand(), r.configCommand(), r.simulateCommand(), r.reloadCommand(), r.debugCommand(), r.webCommand(), r.replicaCommand(), r.drbdCommand(), r.switchoverCommand())
+	root.AddCommand(r.applyCommand(), r.configCommand(), r.simulateCommand(), r.reloadCommand(), r.debugCommand(), r.webCommand(), r.replicaCommand(), r.drbdCommand())
 	root.AddCommand(r.initCommand(), r.joinCommand(), r.bootstrapCommand(), r.daemonCommand(), r.importCommand(), r.witnessCommand(), r.versionCommand())
-	root.AddCommand(append(r.verbCommands(""), r.postgresqlCommand())...)
+	root.AddCommand(r.fenceCommand(), r.postgresqlCommand())
 	root.AddCommand(
-		parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a resource group", r.verbCommands("group")...),
-		parentCommand("node", "act", "Drain a node, set it to standby, maintenance or online, or remove it",
-			append(r.verbCommands("node"), r.drainCommand(), r.undrainCommand())...),
+		withModeTable(parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a resource group", r.verbCommands("group")...)),
+		withModeTable(parentCommand("node", "act", "Drain, fence or remove a node, or set it to standby, maintenance or online",
+			append(r.verbCommands("node"), r.drainCommand(), r.undrainCommand())...)),
 		parentCommand("key", "act", "Rotate the heartbeat key", r.verbCommands("key")...),
 		parentCommand("ca", "act", "Rotate the cluster's certificate authority (CA)", r.verbCommands("ca")...),
 		parentCommand("upgrade", "act", "Finalize a rolling upgrade", r.verbCommands("upgrade")...),
 		parentCommand("token", "setup", "Create, list or revoke join tokens", r.verbCommands("token")...))
 	root.SetUsageFunc(printUsage)
 	r.addWaitFlags(root)
-	addAliases(root)
+	r.addOlderSpellings(root)
 	reflowHelp(root)
 	return root
 }

@@ -217,7 +217,7 @@ func TestHelp(t *testing.T) {
 	var walk func(c *cobra.Command)
 	var all strings.Builder
 	walk = func(c *cobra.Command) {
-		if c.Name() == "help" || c.Name() == "completion" {
+		if c.Name() == "help" || c.Name() == "completion" || c.Hidden && currentPath(c) != c.CommandPath() {
 			return
 		}
 		if c.Short == "" {

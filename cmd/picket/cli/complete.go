@@ -50,10 +50,6 @@ var completers = map[string]func(r *runner, cmd *cobra.Command, args []string) [
 	},
 }
 
-// confirmationFlags lists the flags whose purpose is to make the user type a name a second time. Their values
-// are never completed.
-var confirmationFlags = []string{"confirm", "yes-i-mean"}
-
 func fixedWordCompleter(words ...string) func(*runner, *cobra.Command, []string) []completion {
 	return func(*runner, *cobra.Command, []string) []completion {
 		var out []completion
@@ -85,7 +81,7 @@ func (r *runner) registerCompletions(c *cobra.Command) {
 		if name := strings.ToUpper(f.Name); completers[name] != nil {
 			word = name
 		}
-		if slices.Contains(confirmationFlags, f.Name) {
+		if f.Name == "confirm" { // Its purpose is to make the user type a name a second time.
 			word = ""
 		}
 		values := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {

@@ -46,7 +46,7 @@ func TestComplete(t *testing.T) {
 		{"group move web --to=node1|", "node1 :4"},
 		{"group ban web --node node2 --for 1|", "10m 1h :4"},
 		{"group restart web --resource ip|", "ip:192.168.60.200 :4"},
-		{"fence n|", "node1 node2 node3 :4"},
+		{"node fence n|", "node1 node2 node3 :4"},
 		{"fence drill node2 --device |", "ipmi-1 ipmi-2 :4"},
 		{"fence confirm node2 --confirm |", ":4"},
 		{"simulate --lose node1,|", "node1,node2 node1,node3 :4"},

@@ -17,7 +17,7 @@ import (
 )
 
 func (r *runner) configCommand() *cobra.Command {
-	return parentCommand("config", "look", "Show, validate, compare, confirm or roll back the cluster configuration",
+	return parentCommand("config", "act", "Show, validate, compare, confirm or roll back the cluster configuration",
 		r.configNewCommand(), r.configShowCommand(), r.configValidateCommand(), r.configSchemaCommand(),
 		r.configHistoryCommand(), r.configDiffCommand(), r.configConfirmCommand(), r.configCancelCommand(), r.configRollbackCommand())
 }
@@ -135,7 +135,7 @@ The rollback is refused if someone else applies a configuration at the same time
 				base = t.Revision
 			}
 			a, err := r.sendOperation(cmd,
-				withConfirmFlag(cmd, control.Operation{Kind: operate.Rollback, Target: rev, Revision: base, DryRun: dryRun, Force: force}, confirm))
+				withRollbackAfterFlag(cmd, control.Operation{Kind: operate.Rollback, Target: rev, Revision: base, DryRun: dryRun, Force: force}, confirm))
 			if err != nil {
 				return err
 			}
@@ -144,7 +144,7 @@ The rollback is refused if someone else applies a configuration at the same time
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change without applying it")
 	addForceFlag(c, &force)
-	addConfirmFlag(c, &confirm)
+	addRollbackAfterFlag(c, &confirm)
 	c.Flags().Uint64Var(&base, "revision", 0, "roll back only if `N` is the current revision (default: the revision when the command starts)")
 	addJSONFlag(c, &asJSON)
 	return c

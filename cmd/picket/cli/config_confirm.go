@@ -13,8 +13,8 @@ func (r *runner) configConfirmCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "confirm [REV]",
-		Short: "Keep a configuration that was applied with --confirm",
-		Long: `Confirms the configuration that "picket apply --confirm" has applied, so that it is not rolled
+		Short: "Keep a configuration that was applied with --rollback-after",
+		Long: `Confirms the configuration that "picket apply --rollback-after" has applied, so that it is not rolled
 back. You can run the command on any node. It does nothing if the configuration is already
 confirmed.
 
@@ -22,7 +22,7 @@ With REV, the command confirms only that revision, and is refused if another one
 script should pass the revision that its own "picket apply" reported.
 
 Exit codes: 0 the configuration stays active, 4 it has already been rolled back or replaced.`,
-		Example: "  picket apply cluster.yaml --confirm 5m\n  picket config confirm",
+		Example: "  picket apply cluster.yaml --rollback-after 5m\n  picket config confirm",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			rev, err := parseRevision(append(args, "0")[0])
@@ -48,7 +48,7 @@ func (r *runner) configCancelCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cancel [--dry-run]",
 		Short: "Roll back an unconfirmed configuration now",
-		Long: `Restores the last confirmed configuration without waiting for the time of "picket apply --confirm"
+		Long: `Restores the last confirmed configuration without waiting for the time of "picket apply --rollback-after"
 to run out. The command does nothing if no configuration is waiting for a confirmation.`,
 		Args: exactArgs(),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
@@ -65,14 +65,14 @@ to run out. The command does nothing if no configuration is waiting for a confir
 	return c
 }
 
-func addConfirmFlag(c *cobra.Command, v *time.Duration) {
-	c.Flags().DurationVar(v, "confirm", 0, "roll back automatically unless picket config confirm is run within `TIME` (10s to 24h)")
+func addRollbackAfterFlag(c *cobra.Command, v *time.Duration) {
+	c.Flags().DurationVar(v, "rollback-after", 0, "roll back automatically unless picket config confirm is run within `TIME` (10s to 24h)")
 }
 
-// withConfirmFlag returns op as an operation that needs a confirmation if the --confirm flag was given. It tests for
-// the flag and not for its value, so that "--confirm 0" is refused instead of making the change permanent.
-func withConfirmFlag(cmd *cobra.Command, op control.Operation, within time.Duration) control.Operation {
-	if cmd.Flags().Changed("confirm") {
+// withRollbackAfterFlag returns op as an operation that needs a confirmation if the --rollback-after flag was given. It tests for
+// the flag and not for its value, so that "--rollback-after 0" is refused instead of making the change permanent.
+func withRollbackAfterFlag(cmd *cobra.Command, op control.Operation, within time.Duration) control.Operation {
+	if cmd.Flags().Changed("rollback-after") {
 		op.Kind, op.For = operate.ApplyUnconfirmed, within
 	}
 	return op

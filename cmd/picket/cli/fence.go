@@ -11,6 +11,13 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
+func (r *runner) fenceCommand() *cobra.Command {
+	c := parentCommand("fence", "act", "Inspect, test or manually confirm fencing",
+		append(r.verbCommands("fence"), r.fenceDevicesCommand(), r.fenceHistoryCommand(), r.fenceDrillCommand())...)
+	c.Long = `These commands inspect, test or manually confirm fencing. To power off a node, use "picket node fence NODE".`
+	return c
+}
+
 func (r *runner) fenceDevicesCommand() *cobra.Command {
 	return configureQueryCommand(r, &cobra.Command{
 		Use:   "devices",

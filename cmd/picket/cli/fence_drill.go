@@ -28,11 +28,11 @@ const (
 )
 
 func (r *runner) fenceDrillCommand() *cobra.Command {
-	var asJSON bool
+	var asJSON, watchdog bool
 	var device, confirm string
 	c := &cobra.Command{
-		Use:   "drill NODE [--device D]",
-		Short: "Test a standby node's fence devices by powering the node off",
+		Use:   "drill NODE [--device D] [--watchdog]",
+		Short: "Test fencing by powering off or resetting a standby node",
 		Long: `Tests each fence device of NODE in turn: the device powers the node off, picket verifies the
 power state, and the device powers the node on again. The command waits for the node to return
 before the next test. Devices on the same level are tested together. THE MACHINE LOSES POWER
@@ -42,13 +42,23 @@ A drill uses the same procedure as real fencing. The measured times are recorded
 "picket fence devices" and "picket fence history". Ctrl-C stops this command, but not a drill
 that is in progress.
 
-Exit codes: 0 every device powered the node off and the node returned, 1 a test failed,
+With --watchdog, the command tests the watchdog of NODE instead, WHICH RESETS THE MACHINE. picket
+arms the watchdog and stops feeding it, and after the reset NODE reports how long that took. If
+the reset took longer than the configured timeout and margin, picket automatically waits longer
+for this watchdog in future. A watchdog that does not reset the machine within three times its
+timeout is disarmed and no longer used for fencing.
+
+Exit codes: 0 every device powered the node off and the node returned, or the test of the
+watchdog has begun, 1 a test failed,
 2 invalid usage, 3 no daemon or no quorum, 4 refused.`,
 		Example: `  picket node standby node2
   picket fence drill node2
   picket node online node2`,
 		Args: exactArgs("NODE"),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
+			if watchdog {
+				return r.runWatchdogDrill(cmd, args[0], confirm)
+			}
 			list, err := r.runDrills(cmd, args[0], device, confirm, !asJSON)
 			if asJSON && len(list) > 0 {
 				if jsonErr := r.printJSON(r.drillResults(list)); jsonErr != nil {
@@ -64,8 +74,24 @@ Exit codes: 0 every device powered the node off and the node returned, 1 a test 
 	}
 	c.Flags().StringVar(&device, "device", "", "test only this fence `DEVICE` and the others on its level")
 	c.Flags().StringVar(&confirm, "confirm", "", "confirm by repeating the `NODE` name instead of typing it at the prompt")
+	c.Flags().BoolVar(&watchdog, "watchdog", false, "test the watchdog instead, which resets the machine")
+	c.MarkFlagsMutuallyExclusive("device", "watchdog")
 	addJSONFlag(c, &asJSON)
 	return c
+}
+
+// runWatchdogDrill starts a test of a node's watchdog. It does not wait for the reset.
+func (r *runner) runWatchdogDrill(cmd *cobra.Command, node, confirm string) error {
+	op := control.Operation{Kind: operate.WatchdogDrill, Node: node, Confirm: confirm}
+	question := operate.Question{Warning: node + " will be reset without a clean shutdown.", Flags: "you must pass --confirm " + node}
+	if err := r.promptForNodeAndReason(question, &op); err != nil {
+		return err
+	}
+	a, err := r.sendOperation(cmd, op)
+	if err != nil {
+		return err
+	}
+	return r.printResult(r.jsonRequested, a, sanitize(a.Text))
 }
 
 // drillResult is an element of the output of "picket fence drill --json", which is an array.
@@ -173,7 +199,7 @@ func selectDrillDevices(s control.Status, node, device string) ([]string, error)
 	}
 	if len(out) == 0 {
 		return nil, control.Refused(string(reason.FenceNoDevice), node+" has no fence device to test",
-			"to test its watchdog, run: picket fence test --watchdog "+node)
+			"to test its watchdog, run: picket fence drill --watchdog "+node)
 	}
 	return out, nil
 }

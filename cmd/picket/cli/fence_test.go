@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestFencePromptsOnlyAtTerminal checks that "picket fence" warns a user at a terminal of the consequences and
+// TestFencePromptsOnlyAtTerminal checks that "picket node fence" warns a user at a terminal of the consequences and
 // requires the node's name, but does not prompt a script.
 func TestFencePromptsOnlyAtTerminal(t *testing.T) {
 	b, sock := serveFakeDaemon(t, control.StateOK)
@@ -35,7 +35,7 @@ func TestFencePromptsOnlyAtTerminal(t *testing.T) {
 			r := newRunner(strings.NewReader(c.typed), &out, &errs, Hooks{})
 			r.stdinIsTerminal = func() bool { return c.person }
 			b.lastOp.Store(nil)
-			exit := r.run(context.Background(), append([]string{"--socket", sock, "fence"}, strings.Fields(c.args)...))
+			exit := r.run(context.Background(), append([]string{"--socket", sock, "node", "fence"}, strings.Fields(c.args)...))
 			if exit != c.exit || !strings.Contains(errs.String(), c.says) || c.says == "" && errs.Len() > 0 {
 				t.Errorf("got exit code %d, stderr %q", exit, &errs)
 			}

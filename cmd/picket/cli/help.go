@@ -8,10 +8,51 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// commandsByTask is the top-level help. It must name every top-level command, and fit on a console of 24 lines.
+const commandsByTask = `See what is wrong         status, why GROUP|NODE, events, explain CODE
+Check this machine        doctor, support (collects data for a bug report)
+Monitor the cluster       web, metrics, alerts, alerts test
+Create a cluster          init, bootstrap (unattended), witness (for two nodes)
+Add or remove a node      token create, join (on the new node), node remove
+Add or change a service   config new|show (prints a file to edit), apply FILE
+Review or undo a change   config validate|diff|history|rollback
+Switch a service over     group move
+Control a service         group start|stop|restart, group cleanup (failures)
+Patch or reboot a node    node drain
+Keep services off a node  node standby|online (all), group ban|unban (one)
+Work on running services  node maintenance|online (all), group unmanage|manage
+Predict a failover        simulate
+Check fencing             fence devices|history|test, fence drill (cuts power)
+Power off a hung node     node fence
+Declare a node to be off  fence confirm (destroys data if it is still running)
+Maintain PostgreSQL       postgresql status|restart|reinit|recover
+Upgrade picket            reload (also rereads node.yaml), upgrade finalize
+Replace keys              key rotate (heartbeats), ca rotate (certificates)
+Migrate to picket         import, shadow
+Scripts and other tasks   wait, version, completion, daemon, debug`
+
+// modeTable says which of five similar commands to use. docs/how-to/maintenance.md has the same table with more detail.
+const modeTable = `  Task                       Command           Services   Ends with
+  Patch or reboot a node     node drain        move away  reboot, node undrain
+  Keep all groups off it     node standby      move away  node online
+  Keep one group off it      group ban         move away  group unban
+  Work on a node's services  node maintenance  stay       node online
+  Work on one service        group unmanage    stay       group manage`
+
+// withModeTable adds modeTable to the help of c, and returns c.
+func withModeTable(c *cobra.Command) *cobra.Command {
+	c.Long = "For planned work, choose a command from this table. Services that stay do not fail over.\n\n" + modeTable
+	return c
+}
+
 // printUsage prints the same usage text as cobra does, wrapped to fit a terminal. It avoids cobra's template,
 // because text/template forces the linker to keep every exported method of every package. That would add 3.4 MB
 // to a binary that the daemon locks in memory.
 func printUsage(c *cobra.Command) error {
+	if !c.HasParent() {
+		c.Println(commandsByTask)
+		return nil
+	}
 	var b strings.Builder
 	b.WriteString("Usage:")
 	if c.Runnable() {
@@ -19,9 +60,6 @@ func printUsage(c *cobra.Command) error {
 	}
 	if c.HasAvailableSubCommands() {
 		b.WriteString("\n  " + c.CommandPath() + " [command]")
-	}
-	if len(c.Aliases) > 0 {
-		b.WriteString("\n\nAliases:\n  " + c.NameAndAliases())
 	}
 	if c.HasExample() {
 		b.WriteString("\n\nExamples:\n" + c.Example)
@@ -42,25 +80,12 @@ func printUsage(c *cobra.Command) error {
 	return nil
 }
 
-// writeCommandList lists the subcommands of c, by group if c has groups.
 func writeCommandList(b *strings.Builder, c *cobra.Command) {
-	list := func(title string, include func(*cobra.Command) bool) {
-		b.WriteString("\n\n" + title)
-		for _, sub := range c.Commands() {
-			if include(sub) && (sub.IsAvailableCommand() || sub.Name() == "help") {
-				fmt.Fprintf(b, "\n  %-*s %s", sub.NamePadding(), sub.Name(), sub.Short)
-			}
+	b.WriteString("\n\nAvailable Commands:")
+	for _, sub := range c.Commands() {
+		if sub.IsAvailableCommand() {
+			fmt.Fprintf(b, "\n  %-*s %s", sub.NamePadding(), sub.Name(), sub.Short)
 		}
-	}
-	if len(c.Groups()) == 0 {
-		list("Available Commands:", func(*cobra.Command) bool { return true })
-		return
-	}
-	for _, g := range c.Groups() {
-		list(g.Title, func(sub *cobra.Command) bool { return sub.GroupID == g.ID })
-	}
-	if !c.AllChildCommandsHaveGroup() {
-		list("Additional Commands:", func(sub *cobra.Command) bool { return sub.GroupID == "" })
 	}
 }
 

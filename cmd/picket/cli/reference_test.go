@@ -36,7 +36,8 @@ const commandReferenceIntro = `# Command reference
 
 This page describes every ~picket~ command. ~picket help COMMAND~ and the man pages, such as ~man picket-group-move~,
 contain the same information. Unless a command's description says otherwise, you can run it on any node. See also the
-[exit codes](exit-codes.md) and the required [permissions](../security.md#access-control).
+[exit codes](exit-codes.md), the required [permissions](../security.md#access-control), and the
+[older spellings](older-spellings.md) that still work.
 
 To enable tab completion of commands, nodes and groups without a package, see ~picket completion --help~.
 `
@@ -83,9 +84,6 @@ func writeCommand(b *strings.Builder, c *cobra.Command, level string) {
 		if found {
 			b.WriteString(codeBlock(" " + preformatted))
 		}
-	}
-	if len(c.Aliases) > 0 {
-		fmt.Fprintf(b, "\nAliases: `%s`\n", strings.Join(c.Aliases, "`, `"))
 	}
 	b.WriteString(flags)
 	if c.Example != "" {

@@ -40,7 +40,7 @@ func (n *nodeFlags) register(c *cobra.Command) {
 	f.IntVar(&n.port, "port", config.DefaultPort, "UDP and TCP `PORT`, which must be the same on every node")
 	f.StringVar(&n.watchdog, "watchdog", config.WatchdogAuto,
 		"watchdog `DEVICE` such as /dev/watchdog0, auto or off; used only if the cluster configuration enables it")
-	f.StringSliceVar(&n.confirm, "confirm", nil,
+	f.StringSliceVar(&n.confirm, "allow-missing", nil,
 		"accept this --link `ADDRESS` even though no interface has it yet")
 	f.BoolVar(&n.noStart, "no-start", false, "do not install, enable or start the systemd unit")
 	addJSONFlag(c, &n.asJSON)
@@ -128,7 +128,7 @@ func (n *nodeFlags) validateAndParseLinks() ([]config.Link, error) {
 	for _, text := range n.confirm {
 		a, err := netip.ParseAddr(text)
 		if err != nil || !slices.ContainsFunc(links, func(l config.Link) bool { return l.Addr == a.Unmap() }) {
-			return nil, control.Usage("--confirm '%s' does not match the address of any --link", text)
+			return nil, control.Usage("--allow-missing '%s' does not match the address of any --link", text)
 		}
 		n.confirmed = append(n.confirmed, a.Unmap())
 	}

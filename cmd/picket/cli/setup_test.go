@@ -40,8 +40,8 @@ func TestMisplacedLinks(t *testing.T) {
 	}{
 		{"init --name node1 --link eth0=10.0.0.2", control.ExitUsage, "not on eth0\nRun: picket init --name node1 --link eth1=10.0.0.2\n"},
 		{"join 10.0.0.1 --token t --name node2 --link=eth0=10.0.0.2", control.ExitUsage, "Run: picket join 10.0.0.1 --token-file - --name node2 --link=eth1=10.0.0.2\n"},
-		{"join 10.0.0.1 --token t --name node2 --link eth0=10.0.0.2 --confirm 10.0.0.3", control.ExitUsage, "'10.0.0.3' does not match the address of any --link"},
-		{"join 10.0.0.1 --token t --name node2 --link eth0=10.0.0.2 --confirm 10.0.0.2", control.ExitOK, ""},
+		{"join 10.0.0.1 --token t --name node2 --link eth0=10.0.0.2 --allow-missing 10.0.0.3", control.ExitUsage, "'10.0.0.3' does not match the address of any --link"},
+		{"join 10.0.0.1 --token t --name node2 --link eth0=10.0.0.2 --allow-missing 10.0.0.2", control.ExitOK, ""},
 	} {
 		var out, errs bytes.Buffer
 		code := Run(t.Context(), strings.Fields(c.args), strings.NewReader(""), &out, &errs, hooks)

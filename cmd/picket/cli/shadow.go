@@ -25,7 +25,7 @@ const maxShadowRecords = 40
 func (r *runner) shadowCommand() *cobra.Command {
 	c := configureQueryCommand(r, &cobra.Command{
 		Use:     "shadow [--json]",
-		GroupID: "look",
+		GroupID: "setup",
 		Short:   "Compare another cluster manager's actions with picket's decisions",
 		Long: `In a shadow cluster (picket init --shadow), picket makes decisions but does not act on them,
 while Pacemaker, keepalived or Heartbeat runs the services on the same machines. This command

@@ -1,10 +1,14 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
 // A suggestion names the picket command for something that users of pcs, crm, patronictl, systemctl or kubectl are
@@ -18,9 +22,10 @@ type suggestion struct {
 
 var suggestions = []suggestion{
 	{"failover, promote, demote, takeover, move, migrate, relocate, group failover, group promote, group demote, group relocate, node failover, node promote",
-		"Failover is automatic. To move a group and its primary manually, run:\n  picket switchover GROUP [--to NODE]"},
-	{"switchover --candidate, switchover --leader, switchover --primary, switchover --master, switchover --node, group move --node",
-		"Name the group, and specify the destination with --to:\n  picket switchover GROUP --to NODE"},
+		"Failover is automatic. To move a group and its primary manually, run:\n  picket group move GROUP [--to NODE]"},
+	{"switchover --candidate, switchover --leader, switchover --primary, switchover --master, switchover --node, " +
+		"group move --candidate, group move --node",
+		"Name the group, and specify the destination with --to:\n  picket group move GROUP --to NODE"},
 	{"drain, reboot, node reboot", "To move all groups off a node before you reboot it, run:\n  picket node drain NODE"},
 	{"cordon, standby, evacuate, node cordon, node evacuate, node switchover",
 		"To move all groups off a node and keep them off, run:\n  picket node standby NODE"},
@@ -40,10 +45,10 @@ var suggestions = []suggestion{
 		"To clear the failures of a group, run:\n  picket group cleanup GROUP"},
 	{"ban, unban, clear, group clear, group unmove, group unmigrate",
 		"To keep a group off a node, lift that ban, or forget a manual move, run:\n  picket group ban GROUP --node NODE\n  picket group unban GROUP\n  picket group cleanup GROUP"},
-	{"stonith, fencing, node fence",
-		"The fencing (STONITH) commands are:\n  picket fence devices       list the fence devices\n  picket fence history       list past fencing operations\n  picket fence test NODE     check a node's fence devices\n  picket fence NODE          power off a node"},
+	{"stonith, fencing, poweroff, node poweroff, node kill",
+		"The fencing (STONITH) commands are:\n  picket fence devices       list the fence devices\n  picket fence history       list past fencing operations\n  picket fence test NODE     check a node's fence devices\n  picket node fence NODE     power off a node"},
 	{"fence list, fence ls, fence status, fence show, fence config",
-		"The argument of picket fence is the node to power off. For information, run:\n  picket fence devices\n  picket fence history"},
+		"For information about fencing, run:\n  picket fence devices\n  picket fence history"},
 	{"log, logs, journal, history, tail",
 		"To show the cluster's events, or the daemon's log on this node, run:\n  picket events [--follow]\n  journalctl -u picket"},
 	{"get, show, info, health, mon, monitor, top, watch, quorum, members, nodes, groups, is-active, status -w, " +
@@ -109,11 +114,39 @@ func findSuggestion(cmd *cobra.Command, args []string) string {
 func usageMessage(cmd *cobra.Command, args []string, err error) string {
 	advice := findSuggestion(cmd, args)
 	if advice == "" {
-		return strings.TrimSpace(err.Error()) + "\nSee: " + cmd.CommandPath() + " --help"
+		path := cmd.CommandPath()
+		if cmd.Hidden {
+			path = currentPath(cmd)
+		}
+		return strings.TrimSpace(err.Error()) + "\nSee: " + path + " --help"
 	}
 	// Cobra reports an unknown flag first, even if the flag follows an unknown command.
 	if positional := cmd.Flags().Args(); len(positional) > 0 && cmd.HasSubCommands() && cmd.ValidateArgs(positional) != nil {
 		err = unknownCommandError(cmd, positional[0])
 	}
 	return err.Error() + "\n" + advice
+}
+
+// explainMoveOfNode replaces the error of a move whose argument is a node, as it is in other tools. It returns any other
+// error unchanged.
+func (r *runner) explainMoveOfNode(ctx context.Context, op control.Operation, err error) error {
+	e, ok := errors.AsType[*control.Error](err)
+	if op.Kind != "group-move" || !ok || e.Class != control.ClassUsage && e.Class != control.ClassRefused ||
+		!isNodeButNotGroup(r.statusOrEmpty(ctx), op.Group) {
+		return err
+	}
+	node := op.Group
+	return &control.Error{
+		Class: e.Class,
+		Code:  e.Code,
+		Text: node + " is a node, not a resource group\n" +
+			"To move one group to " + node + ", run: picket group move GROUP --to " + node + "\n" +
+			"To move all groups off " + node + ", run: picket node standby " + node,
+	}
+}
+
+// isNodeButNotGroup reports whether the cluster has a node, but no group, with the given name.
+func isNodeButNotGroup(s control.Status, name string) bool {
+	return slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == name }) &&
+		!slices.ContainsFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == name })
 }

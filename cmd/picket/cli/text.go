@@ -153,7 +153,7 @@ const maxCommandWords = 8
 // commandNames lists the subcommands that distinguish a command in a text, such as "picket status", from a
 // sentence about picket.
 var commandNames = []string{"alerts", "apply", "config", "doctor", "events", "explain", "fence", "group", "join", "node", "postgresql",
-	"reload", "shadow", "simulate", "status", "switchover", "token", "upgrade", "wait", "web", "why", "witness"}
+	"reload", "shadow", "simulate", "status", "token", "upgrade", "wait", "web", "why", "witness"}
 
 // mergeCommandWords merges the words of each picket command into one element, so that the user can copy the command
 // from a single line. A command extends from "picket" to the end of its clause, and is merged only if it fits

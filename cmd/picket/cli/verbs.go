@@ -15,8 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 )
 
-// verbCommands returns the commands for the verbs that belong to the named parent command. An empty parent
-// selects the top-level verbs.
+// verbCommands returns the commands for the verbs that belong to the named parent command.
 func (r *runner) verbCommands(parent string) []*cobra.Command {
 	var out []*cobra.Command
 	for _, v := range operate.Verbs() {
@@ -76,7 +75,7 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 			slotWarnings := r.warnOfSlotLoss(cmd.Context(), op)
 			a, err := r.sendOperation(cmd, op)
 			if err != nil {
-				return err
+				return r.explainMoveOfNode(cmd.Context(), op, err)
 			}
 			a.Warnings = append(a.Warnings, slotWarnings...)
 			text, note := a.Text, ""
@@ -99,13 +98,6 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 		finishFlags = l.Flags(c.Flags(), &op)
 	}
 	addJSONFlag(c, &asJSON)
-	if l.Parent == "" {
-		c.GroupID = "act"
-		c.AddCommand(r.verbCommands(c.Name())...)
-	}
-	if v.Kind == "fence" {
-		c.AddCommand(r.fenceDevicesCommand(), r.fenceHistoryCommand(), r.fenceDrillCommand())
-	}
 	return c
 }
 

@@ -40,7 +40,6 @@ var commandEffects = map[string]commandEffect{
 	"picket ca rotate":       rotationEffect,
 	"picket config cancel":   configurationEffect,
 	"picket config rollback": configurationEffect,
-	"picket fence":           {until: "the node is confirmed down and its groups have failed over", condition: waitfor.Command.NodeFenced, precheck: requireOtherNode},
 	"picket group ban":       {until: "the group is running on another node", condition: waitfor.Command.GroupBanned},
 	"picket group cleanup":   groupSettledEffect,
 	"picket group manage":    groupSettledEffect,
@@ -52,11 +51,11 @@ var commandEffects = map[string]commandEffect{
 	"picket init":            joinedEffect,
 	"picket join":            joinedEffect,
 	"picket key rotate":      rotationEffect,
+	"picket node fence":      {until: "the node is confirmed down and its groups have failed over", condition: waitfor.Command.NodeFenced, precheck: requireOtherNode},
 	"picket node online":     nodeAvailableEffect,
 	"picket node remove":     {until: "the node no longer votes and the heartbeat key is replaced", condition: waitfor.Command.NodeRemoved, precheck: requireOtherNode},
 	"picket node standby":    {until: "the node's groups are running on other nodes", condition: waitfor.Command.NodeEvacuated},
 	"picket node undrain":    nodeAvailableEffect,
-	"picket switchover":      groupMovedEffect,
 	"picket witness use":     {until: "the witness vote is available at the new address", condition: waitfor.Command.WitnessInUse},
 }
 

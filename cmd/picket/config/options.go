@@ -58,7 +58,7 @@ type InitOptions struct {
 	Name    string
 	Cluster string // defaults to "picket"
 	Links   []Link // if empty, the machine's only address is used
-	// Confirmed lists the addresses in Links that the user has confirmed with --confirm. They are accepted even
+	// Confirmed lists the addresses in Links that the user has confirmed with --allow-missing. They are accepted even
 	// if no interface has them yet.
 	Confirmed []netip.Addr
 	Port      int  // 1 to 65535
@@ -102,7 +102,7 @@ type JoinOptions struct {
 	Name  string
 	Role  string // RoleMember or RoleWitness
 	Links []Link // if empty, the machine's addresses that lead to Addrs are used
-	// Confirmed lists the addresses in Links that the user has confirmed with --confirm. They are accepted even
+	// Confirmed lists the addresses in Links that the user has confirmed with --allow-missing. They are accepted even
 	// if no interface has them yet.
 	Confirmed []netip.Addr
 	Port      int // this node's own port, 1 to 65535

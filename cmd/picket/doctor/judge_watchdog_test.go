@@ -45,9 +45,9 @@ func TestJudgeWatchdog(t *testing.T) {
 		{"a driver that nobody has read", func(f *Facts) {
 			f.Daemon.Watchdog.Doubts, f.Daemon.Watchdog.MeasuredMS = []string{"WATCHDOG_UNVERIFIED"}, 0
 			f.Watchdog.Devices = []watchdog.Candidate{{Path: "/dev/watchdog0", Identity: "Fancy"}}
-		}, "watchdog-evidence warn /dev/watchdog0", "its driver is not recognized", "fence test"},
+		}, "watchdog-evidence warn /dev/watchdog0", "its driver is not recognized", "fence drill"},
 		{"unverified", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_UNVERIFIED"} }, "watchdog-evidence warn /dev/watchdog0", "did not accept", "timing profile"},
-		{"never drilled", func(f *Facts) { f.Daemon.Watchdog.MeasuredMS = 0 }, "watchdog-evidence warn /dev/watchdog0", "only its driver claims that it resets this machine within 6s", "picket fence test --watchdog node1"},
+		{"never drilled", func(f *Facts) { f.Daemon.Watchdog.MeasuredMS = 0 }, "watchdog-evidence warn /dev/watchdog0", "only its driver claims that it resets this machine within 6s", "picket fence drill --watchdog node1"},
 	} {
 		f := healthyFacts()
 		c.breaks(&f)

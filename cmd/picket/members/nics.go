@@ -148,7 +148,7 @@ func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]conf
 
 // confirmAddressHint tells the operator how to confirm an address that this machine does not have yet.
 func confirmAddressHint(l config.Link) string {
-	return fmt.Sprintf("if %s will be configured later, add --confirm %s", l, l.Addr)
+	return fmt.Sprintf("if %s will be configured later, add --allow-missing %s", l, l.Addr)
 }
 
 // formatNICs returns the names and addresses of the NICs that could carry heartbeats, for use in a message.

@@ -36,7 +36,7 @@ func TestCheckLinks(t *testing.T) {
 		{name: "two names of one", links: "svc0=192.168.60.11 enp3s0f0=fd00::1", wrong: "enp3s0f0 is given twice"},
 		{name: "changed round", links: "eth1=192.168.60.11 enp3s0f0=10.10.10.11", wrong: "192.168.60.11 is on enp3s0f0, not on eth1; 10.10.10.11 is on eth1, not on enp3s0f0", right: "enp3s0f0=192.168.60.11 eth1=10.10.10.11"},
 		{name: "no such NIC", links: "eth0=192.168.60.11", wrong: "192.168.60.11 is on enp3s0f0, not on eth0, which this machine does not have", right: "enp3s0f0=192.168.60.11"},
-		{name: "no such NIC or address", links: "eth0=192.168.60.12", wrong: "no interface eth0: it has enp3s0f0 (192.168.60.11, fd00::1), eth1 (10.10.10.11), eth2 (if eth0=192.168.60.12 will be configured later, add --confirm 192.168.60.12)"},
+		{name: "no such NIC or address", links: "eth0=192.168.60.12", wrong: "no interface eth0: it has enp3s0f0 (192.168.60.11, fd00::1), eth1 (10.10.10.11), eth2 (if eth0=192.168.60.12 will be configured later, add --allow-missing 192.168.60.12)"},
 		{name: "no such address", links: "eth1=10.10.10.11 enp3s0f0=192.168.60.12", wrong: "no interface on this machine has the address 192.168.60.12"},
 		{name: "it comes later", links: "eth2=10.0.0.1", confirm: "10.0.0.1", want: "eth2=10.0.0.1", note: "eth2 does not currently have the address 10.0.0.1; the daemon will wait for it"},
 		{name: "the NIC comes later", links: "eth7=10.0.0.1", confirm: "10.0.0.1", want: "eth7=10.0.0.1", note: "the daemon will wait for it"},

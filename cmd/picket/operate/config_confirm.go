@@ -35,7 +35,7 @@ const nothingUnconfirmedText = "nothing to change: no configuration is waiting f
 func checkApplyUnconfirmed(op control.Operation) *control.Error {
 	switch {
 	case op.For < state.MinConfirmWithin || op.For > state.MaxConfirmWithin:
-		return control.Usage("invalid time %v for --confirm: use a time from %v to %vh, such as 5m", op.For, state.MinConfirmWithin, state.MaxConfirmWithin.Hours())
+		return control.Usage("invalid time %v for --rollback-after: use a time from %v to %vh, such as 5m", op.For, state.MinConfirmWithin, state.MaxConfirmWithin.Hours())
 	case (op.Text == "") == (op.Target == 0):
 		return control.Usage("operation %s requires either a configuration or a target revision", op.Kind)
 	}
@@ -44,7 +44,7 @@ func checkApplyUnconfirmed(op control.Operation) *control.Error {
 
 func runApplyUnconfirmed(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	if s := r.State(); !s.Has(state.RuleAutomaticRollback) {
-		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("--confirm", state.RuleAutomaticRollback))
+		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("--rollback-after", state.RuleAutomaticRollback))
 	}
 	if op.Text == "" {
 		return runRollback(ctx, r, op)
@@ -67,7 +67,7 @@ func (r *Operations) addTimeLimit(set *state.ConfigSet, s state.State, op contro
 		runsIt := func(g state.GroupConfig) bool { return g.Resource(id) != nil && previous.StartDisabledBy(g.Name) == "" }
 		if !slices.ContainsFunc(previous.Groups, runsIt) && !op.Force {
 			why := fmt.Sprintf("%s is already running on %s, and a rollback would stop it", id, exam.Adopted[id])
-			return cluster.RefusalError(reason.New(reason.RefusedIrreversible, "why", why, "do", "apply the file without --confirm, or add --force to accept that"))
+			return cluster.RefusalError(reason.New(reason.RefusedIrreversible, "why", why, "do", "apply the file without --rollback-after, or add --force to accept that"))
 		}
 	}
 	return nil

@@ -116,7 +116,7 @@ func TestFirstConfigUnconfirmed(t *testing.T) {
 	c.want(op, true, true)
 }
 
-// TestUnconfirmedAdoption checks that --confirm is refused exactly if the rollback would stop an adopted resource.
+// TestUnconfirmedAdoption checks that --rollback-after is refused exactly if the rollback would stop an adopted resource.
 func TestUnconfirmedAdoption(t *testing.T) {
 	const addedUnit = "      - systemd: web.service\n"
 	for _, x := range []struct {
@@ -148,7 +148,7 @@ func TestConfirmLimits(t *testing.T) {
 	newConfirmationTest(t, 8).wantRefusal(op, reason.RefusedOlder)
 	for within, valid := range map[time.Duration]bool{0: false, -time.Minute: false, 9 * time.Second: false, 10 * time.Second: true, 24 * time.Hour: true, 25 * time.Hour: false} {
 		if op.For = within; (Check(op) == nil) != valid {
-			t.Errorf("--confirm %v: %v", within, Check(op))
+			t.Errorf("--rollback-after %v: %v", within, Check(op))
 		}
 	}
 }

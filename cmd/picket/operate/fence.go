@@ -18,17 +18,18 @@ var fence = Verb{
 	Kind:   "fence",
 	Object: "node",
 	Line: &Line{
-		Use:   "fence NODE [--reason R]",
-		Short: "Power off a node now, or manage fencing",
+		Parent: "node",
+		Use:    "fence NODE [--reason R]",
+		Short:  "Power off a node now, and fail its groups over",
 		Long: `Powers NODE off through its fence device, verifies that it is off, fails its groups over to
 other nodes, and powers it on again. Everything that runs on NODE is killed immediately.
 
 In a terminal, the command first shows the consequences and asks you to type the node's name.
 
 For planned work, use "picket node standby NODE", which moves the groups gracefully. To check
-a fence device without switching the power, use "picket fence test NODE".`,
-		Example: `  picket fence node2 --reason 'hung, console does not respond'
-  picket fence confirm node2    # only after you have powered it off yourself`,
+a fence device without switching the power, use "picket fence test NODE". If you have already
+powered the node off yourself, use "picket fence confirm NODE".`,
+		Example: `  picket node fence node2 --reason 'hung, console does not respond'`,
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.Reason, "reason", "", "`TEXT` that explains why; it is recorded in the fence history")
 			f.StringVar(&op.Confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")

@@ -16,46 +16,18 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// fenceTest checks a node's fence devices. Its --watchdog flag turns the operation into a watchdogDrill.
+// fenceTest checks a node's fence devices.
 var fenceTest = Verb{
 	Kind:   "fence-test",
 	Object: "node",
 	Line: &Line{
 		Parent: "fence",
-		Use:    "test NODE [--watchdog]",
-		Short:  "Check a node's fence devices, or test its watchdog",
+		Use:    "test NODE",
+		Short:  "Check a node's fence devices without switching the power",
 		Long: `Checks every fence device of NODE from each node that may have to use it. The check logs in,
 verifies the machine's identity and reads the power state, but does not switch the power. To
-verify that a device really powers the machine off, use "picket fence drill".
-
-With --watchdog, the command tests the watchdog of NODE, WHICH RESETS THE MACHINE. picket arms
-the watchdog and stops feeding it, and after the reset NODE reports how long that took. Put
-NODE on standby first. If the reset took longer than the configured timeout and margin,
-picket automatically waits longer for this watchdog in future. A watchdog that does not reset
-the machine within three times its timeout is disarmed and no longer used for fencing.`,
-		Example: `  picket fence test node2
-  picket node standby node2 && picket fence test --watchdog node2 --confirm node2`,
-		Flags: func(f Flags, op *control.Operation) func() error {
-			var dog bool
-			var confirm string
-			f.BoolVar(&dog, "watchdog", false, "test the watchdog, which resets the machine")
-			f.StringVar(&confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")
-			return func() error {
-				if dog {
-					op.Kind, op.Confirm = watchdogDrill.Kind, confirm
-				}
-				return nil
-			}
-		},
-		Ask: func(op control.Operation) Question {
-			if op.Kind != watchdogDrill.Kind {
-				return Question{}
-			}
-			return Question{
-				Warning: op.Node + " will be reset without a clean shutdown.",
-				Flags:   "you must pass --confirm " + op.Node,
-			}
-		},
+verify that a device really powers the machine off, use "picket fence drill".`,
+		Example: "  picket fence test node2",
 	},
 	Run: runFenceTest,
 }

@@ -30,7 +30,8 @@ var fenceConfirm = Verb{
 		Use:    "confirm NODE",
 		Short:  "Confirm manually that a node is off when fencing fails",
 		Long: `Confirms that NODE is powered off, so that its groups can fail over. Your name, the time and
-your reason are recorded in the Raft log.
+your reason are recorded in the Raft log. This command does not power anything off; to do that,
+use "picket node fence NODE".
 
 IF NODE IS STILL RUNNING, ITS DATA WILL BE DESTROYED: two nodes will write to the same disks
 and use the same virtual IP. A node that does not respond is not necessarily off. Before you
@@ -45,7 +46,6 @@ Keep the machine off until this command has completed.`,
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.Reason, "reason", "", "`TEXT` that explains how you know that the node is off")
 			f.StringVar(&op.Confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")
-			f.StringVar(&op.Confirm, "yes-i-mean", "", "the same as --confirm `NODE`")
 			return nil
 		},
 		Ask: func(op control.Operation) Question {

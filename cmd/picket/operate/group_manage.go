@@ -16,7 +16,7 @@ var groupManage = Verb{
 	Operators: true,
 	Line: &Line{
 		Parent: "group",
-		Use:    "manage GROUP [--force]",
+		Use:    "manage GROUP [--accept-data-loss]",
 		Short:  "Let picket manage a group again",
 		Long: `Ends "picket group unmanage GROUP". picket then handles any failure that occurred while the
 group was unmanaged.
@@ -40,7 +40,7 @@ demote it and discard the writes that only it has.`,
 }
 
 func addForceDemotionFlag(f Flags, op *control.Operation) func() error {
-	f.BoolVar(&op.Force, "force", false, "demote a manually promoted primary and lose the writes that only it has")
+	f.BoolVar(&op.Force, "accept-data-loss", false, "demote a manually promoted primary and lose the writes that only it has")
 	return func() error { return nil }
 }
 
@@ -52,7 +52,7 @@ func (r *Operations) resumeManagement(ctx context.Context, op control.Operation,
 	for _, p := range before.UnexpectedPrimaries() {
 		if !op.Force && before.IsPrimaryUnmanaged(p) && !after.IsPrimaryUnmanaged(p) {
 			why := p.Reason(reason.PrimaryByHand)
-			return control.Answer{}, control.Refused(string(why.Code), why.Text(), why.Advice()+"; to demote it now, add --force")
+			return control.Answer{}, control.Refused(string(why.Code), why.Text(), why.Advice()+"; to demote it now, add --accept-data-loss")
 		}
 	}
 	return r.commit(ctx, op, cmd, text)

@@ -16,7 +16,7 @@ var nodeOnline = Verb{
 	Operators: true,
 	Line: &Line{
 		Parent: "node",
-		Use:    "online NODE [--force]",
+		Use:    "online NODE [--accept-data-loss]",
 		Short:  "End standby or maintenance mode on a node",
 		Long: `Ends standby and maintenance mode, and undrains NODE. Groups return to NODE only if they have
 "failback: true" in the cluster configuration, or if you move them.

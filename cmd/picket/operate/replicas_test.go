@@ -185,7 +185,7 @@ func TestMoveAwaitsReplica(t *testing.T) {
 	})
 }
 
-// TestResumeManagement checks that ending unmanaged mode or maintenance mode requires --force if it would
+// TestResumeManagement checks that ending unmanaged mode or maintenance mode requires --accept-data-loss if it would
 // demote a manually promoted primary.
 func TestResumeManagement(t *testing.T) {
 	for _, test := range []struct {
@@ -202,12 +202,12 @@ func TestResumeManagement(t *testing.T) {
 				t.Fatalf("resuming management without a second primary was refused or had no effect: %s", got)
 			}
 			scene.Apply(test.pause).ReportReplica(statustest.DataResource, state.Copy{Node: "node2", Is: state.CopyReady, Primary: true, After: scene.State.Group("db").Epoch})
-			if got := refusalText(t, scene, test.resume); !strings.Contains(got, "is a primary on node2") || !strings.Contains(got, "--force") {
-				t.Errorf("got refusal %q, want one that mentions the primary on node2 and --force", got)
+			if got := refusalText(t, scene, test.resume); !strings.Contains(got, "is a primary on node2") || !strings.Contains(got, "--accept-data-loss") {
+				t.Errorf("got refusal %q, want one that mentions the primary on node2 and --accept-data-loss", got)
 			}
 			test.resume.Force = true
 			if got := refusalText(t, scene, test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
-				t.Errorf("resuming management with --force was refused or had no effect: %s", got)
+				t.Errorf("resuming management with --accept-data-loss was refused or had no effect: %s", got)
 			}
 		})
 	}

@@ -6,10 +6,13 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// watchdogDrill implements "picket fence test --watchdog". It lets a node's watchdog reset the machine, to
+// WatchdogDrill is the kind of operation that tests a watchdog. Its command line is in package cli.
+const WatchdogDrill = "watchdog-drill"
+
+// watchdogDrill implements "picket fence drill --watchdog". It lets a node's watchdog reset the machine, to
 // measure whether and when it does.
 var watchdogDrill = Verb{
-	Kind:   "watchdog-drill",
+	Kind:   WatchdogDrill,
 	Object: "node",
 	Check: func(op control.Operation) *control.Error {
 		if op.Confirm != op.Node {

@@ -34,7 +34,7 @@ func TestPagesFindsMistakes(t *testing.T) {
 		dir + "a.md": {Data: []byte("# A\n\n## The `x` key\n\n## Twice\n\n## Twice\n\n```\n# Comment\n```\n")},
 		dir + "b.md": {Data: []byte("[ok](a.md#the-x-key) [ok](a.md#twice-1) [ok](..) [ok](https://example.org/x) [bad](#none)\n" +
 			"[bad](a.md#comment) ![bad](c.png) `picket group\nmove web --to node2` `picket grop stop`\n\n" +
-			"    node1# picket fence node2 --reason 'no --answer' && picket status --nope\n" +
+			"    node1# picket node fence node2 --reason 'no --answer' && picket status --nope\n" +
 			"    $ picket --socket /x status | grep --count ok\n" +
 			"    $ picket group mvoe web\n" +
 			"    $ picket events -f \\\n        --sinse 2h\n")},

@@ -1,4 +1,5 @@
 # The configuration can contain passwords, which Ansible would write to the system log.
+# The older spelling of --rollback-after also works on nodes that still run picket 0.3.
 - name: Validate and apply the configuration
   ansible.builtin.command:
     cmd: picket apply - --json {% if ansible_check_mode %}--dry-run{% elif picket_confirm | int %}--confirm {{ picket_confirm }}s{% endif %}

@@ -337,7 +337,7 @@ func (s *pairTest) testAdoptPrimary(_, _ *Machine) {
 	one, two := s.l.Machines[0], s.l.Machines[1]
 	fullConfig := mustExec(s, s.ctx, one, "picket", "config", "show") + "\n"
 	noGroups, _, _ := strings.Cut(fullConfig, "groups:")
-	s.applyConfig(noGroups)
+	s.applyConfig(noGroups + "groups: {}\n")
 	for _, m := range []*Machine{one, two} {
 		s.waitUntil("r0 is down", func() bool { return mustExec(s, s.ctx, m, "drbdsetup", "events2", "--now") == "exists -" })
 	}

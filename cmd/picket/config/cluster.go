@@ -41,6 +41,9 @@ type Cluster struct {
 	Secrets []Secret
 	// Warnings are the findings that do not make the file invalid, each in the form "FILE:LINE:COLUMN: text".
 	Warnings []string
+	// GroupsOmitted is true if "groups" is missing or has no value, which also happens if a file is cut off. It is
+	// false for "groups: {}".
+	GroupsOmitted bool
 
 	fileName      string
 	positions     map[string]position // keyed like clusterReader.astNodes
@@ -94,7 +97,7 @@ func ParseCluster(name string, data []byte) (Cluster, error) {
 // accepted such lines.
 func ParseClusterUpdate(name string, data []byte, revisions ...string) (Cluster, error) {
 	c, err := ParseCluster(name, data)
-	if IsTemplateError(err) {
+	if IsTemplateError(err) || err != nil && slices.Contains(revisions, string(data)) {
 		return parseCluster(name, data, false, lineSet(revisions...))
 	}
 	return c, err
@@ -116,6 +119,7 @@ func parseCluster(name string, data []byte, stored bool, storedLines map[string]
 		return Cluster{}, r.err()
 	}
 	out := Cluster{Config: r.cfg, Secrets: r.secrets, fileName: name, positions: r.collectPositions(), unsetTimeouts: r.unsetTimeouts}
+	out.GroupsOmitted = !r.hasGroupsValue
 	sortByPosition(r.warns)
 	for _, w := range r.warns {
 		out.Warnings = append(out.Warnings, w.OneLine())
@@ -193,6 +197,8 @@ type clusterReader struct {
 	// hasUnknownKey is set if the current resource has an unknown key. That key may be a misspelling of a
 	// required one, so missing keys are not reported.
 	hasUnknownKey bool
+	// hasGroupsValue is the opposite of Cluster.GroupsOmitted.
+	hasGroupsValue bool
 	// nodeRefs lists the nodes that groups refer to, in file order.
 	nodeRefs []nodeRef
 	// unsetTimeouts records, for each group, the timeouts that the file does not specify.

@@ -31,6 +31,10 @@ var groupKeys = keySet{
 }
 
 func (r *clusterReader) readGroups(f field) {
+	r.hasGroupsValue = !isNull(f.val)
+	if !r.hasGroupsValue {
+		r.warn(f.key, "check that the file is complete; if the cluster is to have no groups, write 'groups: {}'", "'groups' has no value")
+	}
 	fields := r.readMapping(f.val, "groups", "one key per group, such as 'web: {nodes: [node1, node2], resources: [...]}'")
 	if len(fields) > MaxGroups {
 		r.fail(f.key, "", "'groups' lists %d groups, but the maximum is %d", len(fields), MaxGroups)

@@ -173,3 +173,34 @@ func (d *document) warnPasswordsInComments() {
 		}
 	}
 }
+
+// wordBeforeHashPattern matches an unquoted word that is followed by a comment without the usual space after '#'.
+var wordBeforeHashPattern = regexp.MustCompile(`(\S+)\s+#\S`)
+
+// warnCutPasswords warns about a secret such as "Sommer #2024", of which YAML keeps only the first word.
+func (r *clusterReader) warnCutPasswords(values []SecretValue) {
+	lastWords := map[string]bool{}
+	addLastWord := func(secret string) { lastWords[secret[strings.LastIndexAny(secret, " =")+1:]] = true }
+	for _, v := range values {
+		addLastWord(v.Text)
+	}
+	for _, s := range r.secrets {
+		addLastWord(s.Password)
+	}
+	for i, line := range r.lines {
+		code, comment := splitComment(line)
+		if comment == "" || len(lastWords) == 0 {
+			continue
+		}
+		m := wordBeforeHashPattern.FindStringSubmatchIndex(line)
+		if m == nil || m[3] > len(code) {
+			continue
+		}
+		word := line[m[2]:m[3]]
+		if lastWords[strings.TrimPrefix(word[strings.LastIndexByte(word, '=')+1:], "-P")] {
+			// The column is that of the line's start, because that of the '#' would reveal the length of the password.
+			r.warnAt(i+1, 1, "if the rest belongs to the password, store the whole password in a file; otherwise put a space after the '#'",
+				"YAML reads ' #' as the start of a comment, so the password on this line ends there")
+		}
+	}
+}

@@ -125,6 +125,7 @@ func (r *clusterReader) warnInlineSecrets(root ast.Node) {
 	}
 	var s Secrets
 	s.collect(r.document, root, nil)
+	r.warnCutPasswords(s.Values)
 	for _, v := range slices.CompactFunc(s.Values, func(a, b SecretValue) bool { return a.at == b.at }) {
 		name := v.Keys[len(v.Keys)-1]
 		fix := "have the program read it from a file of mode 0600"

@@ -154,6 +154,8 @@ func (d *document) checkKey(f field, subject string, k keySet) bool {
 		d.fail(f.key, d.adviceToRemove(f)+": "+setting.advice, "'%s' is a setting of %s, not a key of %s", f.name, setting.product, subject)
 	case kind != "" && !d.isNodeFile:
 		d.fail(f.key, "if it is a "+kind+", indent it and its contents so that it is under '"+kind+"s:'", "%s", unknown)
+	case f.name == "group" && slices.Contains(suggestable, "groups") && len(mappingKeys(f.val)) > 0: // In node.yaml, it is a Unix group.
+		d.failMisnamedKey(f, "groups", didYouMean, unknown)
 	case d.adviceForMisplacedKey(f.name) != "":
 		d.fail(f.key, d.adviceForMisplacedKey(f.name), "'%s' is not allowed in %s", f.name, subject)
 	case closestWord(f.name, suggestable) != "":
@@ -170,7 +172,11 @@ func (d *document) checkKey(f field, subject string, k keySet) bool {
 // unless the mapping already has key.
 func (d *document) failMisnamedKey(f field, key, advice, text string) {
 	if line, has := f.siblingLines[key]; has {
-		d.fail(f.key, fmt.Sprintf("if it means '%s', keep only one of the two; the other is on line %d", key, line), "%s", text)
+		fix := "merge the two into one" // Deleting a mapping or a list would lose its entries.
+		if _, isScalar := scalarText(f.val); isScalar {
+			fix = "keep only one of the two"
+		}
+		d.fail(f.key, fmt.Sprintf("if it means '%s', %s; the other is on line %d", key, fix, line), "%s", text)
 		return
 	}
 	d.failWithCorrection(f.key, correction{"key", f.name, []string{key}, advice}, "%s", text)

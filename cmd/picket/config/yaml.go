@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -95,6 +96,11 @@ func (d *document) parseTree(text string) (root ast.Node) {
 	if !ok {
 		return nil
 	}
+	ignored := firstIgnoredToken(tokens)
+	if ignored != nil && !d.isStored() {
+		d.failAt(ignored.Position.Line, ignored.Position.Column, joinDocumentsAdvice, severalDocumentsText)
+		return nil
+	}
 	f, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		d.failSyntax(err, tokens)
@@ -110,10 +116,38 @@ func (d *document) parseTree(text string) (root ast.Node) {
 	case len(bodies) == 0:
 		return nil
 	case len(bodies) > 1:
-		d.fail(bodies[1].Body, "join the documents: remove only the '---' or '...' lines between them, and merge any repeated keys", "the file contains more than one YAML document")
+		d.fail(bodies[1].Body, joinDocumentsAdvice, severalDocumentsText)
 		return nil
 	}
 	return bodies[0].Body
+}
+
+const (
+	severalDocumentsText = "the file contains more than one YAML document"
+	joinDocumentsAdvice  = "join the documents: remove only the '---' or '...' lines between them, and merge any repeated keys"
+)
+
+// firstIgnoredToken returns the first content after two consecutive '---' lines, or nil. The YAML parser silently stops at
+// such an empty document, which results if a file is joined from fragments and one of them renders empty.
+func firstIgnoredToken(tokens token.Tokens) *token.Token {
+	headers := 0
+	for _, t := range tokens {
+		switch {
+		case t.Type == token.CommentType, t.Type == token.DocumentEndType:
+		case t.Type == token.DocumentHeaderType:
+			headers++
+		case headers > 1:
+			return t
+		default:
+			headers = 0
+		}
+	}
+	return nil
+}
+
+// isStored reports whether an older version may have accepted this text, so that it must keep its meaning.
+func (d *document) isStored() bool {
+	return d.wasInUse || !slices.ContainsFunc(d.lines, func(l string) bool { return l != "" && !d.storedLines[strings.TrimSpace(l)] })
 }
 
 // checkLines rejects overlong lines, excessive or tab indentation, control characters and non-YAML comments. It

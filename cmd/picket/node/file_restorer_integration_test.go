@@ -65,7 +65,7 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	m.start()
 	tc.waitForVoters(3)
 
-	tc.apply(tc.clusterFile("prod"))
+	tc.apply(tc.clusterFile("prod") + "  {}\n")
 	eventually(t, waitTimeout, "nothing is owned any more", func() bool { return len(tc.waitForSameState().Groups) == 0 })
 	if m == tc.waitForLeader() {
 		m = tc.follower()

@@ -73,6 +73,9 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	if err := r.checkAgainstCluster(c.Config, s); err != nil {
 		return control.Answer{}, err
 	}
+	if err := refuseOmittedGroups(&s, c, op); err != nil {
+		return control.Answer{}, err
+	}
 	if err := r.checkAgentParams(ctx, c.Config, s); err != nil {
 		return control.Answer{}, err
 	}

@@ -113,7 +113,7 @@ var effects = []verbEffect{
 				c.isSettled(web) && (g.Epoch == 0 || state.SameResources(g.Held, conf.Resources) && !c.after.state.IsUnmanaged(g)))
 		}},
 	{kind: Apply, variant: "removing all groups",
-		fill:     func(op *control.Operation, _ *simCluster) { op.Text = strings.TrimSuffix(clusterText(""), "groups:\n") },
+		fill:     func(op *control.Operation, _ *simCluster) { op.Text = clusterText("  {}\n") },
 		achieved: func(c effectCase) bool { return c.isApplied() && len(c.after.state.Groups) == 0 }},
 	{kind: Rollback, fill: func(op *control.Operation, w *simCluster) { op.Target = w.state.History[0].Revision },
 		achieved: func(c effectCase) bool { return c.after.state.Config.Source == c.before.state.History[0].Source }},

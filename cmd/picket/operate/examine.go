@@ -258,6 +258,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	results := r.queryNodes(ctx, s, requests)
 	v := results.buildReport(*c, s.Config)
 	reportSegmentProblems(r.findSegmentProblems(ctx, c.Config, s, results), *c, s.Config, !op.Force && !r.Shadow, &v)
+	v.warnings = append(v.warnings, results.prefixWarnings(*c, s.Config)...)
 	noteUnprobedAddresses(*c, s.Config, &v)
 	running := results.findExternallyStartedGroups(*c, s, unstarted, &v)
 	results.reportFailedProbes(*c, s, running, &v)

@@ -118,14 +118,7 @@ func (r *Examiner) findSegmentProblems(ctx context.Context, c state.Config, s st
 
 // segmentProblems is findSegmentProblems with the second query as an argument.
 func (e examineResults) segmentProblems(c state.Config, s state.State, query func(map[ids.Node]examineRequest) examineResults) (out []segmentProblem) {
-	vips := map[netip.Addr]bool{}
-	for _, g := range slices.Concat(c.Groups, s.Config.Groups) {
-		for _, x := range g.Resources {
-			if x.IP != nil {
-				vips[x.IP.Prefix.Addr()] = true
-			}
-		}
-	}
+	vips := virtualIPs(c, s.Config)
 	var candidates []segmentProblem
 	var nodesOf [][]attachedNode
 	probes := map[ids.Node]examineRequest{}
@@ -159,6 +152,19 @@ func (e examineResults) segmentProblems(c state.Config, s state.State, query fun
 		}
 	}
 	return out
+}
+
+// virtualIPs returns the virtual IPs of two configurations.
+func virtualIPs(c, old state.Config) map[netip.Addr]bool {
+	vips := map[netip.Addr]bool{}
+	for _, g := range slices.Concat(c.Groups, old.Groups) {
+		for _, x := range g.Resources {
+			if x.IP != nil {
+				vips[x.IP.Prefix.Addr()] = true
+			}
+		}
+	}
+	return vips
 }
 
 // attachedNodes returns the nodes of g whose interface has a carrier and an address other than those in vips, and

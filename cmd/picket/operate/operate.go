@@ -127,6 +127,9 @@ func (r *Operations) Operate(ctx context.Context, op control.Operation) (control
 	if runHere := r.verbs[op.Kind].RunHere; runHere != nil {
 		return r.runAndMarkChanged(ctx, runHere, op)
 	}
+	if err := refuseOmittedGroupsForOlderLeader(r.State(), op); err != nil {
+		return control.Answer{}, err
+	}
 	for deadline := time.Now().Add(leaderTimeout); ; {
 		last := time.Now().After(deadline)
 		a, err := r.sendToLeader(ctx, op)

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,30 +12,6 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
-
-// doctorFinding is one finding in the output of picket doctor --json.
-type doctorFinding struct{ Check, Subject, Level, Text, Mend string }
-
-// runDoctor returns the findings of picket doctor on a node. It ignores the exit code, because a lab machine fails unrelated checks.
-func (s *scenario) runDoctor(node string) []doctorFinding {
-	s.Helper()
-	out, err := s.Lab.Run(s.ctx, node, "picket", "doctor", "--json")
-	s.must(err)
-	var report struct{ Findings []doctorFinding }
-	if err := json.Unmarshal([]byte(out.Stdout), &report); err != nil {
-		s.Fatalf("picket doctor: %v: %+v", err, out)
-	}
-	return report.Findings
-}
-
-// assertFinding checks that a check has a finding of the given level whose text or remedy contains want.
-func (s *scenario) assertFinding(all []doctorFinding, check, level, want string) {
-	s.Helper()
-	found := slices.DeleteFunc(slices.Clone(all), func(f doctorFinding) bool { return f.Check != check })
-	if !slices.ContainsFunc(found, func(f doctorFinding) bool { return f.Level == level && strings.Contains(f.Text+"\n"+f.Mend, want) }) {
-		s.Errorf("%s has no finding of level %s with %q: %+v", check, level, want, found)
-	}
-}
 
 // routerDelay makes the round-trip time too long for the default profile, but not for the cautious one.
 const routerDelay = 30 * time.Millisecond

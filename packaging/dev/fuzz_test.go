@@ -21,7 +21,6 @@ var decoderCalls = []string{"json.Unmarshal", "json.NewDecoder", "yaml.Unmarshal
 // exemptFiles lists the files that call a decoder but need no fuzz target of their own, each with the reason.
 var exemptFiles = map[string]string{
 	"cmd/picket/doctor/probe.go":           "decodes a file that FuzzRecords also covers",
-	"cmd/picket/doctor/probe_firewall.go":  "decodes the output of local programs; at worst, the check is inconclusive",
 	"cmd/picket/operate/operate.go":        "decodes messages from cluster nodes into the types of package control, which FuzzOperate and FuzzAnswers cover",
 	"cmd/picket/operate/fence_check.go":    "decodes fence device checks from cluster nodes, which are only displayed or decide whether a drill is attempted",
 	"cmd/picket/cluster/errors.go":         "decodes errors from cluster nodes into control.Error, which FuzzAnswers covers",

@@ -20,7 +20,8 @@ func (r *runner) doctorCommand() *cobra.Command {
 cover the clock, certificates, UDP and TCP connectivity in both directions on each link, the
 firewall, NIC settings, realtime limits, the systemd unit, fence devices and their password
 files on every node, the disk, single points of failure, versions and quorum. The command also
-measures the round-trip time and the path MTU to each node, and recommends a timing profile.
+measures the round-trip time and the path MTU to each node, and recommends a timing profile. To test
+the firewall, it asks the other nodes to send packets to this node.
 
 If the daemon is not running, the checks that need it are reported as skipped. The command
 changes nothing, except that it creates and removes a temporary file in the state directory to

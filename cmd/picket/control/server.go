@@ -176,6 +176,9 @@ func (s *Server) routes() http.Handler {
 	}))
 	mux.HandleFunc("GET /v1/shadow", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Shadow(ctx) }))
 	mux.HandleFunc("GET /v1/local", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Local(ctx) }))
+	if b, ok := s.backend.(InboundBackend); ok {
+		mux.HandleFunc("GET /v1/inbound", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) { return b.Inbound(ctx) }))
+	}
 	mux.HandleFunc("GET /v1/metrics", s.handleMetrics)
 	mux.HandleFunc("GET /v1/profile", s.handleProfile)
 	mux.HandleFunc("GET /v1/events", s.handleEvents)

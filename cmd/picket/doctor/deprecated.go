@@ -26,3 +26,15 @@ func Probe(ctx context.Context, o Options) Facts { return GatherFacts(ctx, o) }
 //
 // Deprecated: Use [RunChecks] instead.
 func Examine(ctx context.Context, o Options) Report { return RunChecks(ctx, o) }
+
+// FirewallFacts describes how the packet filter treats picket's port.
+//
+// Deprecated: The rules are no longer interpreted. Use Facts.Inbound instead.
+type FirewallFacts struct {
+	Why  string // the reason why the rules could not be read
+	Tool string // "nft" or "iptables-save"
+	// the rules that drop or reject the port
+	Drops []string
+	// Policy lists the input and output chains that drop packets by default when no rule accepts the port.
+	Policy []string
+}

@@ -87,7 +87,6 @@ type Facts struct {
 	TCP       []TCPFacts
 	Timing    *state.Timing // from the cluster configuration
 	Clock     *ClockFacts
-	Firewall  FirewallFacts
 	Unit      UnitFacts
 	Sleep     SleepFacts
 	Disk      *DiskFacts
@@ -97,16 +96,17 @@ type Facts struct {
 	Deadlines map[string]control.DeadlineCoverage // by group; unknown if NoFence is set
 	Watchdog  WatchdogFacts
 	UUID      bool // whether this process can read the DMI UUID; Daemon.UUID takes precedence
-	// HealthFirewall is like Firewall for the port of the health endpoint, if node.yaml enables that.
-	HealthFirewall FirewallFacts
-	ServicePorts   []ServicePort
-}
+	// Inbound holds the results of the other nodes' test packets. If the daemon could not provide them, NoInbound gives the reason.
+	Inbound   control.Inbound
+	NoInbound string
+	// FirewallCommand is "firewall-cmd" or "ufw" if that program is installed. It only selects the advice.
+	FirewallCommand string
+	// WithoutClientCheck lists the enabled groups that have no client check. It is unknown if NoService is set.
+	WithoutClientCheck []string
+	HasPingTargets     bool // unknown if NoService is set
 
-// ServicePort is a TCP port on which a group that can run on this node serves its clients.
-type ServicePort struct {
-	Group    string
-	Port     int
-	Firewall FirewallFacts
+	// Deprecated: Firewall and HealthFirewall are neither set nor evaluated. Use Inbound instead.
+	Firewall, HealthFirewall FirewallFacts
 }
 
 // LinkFacts is the kernel's view of one of this node's links.
@@ -152,16 +152,6 @@ type TCPFacts struct {
 type ClockFacts struct {
 	Synchronised bool
 	MaxError     time.Duration
-}
-
-// FirewallFacts describes how the packet filter treats picket's port.
-type FirewallFacts struct {
-	Why  string // the reason why the rules could not be read
-	Tool string // "nft" or "iptables-save"
-	// the rules that drop or reject the port
-	Drops []string
-	// Policy lists the input and output chains that drop packets by default when no rule accepts the port.
-	Policy []string
 }
 
 // UnitFacts describes picket.service as reported by systemd.

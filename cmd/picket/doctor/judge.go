@@ -35,6 +35,7 @@ var checks = []struct {
 	{"firewall", (*checker).checkFirewall},
 	{"offload", (*checker).checkOffload},
 	{"rp-filter", (*checker).checkRPFilter},
+	{"remote-clients", (*checker).checkRemoteClients},
 	{"mtu", (*checker).checkMTU},
 	{"path-mtu", (*checker).checkPathMTU},
 	{"round-trip", (*checker).checkRoundTrip},
@@ -63,6 +64,7 @@ var checks = []struct {
 	{"versions", (*checker).checkVersions},
 	{"quorum", (*checker).checkQuorum},
 	{"services", (*checker).checkServices},
+	{"client-checks", (*checker).checkClientChecks},
 }
 
 // EvaluateFacts runs all checks on f and returns their findings. It is a pure function: the same facts always give the
@@ -94,9 +96,14 @@ func (j *checker) reportSkipped(why string) { j.report("", Skipped, why, "") }
 
 // reportOKIfNoFindings adds an OK finding unless the running check has already reported something.
 func (j *checker) reportOKIfNoFindings(text string) {
-	if !slices.ContainsFunc(j.findings, func(f Finding) bool { return f.Check == j.currentCheck }) {
+	if !j.hasFindings() {
 		j.reportOK(text)
 	}
+}
+
+// hasFindings reports whether the running check has reported anything.
+func (j *checker) hasFindings() bool {
+	return slices.ContainsFunc(j.findings, func(f Finding) bool { return f.Check == j.currentCheck })
 }
 
 // reportSkippedNodes reports that the check could not cover the given nodes, if there are any. That also

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -110,6 +111,10 @@ func (j *checker) checkBMCNetwork() {
 	}
 	for _, x := range j.facts.Fence {
 		for _, d := range x.Devices {
+			_, err := netip.ParseAddr(strings.Trim(d.Host, "[]"))
+			if len(j.facts.Links) == 0 || len(j.facts.Links) == 1 && err != nil {
+				j.report(x.Node+"/"+d.ID, Skipped, "the network of fence device "+d.ID+" of "+x.Node+" was not compared with this node's link, because an address is unknown", "")
+			}
 			if iface, in := findLinkForHost(j.facts.Links, d.Host); in && len(j.facts.Links) < 2 {
 				j.report(x.Node+"/"+d.ID, Warn, fmt.Sprintf("the BMC of %s (%s) is in the subnet of this node's only link, %s, so one switch failure can interrupt both heartbeats and fencing",
 					x.Node, d.Host, iface),

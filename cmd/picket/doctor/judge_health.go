@@ -22,21 +22,6 @@ func (j *checker) checkHealthEndpoint() {
 		if e.RootGroup != "" {
 			text += "; /primary and /replica refer to group " + e.RootGroup
 		}
-		j.reportBlockedPort("", j.facts.HealthFirewall, "the port of the health endpoint",
-			"a load balancer that cannot reach it sends this node no clients", "allow TCP connections from the load balancers to "+e.Addr)
-		j.reportOKIfNoFindings(text)
-	}
-}
-
-// reportBlockedPort warns about firewall rules that may keep clients away from a TCP port.
-func (j *checker) reportBlockedPort(subject string, w FirewallFacts, port, effect, remedy string) {
-	for _, rule := range w.Drops {
-		// The manual recommends a rule that admits only certain sources, and picket does not know the clients' addresses.
-		if !strings.Contains(rule, "saddr") && !strings.Contains(rule, " -s ") && !strings.Contains(rule, "udp") {
-			j.report(subject, Warn, "a firewall rule drops "+port+" ("+rule+"); "+effect, remedy)
-		}
-	}
-	for _, chain := range w.Policy {
-		j.report(subject, Warn, chain+" drops packets by default and has no rule for "+port+"; "+effect, remedy)
+		j.reportHealthPort(text)
 	}
 }

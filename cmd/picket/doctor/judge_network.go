@@ -180,35 +180,16 @@ func (j *checker) checkTCP() {
 	j.reportOKIfNoFindings(fmt.Sprintf("TCP port %d is reachable on all %d links to peers", j.facts.Port, len(j.facts.TCP)))
 }
 
-func (j *checker) checkFirewall() {
-	w := j.facts.Firewall
-	if w.Why != "" {
-		j.reportSkipped(w.Why)
-		return
-	}
-	for _, d := range w.Drops {
-		j.report("", Bad, fmt.Sprintf("a firewall rule drops port %d: %s", j.facts.Port, d),
-			"remove the rule, or insert an earlier rule that allows UDP and TCP on this port between the nodes")
-	}
-	for _, p := range w.Policy {
-		j.report("", Warn, fmt.Sprintf("%s drops packets by default and has no rule for port %d", p, j.facts.Port),
-			fmt.Sprintf("allow UDP and TCP port %d from the link addresses of the other nodes", j.facts.Port))
-	}
-	for _, p := range j.facts.ServicePorts {
-		j.reportBlockedPort(p.Group, p.Firewall, fmt.Sprintf("port %d of group %s", p.Port, p.Group),
-			"clients may be unable to reach the group on this node", fmt.Sprintf("allow TCP port %d from the clients and the other nodes", p.Port))
-	}
-	j.reportOKIfNoFindings(fmt.Sprintf("no firewall rule on this machine drops port %d (checked with %s)", j.facts.Port, w.Tool))
-}
-
 // standbyFirstAdvice precedes a command that makes some drivers reset the NIC, such as ixgbe (in
 // ixgbe_set_features).
 const standbyFirstAdvice = "put this node in standby first, because some drivers briefly take the link down; then run: "
 
 func (j *checker) checkOffload() {
-	known := false
+	var known []string
 	for _, l := range j.facts.Links {
-		known = known || l.RxDelay >= 0
+		if l.RxDelay >= 0 {
+			known = append(known, l.Interface)
+		}
 		if l.LRO {
 			j.report(l.Interface, Warn,
 				"large receive offload (LRO) is enabled on "+l.Interface+"; it delays packets and breaks bridging",
@@ -219,10 +200,10 @@ func (j *checker) checkOffload() {
 				standbyFirstAdvice+"ethtool -C "+l.Interface+" rx-usecs 50")
 		}
 	}
-	if !known {
+	if len(known) == 0 {
 		j.reportSkipped("not checked, because no link's driver reports its interrupt coalescing settings")
 	}
-	j.reportOKIfNoFindings("no NIC setting delays heartbeats")
+	j.reportOKIfNoFindings("no offload or coalescing setting delays heartbeats on " + strings.Join(known, ", "))
 }
 
 func (j *checker) checkRPFilter() {
@@ -241,6 +222,11 @@ func (j *checker) checkRPFilter() {
 					"sysctl net.ipv4.conf."+l.Interface+".rp_filter=2, or put each link in a separate subnet")
 			}
 		}
+	}
+	d := j.facts.Daemon
+	isSilent := func(p control.LocalPath) bool { return p.State != "up" }
+	if !j.hasFindings() && (d == nil || len(d.Paths) == 0 || slices.ContainsFunc(d.Paths, isSilent)) {
+		j.reportSkipped("the reverse path filter was not tested on the links on which no heartbeats arrive")
 	}
 	j.reportOKIfNoFindings("the reverse path filter does not drop heartbeats")
 }
@@ -265,6 +251,9 @@ func (j *checker) checkMTU() {
 		}
 	}
 	j.skipUnresponsivePeers("the current MTU was")
+	if !j.hasFindings() && slices.ContainsFunc(j.facts.Daemon.Paths, func(p control.LocalPath) bool { return p.MTU == 0 || own[p.Interface] == 0 }) {
+		j.reportSkipped("the MTU of some links is unknown")
+	}
 	j.reportOKIfNoFindings("no link connects interfaces with different MTUs within one subnet")
 }
 
@@ -276,7 +265,13 @@ func (j *checker) checkNetworkManagers() {
 		return
 	}
 	for _, n := range j.facts.Service {
-		if n.Manager.Program == linkmon.Networkd && !n.Manager.Keeps {
+		switch {
+		case n.Manager.Keeps:
+		case n.Manager.Program == "":
+			j.report(n.Interface, Skipped, "the program that configures "+n.Interface+" is unknown, so it may or may not keep virtual IPs", "")
+		case n.Manager.Program != linkmon.Networkd:
+			j.report(n.Interface, Skipped, n.Manager.Program+" configures "+n.Interface+", and its settings were not checked", n.Manager.Remedy(n.Interface))
+		default:
 			text := fmt.Sprintf("systemd-networkd manages %s through %s and may remove virtual IPs when it starts or reconfigures the interface; the daemon restores them after a short interruption",
 				n.Interface, n.Manager.File)
 			j.report(n.Interface, Warn, text, n.Manager.Remedy(n.Interface))
@@ -297,7 +292,7 @@ func (j *checker) checkResourceConflicts() {
 			j.report("", Warn, c.Text, c.Action)
 		}
 	}
-	j.reportOKIfNoFindings("nothing else is using the mount points or virtual IPs of this node's groups")
+	j.reportOKIfNoFindings("the daemon has reported no conflict over the mount points or virtual IPs of this node's groups")
 }
 
 // checkPingTargets checks whether this node can reach its ping targets, according to the leader's status.
@@ -314,6 +309,9 @@ func (j *checker) checkPingTargets() {
 	}
 	i := slices.IndexFunc(j.facts.Status.Nodes, func(n control.NodeStatus) bool { return n.Name == self })
 	if i < 0 || j.facts.Status.Nodes[i].Ping == nil {
+		if !j.hasFindings() && (j.facts.HasPingTargets || j.facts.NoService != "") {
+			j.reportSkipped("ping targets were not checked, because the status has no results for this node")
+		}
 		j.reportOKIfNoFindings("no ping targets are configured for this node")
 		return
 	}

@@ -27,6 +27,9 @@ func healthyFacts() Facts {
 	connected := func(peer, iface string) TCPFacts {
 		return TCPFacts{Peer: peer, Interface: iface, RoundTrip: 200 * time.Microsecond, MTU: ping.PathMTU{Bytes: 1500}}
 	}
+	admitted := func(peer, iface string) control.PortTest {
+		return control.PortTest{Purpose: control.PortCluster, Subject: iface, PacketResult: control.PacketResult{From: peer, Result: control.PacketArrived}}
+	}
 	fence := func(n, host string) FenceFacts {
 		return FenceFacts{Node: n, Owns: true, Held: []string{"db"}, Devices: []FenceDevice{{ID: "ipmi-1", Host: host, State: "ok"}}}
 	}
@@ -70,11 +73,10 @@ func healthyFacts() Facts {
 			{Interface: "eth1", Prefix: netip.MustParsePrefix("10.10.10.11/24"), There: true, Up: true, Carrier: true, MTU: 1500, RPFilter: 1, RxDelay: -1}},
 		Service: []ServiceNIC{
 			{"svc0", linkmon.Manager{Program: linkmon.Networkd, File: "/etc/10-eth0.network", Keeps: true}},
-			{"eth1", linkmon.Manager{Program: linkmon.NetworkManager}},
 		},
-		TCP:      []TCPFacts{connected("node2", "eth0"), connected("node2", "eth1"), connected("node3", "eth0")},
-		Clock:    &ClockFacts{Synchronised: true, MaxError: 20 * time.Millisecond},
-		Firewall: FirewallFacts{Tool: "nft"},
+		TCP:     []TCPFacts{connected("node2", "eth0"), connected("node2", "eth1"), connected("node3", "eth0")},
+		Clock:   &ClockFacts{Synchronised: true, MaxError: 20 * time.Millisecond},
+		Inbound: control.Inbound{Ports: []control.PortTest{admitted("node2", "eth0"), admitted("node2", "eth1"), admitted("node3", "eth0")}},
 		Unit: UnitFacts{Props: map[string]string{"LoadState": "loaded", "UnitFileState": "enabled", "KillMode": "process", "Restart": "always",
 			"OOMScoreAdjust": "-1000", "NoNewPrivileges": "no", "Delegate": "yes", "OOMPolicy": "continue", "LimitMEMLOCK": "infinity", "NeedDaemonReload": "no"}},
 		Sleep: SleepFacts{Can: true},
@@ -121,20 +123,16 @@ func TestJudge(t *testing.T) {
 		{"one link", func(f *Facts) { f.Links = f.Links[:1] }, "single-points warn eth0", "single link", false},
 		{"same subnet", func(f *Facts) { f.Links[1].Prefix = netip.MustParsePrefix("192.168.60.21/24"); f.Links[1].RPFilter = 2 }, "single-points warn 192.168.60.0/24", "same subnet", false},
 		{"VLANs", func(f *Facts) { f.Links[0].Parent, f.Links[1].Parent = "bond0", "bond0" }, "single-points warn bond0", "VLANs", false},
-		{"udp in", func(f *Facts) { f.Daemon.Paths[1].State = "dead" }, "link-beats bad node2:eth1", "incoming UDP 6940 is being dropped", false},
+		{"udp in", func(f *Facts) { f.Daemon.Paths[1].State = "dead" }, "link-beats bad node2:eth1", "incoming UDP 6940 is being dropped", true},
+		{"only udp", func(f *Facts) { f.Daemon.Paths[1].State = "dead" }, "firewall bad node2:eth1", "UDP heartbeats do not arrive", true},
 		{"udp out", func(f *Facts) { f.Daemon.Paths[1].Back = "dead" }, "link-beats bad node2:eth1", "outgoing UDP", false},
-		{"udp both", func(f *Facts) { f.Daemon.Paths[1].State, f.Daemon.Paths[1].Back = "dead", "dead" }, "link-beats bad node2:eth1", "no heartbeats from", false},
+		{"udp both", func(f *Facts) { f.Daemon.Paths[1].State, f.Daemon.Paths[1].Back = "dead", "dead" }, "link-beats bad node2:eth1", "no heartbeats from", true},
 		{"no word back", func(f *Facts) { f.Daemon.Paths[1].Back = "" }, "link-beats warn node2:eth1", "has not yet reported", false},
 		{"forged", func(f *Facts) { f.Daemon.Dropped["forged"] = 9 }, "link-beats warn forged", "9 packets", false},
 		{"tcp", func(f *Facts) { f.TCP[2].Err = "no answer within 2 s" }, "tcp bad node3:eth0", "TCP port 6940 of node3", false},
-		{"service port", func(f *Facts) {
-			f.ServicePorts = []ServicePort{{"db", 6379, FirewallFacts{Drops: []string{"tcp dport 6379 drop"}}}}
-		}, "firewall warn db", "port 6379 of group db", false},
 		{"broken check", func(f *Facts) {
 			f.Status.Conditions = []control.Condition{{Code: "MONITOR_UNSURE", Subject: "db", Text: "chk is not executable"}}
 		}, "services warn db", "not executable", false},
-		{"drop rule", func(f *Facts) { f.Firewall.Drops = []string{"inet filter input: udp dport 6940 drop"} }, "firewall bad ", "udp dport 6940 drop", false},
-		{"drop policy", func(f *Facts) { f.Firewall.Policy = []string{"chain inet filter input"} }, "firewall warn ", "inet filter input", false},
 		{"LRO", func(f *Facts) { f.Links[0].LRO = true }, "offload warn eth0", "large receive", false},
 		{"coalescing", func(f *Facts) { f.Links[0].RxDelay = 5000 }, "offload warn eth0", "5000 us", false},
 		{"rp_filter", func(f *Facts) { f.Links[1].Prefix = netip.MustParsePrefix("192.168.60.21/24") }, "rp-filter bad eth1", "strict", true},
@@ -142,6 +140,8 @@ func TestJudge(t *testing.T) {
 		{"distant node", func(f *Facts) { f.TCP[2].RoundTrip = 200 * time.Millisecond }, "round-trip warn node3:eth0", "200 ms", false},
 		{"mtu", func(f *Facts) { f.Daemon.Paths[0].MTU = 9000 }, "mtu warn node2:eth0", "9000", false},
 		{"networkd", func(f *Facts) { f.Service[0].Manager.Keeps = false }, "addresses warn svc0", "through /etc/10", false},
+		{"NetworkManager", func(f *Facts) { f.Service[0].Manager = linkmon.Manager{Program: linkmon.NetworkManager} }, "addresses skipped svc0", "not checked", false},
+		{"no client check", func(f *Facts) { f.WithoutClientCheck = []string{"web"} }, "client-checks skipped ", "web", false},
 		{"ping node missing", func(f *Facts) {
 			f.Status.Nodes[0].Ping = &control.PingStatus{Reachable: 1, Total: 2, Missing: []string{"gw"}}
 		}, "ping warn gw", "does not respond", false},
@@ -164,13 +164,6 @@ func TestJudge(t *testing.T) {
 		{"health port in use", func(f *Facts) {
 			f.Daemon.HealthEndpoint = &control.LocalHealthEndpoint{Addr: "0.0.0.0:6943", Problem: "address already in use"}
 		}, "health-endpoint bad ", "0.0.0.0:6943", true},
-		{"health port dropped", func(f *Facts) {
-			f.Daemon.HealthEndpoint = &control.LocalHealthEndpoint{Addr: "0.0.0.0:6943"}
-			f.HealthFirewall.Drops = []string{"ip saddr != 192.0.2.1 tcp dport 6943 drop", "inet f in: tcp dport 6943 drop"}
-		}, "health-endpoint warn ", "inet f in", false},
-		{"health port not opened", func(f *Facts) {
-			f.Daemon.HealthEndpoint, f.HealthFirewall.Policy = &control.LocalHealthEndpoint{Addr: "0.0.0.0:6943"}, []string{"chain INPUT"}
-		}, "health-endpoint warn ", "chain INPUT", false},
 		{"no route", func(f *Facts) {
 			f.Daemon.Paths[1].Back, f.TCP[1].Err, f.TCP[1].NoRoute = "dead", "no response", true
 		}, "link-beats bad node2:eth1", "no route through eth1", true},
@@ -301,9 +294,9 @@ func TestMachineOutsideCluster(t *testing.T) {
 // TestWithoutDaemon checks that no check reports OK if its facts are unavailable, as when the daemon is not
 // running.
 func TestWithoutDaemon(t *testing.T) {
-	f := EvaluateFacts(Facts{NoDaemon: "no such file", NoFence: needsDaemonText, NoDisk: "not there", NoService: needsDaemonText, Firewall: FirewallFacts{Why: "no tool"}, Unit: UnitFacts{Why: noSystemdText}})
+	f := EvaluateFacts(Facts{NoDaemon: "no such file", NoFence: needsDaemonText, NoDisk: "not there", NoService: needsDaemonText, Unit: UnitFacts{Why: noSystemdText}})
 	for _, x := range f {
-		if x.Level == OK && slices.Contains([]string{"link-beats", "tcp", "firewall", "mtu", "path-mtu", "round-trip", "clock", "skew", "certificate", "realtime", "unit", "fence-devices", "passwords", "disk", "fsync", "versions", "quorum", "single-points", "offload", "links", "rp-filter", "addresses"}, x.Check) {
+		if x.Level == OK && slices.Contains([]string{"link-beats", "tcp", "firewall", "rp-filter", "remote-clients", "client-checks", "mtu", "path-mtu", "round-trip", "clock", "skew", "certificate", "realtime", "unit", "fence-devices", "passwords", "disk", "fsync", "versions", "quorum", "single-points", "offload", "links", "rp-filter", "addresses"}, x.Check) {
 			t.Errorf("a check that could not run reported OK: %+v", x)
 		}
 	}
@@ -316,7 +309,7 @@ func TestWithoutDaemon(t *testing.T) {
 func TestUnreachablePeer(t *testing.T) {
 	f := healthyFacts()
 	f.Daemon.Peers[1] = control.LocalPeer{Name: "node3"}
-	f.Daemon.Paths, f.TCP = f.Daemon.Paths[:2], f.TCP[:2]
+	f.Daemon.Paths, f.TCP, f.Inbound.Ports = f.Daemon.Paths[:2], f.TCP[:2], f.Inbound.Ports[:2]
 	var got []string
 	for _, x := range EvaluateFacts(f) {
 		if x.Level == Skipped && strings.Contains(x.Text, "node3") {
@@ -325,59 +318,8 @@ func TestUnreachablePeer(t *testing.T) {
 			t.Errorf("a skipped check also reported %+v", x)
 		}
 	}
-	if want := []string{"link-beats", "tcp", "mtu", "skew", "passwords", "versions"}; !slices.Equal(got, want) {
+	if want := []string{"link-beats", "tcp", "firewall", "mtu", "skew", "passwords", "versions"}; !slices.Equal(got, want) {
 		t.Errorf("skipped checks: %v, want %v", got, want)
-	}
-}
-
-// TestNFT checks the analysis of the output of "nft -j".
-func TestNFT(t *testing.T) {
-	chain := func(name, hook, policy string) string {
-		return fmt.Sprintf(`{"chain":{"family":"inet","table":"filter","name":%q,"handle":1,"type":"filter","hook":%q,"prio":0,"policy":%q}}`, name, hook, policy)
-	}
-	rule := func(chain, expr string) string {
-		return fmt.Sprintf(`{"rule":{"family":"inet","table":"filter","chain":%q,"handle":3,"expr":[%s]}}`, chain, expr)
-	}
-	dport := func(right string) string {
-		return `{"match":{"op":"==","left":{"payload":{"protocol":"udp","field":"dport"}},"right":` + right + `}}`
-	}
-	drop, accept := `,{"counter":{"packets":1,"bytes":2}},{"drop":null}`, `,{"accept":null}`
-	for _, c := range []struct {
-		name          string
-		items         []string
-		drops, policy int
-	}{
-		{"nothing", nil, 0, 0},
-		{"drop", []string{chain("input", "input", "accept"), rule("input", dport("6940")+drop)}, 1, 0},
-		{"another port", []string{chain("input", "input", "accept"), rule("input", dport("53")+drop)}, 0, 0},
-		{"range", []string{chain("input", "input", "accept"), rule("input", dport(`{"range":[6000,7000]}`)+drop)}, 1, 0},
-		{"set", []string{chain("input", "input", "accept"), rule("input", dport(`{"set":[53,{"range":[6900,6999]}]}`)+drop)}, 1, 0},
-		{"whole protocol", []string{chain("output", "output", "accept"), rule("output", `{"match":{"op":"==","left":{"meta":{"key":"l4proto"}},"right":"udp"}}`+drop)}, 1, 0},
-		{"reject", []string{chain("input", "input", "accept"), rule("input", dport("6940")+`,{"reject":{"type":"icmp","expr":"port-unreachable"}}`)}, 1, 0},
-		{"accepted before", []string{chain("input", "input", "accept"), rule("input", dport("6940")+accept), rule("input", dport("6940")+drop)}, 0, 0},
-		{"forwarded", []string{chain("forward", "forward", "drop"), rule("forward", dport("6940")+drop)}, 0, 0},
-		{"policy", []string{chain("input", "input", "drop"), rule("input", dport("22")+accept)}, 0, 1},
-		{"policy, accepted", []string{chain("input", "input", "drop"), rule("input", dport("6940")+accept)}, 0, 0},
-	} {
-		f, err := analyzeNFT([]byte(`{"nftables":[{"metainfo":{"version":"1.0.6","json_schema_version":1}}`+strings.Join(append([]string{""}, c.items...), ",")+`]}`), 6940)
-		if err != nil || len(f.Drops) != c.drops || len(f.Policy) != c.policy {
-			t.Errorf("%s: %+v, %v", c.name, f, err)
-		}
-	}
-	if _, err := analyzeNFT([]byte("Error: syntax"), 6940); err == nil {
-		t.Error("analyzeNFT accepted invalid input")
-	}
-}
-
-// TestIPTables checks the analysis of the output of iptables-save.
-func TestIPTables(t *testing.T) {
-	f := analyzeIPTables(":INPUT DROP [0:0]\n:FORWARD ACCEPT [0:0]\n-A INPUT -p udp -m udp --dport 6900:6999 -j DROP\n-A FORWARD -p udp --dport 6940 -j DROP\n", 6940)
-	if len(f.Drops) != 1 || len(f.Policy) != 1 {
-		t.Errorf("%+v", f)
-	}
-	f = analyzeIPTables(":INPUT DROP [0:0]\n-A INPUT -p udp -m multiport --dports 53,6940 -j ACCEPT\n-A INPUT -p udp --dport 6940 -j DROP\n", 6940)
-	if len(f.Drops) != 0 || len(f.Policy) != 0 {
-		t.Errorf("%+v", f)
 	}
 }
 
@@ -385,31 +327,11 @@ func TestFirewallIsNotBlamedForAbsentNode(t *testing.T) {
 	for _, nodeState := range []string{"online", "lost", "fencing", "fenced", "left"} {
 		f := healthyFacts()
 		f.Status.Nodes[2].State, f.Daemon.Paths[2].State, f.Daemon.Paths[2].Back, f.TCP[2].Err = nodeState, "dead", "", "no response"
+		f.Inbound.Ports[2].Result = control.PacketUntested
 		for _, x := range EvaluateFacts(f) {
 			if x.Level == Bad && strings.Contains(x.Mend, "allow") != (nodeState == "online") {
 				t.Errorf("%s: got %+v", nodeState, x)
 			}
-		}
-	}
-}
-
-func TestServicePorts(t *testing.T) {
-	for check, want := range map[string]int{
-		`tcp: "10.0.0.9:6379"`: 6379, `http: "http://10.0.0.9/a"`: 80, `http: "https://10.0.0.9/a"`: 443, `tcp: "10.0.0.8:80"`: 0,
-	} {
-		cl, err := config.ParseStoredCluster("test", []byte(`cluster: prod
-nodes: {n1: {}, n2: {}, n3: {}}
-groups:
-  web:
-    nodes: [n1, n2]
-    resources: [{ip: 10.0.0.9/24, interface: eth0}]
-    client_check: {`+check+"}\n"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := append(servicePorts(cl.Config.Groups, "n1"), ServicePort{})
-		if got[0].Port != want || len(servicePorts(cl.Config.Groups, "n3")) > 0 {
-			t.Errorf("%s: got %+v, want port %d, and only on the group's nodes", check, got, want)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +17,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/devices"
 	"github.com/picket-ha/picket/fencing/watchdog"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
@@ -62,19 +60,16 @@ func GatherFacts(ctx context.Context, o Options) Facts {
 	} else {
 		f.Port = conf.Port
 	}
-	f.queryDaemon(ctx, control.NewClient(o.Socket))
+	client := control.NewClient(o.Socket)
+	f.queryDaemon(ctx, client)
 	for _, l := range conf.Links {
 		f.Links = append(f.Links, probeLink(l))
 	}
 	f.TCP = probePaths(ctx, f.peerAddrs(o.StateDir), f.Links, f.Port)
 	f.Clock = probeClock()
-	analyze := readFirewall(ctx)
-	f.Firewall = analyze(f.Port)
-	for i, p := range f.ServicePorts {
-		f.ServicePorts[i].Firewall = analyze(p.Port)
-	}
-	if conf.Health.IsValid() {
-		f.HealthFirewall = analyze(int(conf.Health.Port()))
+	f.FirewallCommand = findFirewallCommand()
+	if f.Daemon != nil {
+		f.Inbound, f.NoInbound = queryInbound(ctx, client)
 	}
 	f.Unit, f.Sleep = probeUnit(ctx), probeSuspendSettings(ctx)
 	f.Watchdog = probeWatchdogs(ctx, conf.Watchdog)
@@ -126,41 +121,14 @@ func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
 		f.NoService = f.NoFence
 		return
 	}
-	f.Timing = &cl.Config.Timing
+	f.Timing, f.HasPingTargets = &cl.Config.Timing, cl.Config.Connectivity != nil
 	f.Fence, f.Deadlines = collectFenceFacts(cl, s), collectDeadlineCoverage(s)
 	f.Service = probeVIPInterfaces(cl, l.Node)
-	f.ServicePorts = servicePorts(cl.Config.Groups, l.Node)
-}
-
-// servicePorts returns the ports that client checks probe on the virtual IPs that can run on the node self. Any other target may be a load
-// balancer, which can forward to a different port on this node.
-func servicePorts(groups []state.GroupConfig, self string) (out []ServicePort) {
-	for _, g := range groups {
-		c := g.ClientCheck
-		isProbed := func(r state.ResourceConfig) bool { return r.IP != nil && r.IP.Prefix.Addr().String() == c.Host() }
-		if c == nil || !slices.Contains(g.Nodes, ids.Node(self)) || !slices.ContainsFunc(g.Resources, isProbed) {
-			continue
+	for _, g := range cl.Config.Groups {
+		if g.ClientCheck == nil && cl.Config.StartDisabledBy(g.Name) == "" {
+			f.WithoutClientCheck = append(f.WithoutClientCheck, string(g.Name))
 		}
-		host, _, _ := strings.Cut(c.Target, "/")
-		addr, err := netip.ParseAddrPort(host)
-		port := int(addr.Port())
-		if err != nil {
-			port = defaultHTTPPort(c.Probe)
-		}
-		out = append(out, ServicePort{Group: string(g.Name), Port: port})
 	}
-	return out
-}
-
-// defaultHTTPPort returns the port of an HTTP check whose URL has none.
-func defaultHTTPPort(probe state.Other) int {
-	var options struct {
-		URL string `json:"http"`
-	}
-	if json.Unmarshal(probe.Options, &options) == nil && strings.HasPrefix(strings.ToLower(options.URL), "https:") {
-		return 443
-	}
-	return 80
 }
 
 // probeVIPInterfaces returns the interfaces of the virtual IPs that can run on the node self, with their

@@ -3,10 +3,6 @@ package doctor
 import (
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"unsafe"
 
 	"github.com/vishvananda/netlink"
@@ -14,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
 // probeLink reads the kernel's state of one link from node.yaml.
@@ -32,12 +29,7 @@ func probeLink(l config.Link) LinkFacts {
 			out.Parent = p.Name
 		}
 	}
-	for _, name := range []string{"all", i.Name} {
-		if b, err := os.ReadFile(filepath.Join("/proc/sys/net/ipv4/conf", name, "rp_filter")); err == nil {
-			n, _ := strconv.Atoi(strings.TrimSpace(string(b)))
-			out.RPFilter = max(out.RPFilter, n)
-		}
-	}
+	out.RPFilter = linkmon.RPFilter(i.Name)
 	out.NoARP = len(i.HardwareAddr) == 0 && i.Flags&net.FlagLoopback == 0
 	out.LRO, out.RxDelay = queryEthtool(i.Name)
 	return out

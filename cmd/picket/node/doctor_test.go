@@ -66,13 +66,10 @@ func TestDoctor(t *testing.T) {
 	nft(t, "add table inet t")
 	nft(t, "add chain inet t in { type filter hook input priority 0; }")
 	nft(t, "add", "rule", "inet", "t", "in", "ip", "saddr", n2.addr.String(), "ip", "daddr", n1.addr.String(), "udp", "dport", fmt.Sprint(tc.port), "drop")
-	waitForFindings(n1, "link-beats bad node2:lo", "firewall bad")
-	waitForFindings(n2, "link-beats bad node1:lo", "firewall bad")
+	waitForFindings(n1, "link-beats bad node2:lo", "firewall bad node2:lo")
+	waitForFindings(n2, "link-beats bad node1:lo")
 	if i := slices.IndexFunc(all, func(f exam.Finding) bool { return f.Check == "link-beats" && f.Level == exam.Bad }); !strings.Contains(all[i].Text, "outgoing UDP") {
 		t.Errorf("node2 receives heartbeats but cannot send them, and the finding does not mention outgoing UDP: %+v", all[i])
-	}
-	if i := slices.IndexFunc(all, func(f exam.Finding) bool { return f.Check == "firewall" }); !strings.Contains(all[i].Text, "drop") || !strings.Contains(all[i].Text, n2.addr.String()) {
-		t.Errorf("the finding does not name the firewall rule: %+v", all[i])
 	}
 	nft(t, "delete table inet t")
 	waitForFindings(n1)

@@ -185,6 +185,7 @@ var reviewedShellCommands = map[string]string{
 	"ip addr add":                       "gives it back, so that the kernel asks again",
 	"timedatectl set-ntp true":          "picket counts no time by that clock",
 	"sysctl net.ipv4.conf.":             "loosens a filter that drops heartbeats",
+	"sysctl net/ipv4/conf/":             "loosens a filter that drops the packets of clients",
 	"ethtool -K":                        "of receive offload only",
 	"ethtool -C":                        "of interrupt delays only",
 	"echo '$nrconf{override_rc}{qr(^":   "keeps needrestart from picket",

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap"
+	"github.com/picket-ha/picket/cmd/picket/internal/inbound"
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/cmd/picket/status"
@@ -21,6 +22,7 @@ import (
 // servePeerRPCs starts serving RPCs from other nodes and join requests from new machines.
 func (n *Node) servePeerRPCs() error {
 	n.handlers.Handle(rpcWebAddrs, n.handleWebAddrs)
+	inbound.Register(n.handlers)
 	responder := bootstrap.NewResponder(n.cluster, n.conf, n.opt.Now, n.handlers)
 	srv, err := mesh.ServeCalls(n.mesh, n.handlers.Dispatch)
 	if err != nil {
@@ -51,10 +53,12 @@ type backend struct {
 	*status.Meters
 	*alertsBackend
 	shadowBackend
+	*inbound.Tester
 }
 
 var (
 	_ control.Backend        = backend{}
+	_ control.InboundBackend = backend{}
 	_ control.HistoryBackend = backend{}
 )
 
@@ -74,7 +78,8 @@ func (n *Node) backend() backend {
 		HealthEndpoint: n.localHealthEndpoint,
 		Twins:          n.examiner.FindIdentityConflicts,
 	}}
-	return backend{n.status, n.operations, local, n.meters, n.alerts, shadowBackend{n.shadow}}
+	tester := &inbound.Tester{Cluster: n.cluster, UDP: n.udp, Port: uint16(n.conf.Port), Health: n.conf.Health}
+	return backend{n.status, n.operations, local, n.meters, n.alerts, shadowBackend{n.shadow}, tester}
 }
 
 // realtimeStatus returns the scheduling priority and memory locking that this process has, and whether the node

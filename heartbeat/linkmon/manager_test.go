@@ -1,6 +1,7 @@
 package linkmon
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,7 +30,7 @@ func TestDetectManager(t *testing.T) {
 		{
 			name:  "networkd keeps them",
 			files: map[string]string{links: state, file: "[Network]\nKeepConfiguration = static\n"},
-			want:  Manager{Program: Networkd, File: "/" + file, Keeps: true},
+			want:  Manager{Program: Networkd, File: "/" + file, Keeps: true, OnlyStatic: true},
 		},
 		{
 			name:  "in another section",
@@ -54,7 +55,7 @@ func TestDetectManager(t *testing.T) {
 				"usr/lib/systemd/network/10-eth0.network.d/b.conf": "[Network]\nKeepConfiguration=no\n",
 				"run/systemd/network/10-eth0.network.d/a.conf":     "[Network]\nKeepConfiguration=no\n",
 			},
-			want: Manager{Program: Networkd, File: "/" + file, Keeps: true},
+			want: Manager{Program: Networkd, File: "/" + file, Keeps: true, OnlyStatic: true},
 		},
 		{
 			name:   "NetworkManager",
@@ -72,6 +73,7 @@ func TestDetectManager(t *testing.T) {
 			want:   Manager{Program: Ifupdown},
 			remedy: "ifdown removes all addresses of eth0",
 		},
+		{name: "wicked", files: map[string]string{"run/wicked/state-3.xml": "<client-state/>"}, want: Manager{Program: Wicked}, remedy: "wicked can"},
 		{name: "ifupdown has another one", files: map[string]string{"run/network/ifstate": "lo=lo\neth00=eth0\n"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -92,5 +94,25 @@ func TestDetectManager(t *testing.T) {
 				t.Errorf("%+v: %s", got, got.DescribeLikelyCulprit())
 			}
 		})
+	}
+}
+
+func TestDynamicAddressesNeedKeepConfigurationYes(t *testing.T) {
+	v4, v6 := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("fd00::1")
+	unset, static, yes := Manager{Program: Networkd}, Manager{Program: Networkd, Keeps: true, OnlyStatic: true}, Manager{Program: Networkd, Keeps: true}
+	for _, c := range []struct {
+		got    Manager
+		advice string
+	}{
+		{unset.ForAddress(v4, false), "=static"},
+		{unset.ForAddress(v4, true).ForAddress(v4, false), "=yes"},
+		{static.ForAddress(v4, false), ""},
+		{static.ForAddress(v4, true), "=yes"},
+		{static.ForAddress(v6, false), "=yes"},
+		{yes.ForAddress(v6, true), ""},
+	} {
+		if c.got.Keeps != (c.advice == "") || !strings.Contains(c.got.Remedy("eth0"), c.advice) {
+			t.Errorf("%+v: got %q, want %q", c.got, c.got.Remedy("eth0"), c.advice)
+		}
 	}
 }

@@ -141,9 +141,11 @@ func probeVIPInterfaces(cl config.Cluster, self string) []ServiceNIC {
 				continue
 			}
 			nic := r.IP.Interface
-			if !slices.ContainsFunc(out, func(n ServiceNIC) bool { return n.Interface == nic }) {
-				out = append(out, ServiceNIC{nic, linkmon.ManagerOf(nic)})
+			at := slices.IndexFunc(out, func(n ServiceNIC) bool { return n.Interface == nic })
+			if at < 0 {
+				at, out = len(out), append(out, ServiceNIC{nic, linkmon.ManagerOf(nic)})
 			}
+			out[at].Manager = out[at].Manager.ForAddress(r.IP.Prefix.Addr(), r.IP.Lifetime > 0)
 		}
 	}
 	return out

@@ -33,6 +33,9 @@ func (r *Resources) reportRestoredAddress(x *instance, b kind.Restored) {
 		return
 	}
 	m := linkmon.ManagerOf(b.Interface)
+	if x.config.IP != nil {
+		m = m.ForAddress(x.config.IP.Prefix.Addr(), x.config.IP.Lifetime > 0)
+	}
 	r.report(*req, true, reason.New(reason.ResourcePutBack,
 		"what", x.resource.Describe(),
 		"node", string(r.opts.Self),

@@ -57,6 +57,8 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 	cd $(DESTDIR)$(PREFIX)/lib/systemd/system && sed -i 's#/usr/bin/picket#$(PREFIX)/bin/picket#g' $(notdir $(UNITS))
 	install -D -m 0644 packaging/picket.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/picket.conf
 	install -D -m 0644 packaging/picket.needrestart $(DESTDIR)/etc/needrestart/conf.d/picket.conf
+	install -D -m 0644 -t $(DESTDIR)$(PREFIX)/lib/firewalld/services packaging/firewall/*.xml
+	install -D -m 0644 packaging/firewall/picket.ufw $(DESTDIR)/etc/ufw/applications.d/picket
 	$(MANUAL) $(DESTDIR)$(SHARE)/man
 	install -D -m 0755 -t $(DESTDIR)$(SHARE)/picket packaging/keepalived.sh
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/picket/schemas packaging/schemas/*.json

@@ -93,8 +93,8 @@ func (s runningNode) assertOnlyPackagedUnits() {
 // files are unmodified.
 func assertNoUnitCopies(m machine) {
 	m.t.Helper()
-	if got := m.mustRun("find", "/etc", "-type", "f", "-name", "picket*"); got != "/etc/needrestart/conf.d/picket.conf\n" {
-		m.t.Errorf("/etc should contain only the needrestart configuration, but has these picket files:\n%s", got)
+	if got := m.mustRun("sh", "-c", "find /etc -type f -name 'picket*' | sort"); got != "/etc/needrestart/conf.d/picket.conf\n/etc/ufw/applications.d/picket\n" {
+		m.t.Errorf("/etc should contain only the files for needrestart and ufw, but has these picket files:\n%s", got)
 	}
 	m.mustRun("sh", "-c", `dpkg-query -W -f '${Conffiles}\n' picket | while read -r file sum; do echo "$sum  $file"; done | md5sum --check`)
 }

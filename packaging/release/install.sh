@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs picket with apt or dnf from @URL@/
+# Installs picket with apt, dnf or zypper from @URL@/
 #
 #   sh install.sh            Install the latest release.
 #   sh install.sh VERSION    Install a specific release, for example to match the cluster that this machine will join.
@@ -59,11 +59,12 @@ by_apt() {
 		die "apt failed to install picket${1:+ $1}; see the errors above. The available releases are listed at $url/"
 }
 
-by_dnf() {
+# put_rpm_repository writes the key, and the definition of the repository into the given directory.
+put_rpm_repository() {
 	put /etc/pki/rpm-gpg/RPM-GPG-KEY-picket <<-EOF
 		$(key)
 	EOF
-	put /etc/yum.repos.d/picket.repo <<-EOF
+	put "$1/picket.repo" <<-EOF
 		[picket]
 		name=picket
 		baseurl=$url/rpm
@@ -71,10 +72,25 @@ by_dnf() {
 		repo_gpgcheck=1
 		gpgkey=file:///etc/pki/rpm-gpg/RPM-GPG-KEY-picket
 	EOF
+}
+
+by_dnf() {
+	put_rpm_repository /etc/yum.repos.d
 	dnf -y --repo picket --refresh --setopt picket.skip_if_unavailable=0 makecache </dev/null ||
 		die "dnf cannot use the repository $url/rpm, so nothing was installed. Check that it is reachable and signed by $fingerprint"
 	dnf -y --best install "picket${1:+-$1}" </dev/null ||
 		die "dnf failed to install picket${1:+ $1}; see the errors above. The available releases are listed at $url/"
+}
+
+by_zypper() {
+	put_rpm_repository /etc/zypp/repos.d
+	printf 'pkg_gpgcheck=1\nautorefresh=1\n' >>/etc/zypp/repos.d/picket.repo
+	# Unlike --gpg-auto-import-keys, this trusts no key that the server offers.
+	rpm --import /etc/pki/rpm-gpg/RPM-GPG-KEY-picket
+	zypper --non-interactive refresh --force picket </dev/null ||
+		die "zypper cannot use the repository $url/rpm, so nothing was installed. Check that it is reachable and signed by $fingerprint"
+	zypper --non-interactive install --repo picket ${1:+--oldpackage} "picket${1:+=$1}" </dev/null ||
+		die "zypper failed to install picket${1:+ $1}; see the errors above. The available releases are listed at $url/"
 }
 
 main() {
@@ -94,10 +110,12 @@ main() {
 	trap 'exit 130' HUP INT TERM
 	if [ -e /etc/debian_version ]; then
 		by_apt "$@"
+	elif [ -d /etc/zypp/repos.d ] && command -v zypper >/dev/null; then
+		by_zypper "$@"
 	elif command -v dnf >/dev/null; then
 		by_dnf "$@"
 	else
-		die "this machine has neither apt nor dnf; download a package or the source from $url/"
+		die "this machine does not use apt, dnf or zypper; download a package or the source from $url/"
 	fi
 	written=
 	echo "picket is installed, and the package manager will upgrade it like any other package. Next, run: picket status"

@@ -32,6 +32,8 @@ contents:
   - {src: "root/usr/lib/systemd/system/*", dst: /usr/lib/systemd/system/} # not a tree: the system owns these directories
   - {src: root/usr/lib/sysusers.d/picket.conf, dst: /usr/lib/sysusers.d/picket.conf}
   - {src: root/etc/needrestart/conf.d/picket.conf, dst: /etc/needrestart/conf.d/picket.conf, type: config|noreplace}
+  - {src: "root/usr/lib/firewalld/services/*", dst: /usr/lib/firewalld/services/}
+  - {src: root/etc/ufw/applications.d/picket, dst: /etc/ufw/applications.d/picket, type: config|noreplace}
   - {src: root/usr/share/picket, dst: /usr/share/picket, type: tree}
   - {src: root/usr/share/bash-completion/completions/picket, dst: /usr/share/bash-completion/completions/picket}
   - {src: root/usr/share/fish/vendor_completions.d/picket.fish, dst: /usr/share/fish/vendor_completions.d/picket.fish}

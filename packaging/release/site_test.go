@@ -27,7 +27,7 @@ cp RPMS/*/*.rpm "$out"
 `
 
 // TestSite makes two releases and publishes them to a web server. It checks that install.sh can install either
-// one with the real apt and dnf, and that it installs nothing that was tampered with on the server.
+// one with the real apt, dnf and zypper, and that it installs nothing that was tampered with on the server.
 func TestSite(t *testing.T) {
 	requireTools(t, "gpg gpg-agent apt-ftparchive createrepo_c rpmsign rpmbuild dpkg-deb rsync curl")
 	dir, run := newReleaseRepo(t)
@@ -120,6 +120,14 @@ func TestSite(t *testing.T) {
 			"echo >>rpm/repodata/repomd.xml":   "Bad GPG signature",
 			"rm -r rpm; cp -r ../forged/rpm .": "Bad GPG signature",
 			"cp releases/*/*.rpm rpm; createrepo_c rpm; gpg --yes -u '<a@b.example>' -ab rpm/repodata/repomd.xml": "is not signed",
+		}},
+		// Debian's rpm keeps its database in the home directory, where zypper does not look for keys.
+		{"zypper", "mkdir -p /etc/zypp/repos.d /var/run; echo '%_dbpath /var/lib/rpm' >~/.rpmmacros", "zypper -n refresh && zypper -n update", "/etc/zypp/repos.d/picket.repo", map[string]string{
+			"for f in rpm/*.rpm; do printf x | dd of=$f bs=1 seek=$(($(stat -c %s $f) - 9)) conv=notrunc; done": "Signature verification failed",
+			"echo >>rpm/repodata/repomd.xml": "Signature verification failed",
+			"rm rpm/repodata/repomd.xml.asc": "is unsigned",
+			"rm -r rpm; cp -r ../forged/rpm .; cp ../forged/picket.asc rpm/repodata/repomd.xml.key":               "Signature verification failed",
+			"cp releases/*/*.rpm rpm; createrepo_c rpm; gpg --yes -u '<a@b.example>' -ab rpm/repodata/repomd.xml": "is unsigned",
 		}},
 	} {
 		t.Run(c.tool, func(t *testing.T) {

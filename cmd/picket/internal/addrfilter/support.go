@@ -34,7 +34,7 @@ func checkSupport() error {
 		var name unix.Utsname
 		_ = unix.Uname(&name)
 		return fmt.Errorf("this kernel (%s) cannot attach eBPF programs with tcx: install Linux 6.6 or later, built with "+
-			"CONFIG_BPF_SYSCALL", unix.ByteSliceToString(name.Release[:]))
+			"CONFIG_BPF_SYSCALL, or a kernel with tcx backported, as in RHEL 9.4", unix.ByteSliceToString(name.Release[:]))
 	}
 	return explain(err)
 }

@@ -24,7 +24,7 @@ argument_specs:
         description: The version to install from a repository. The default is the latest.
       picket_package_manager: &package_manager
         type: str
-        description: The package manager, which is apt or dnf. It is detected by default.
+        description: The package manager, which is apt, dnf or zypper. It is detected by default.
       picket_cluster:
         type: str
         description: The name of the cluster.

@@ -28,7 +28,13 @@
         name: "{{ __picket_copy.path }}"
         allow_downgrade: "{{ picket_allow_downgrade }}"
         disable_gpg_check: true # Only the rpm files in the repository have a signature.
-      when: not __picket_apt
+      when: not (__picket_apt or __picket_zypper)
+
+    - name: Install the rpm with zypper
+      ansible.builtin.include_tasks: package_zypper.yml
+      vars:
+        __picket_zypper_arguments: --allow-unsigned-rpm {{ __picket_copy.path | quote }}
+      when: __picket_zypper
   always:
     - name: Remove the temporary file
       ansible.builtin.file:

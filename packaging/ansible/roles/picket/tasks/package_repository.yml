@@ -3,7 +3,9 @@
   when: picket_repository_url != ""
   vars:
     __picket_key_file: "{{ '/etc/apt/keyrings/picket.asc' if __picket_apt else '/etc/pki/rpm-gpg/RPM-GPG-KEY-picket' }}"
-    __picket_source: "{{ '/etc/apt/sources.list.d/picket.sources' if __picket_apt else '/etc/yum.repos.d/picket.repo' }}"
+    __picket_source: >-
+      {{ '/etc/apt/sources.list.d/picket.sources' if __picket_apt else
+         '/etc/zypp/repos.d/picket.repo' if __picket_zypper else '/etc/yum.repos.d/picket.repo' }}
   block:
     - name: Create the directories for the repository
       ansible.builtin.file:
@@ -17,6 +19,11 @@
         dest: "{{ __picket_key_file }}"
         content: "{{ picket_repository_key | trim }}\n"
         mode: "0644"
+
+    - name: Import the signing key for zypper
+      ansible.builtin.rpm_key:
+        key: "{{ __picket_key_file }}"
+      when: __picket_zypper and not ansible_check_mode
 
     - name: Write the repository definition
       ansible.builtin.template:
@@ -48,4 +55,15 @@
         state: "{{ 'present' if picket_version else 'latest' }}"
         update_cache: "{{ not ansible_check_mode }}"
         allow_downgrade: "{{ picket_allow_downgrade }}"
-      when: not __picket_apt
+      when: not (__picket_apt or __picket_zypper)
+
+    - name: Refresh the repository for zypper
+      ansible.builtin.command: zypper --non-interactive refresh {{ 'picket' if picket_repository_url else '' }}
+      changed_when: false
+      when: __picket_zypper
+
+    - name: Install picket with zypper
+      ansible.builtin.include_tasks: package_zypper.yml
+      vars:
+        __picket_zypper_arguments: picket{{ '=' ~ picket_version if picket_version else '' }}
+      when: __picket_zypper

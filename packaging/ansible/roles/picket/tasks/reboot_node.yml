@@ -19,6 +19,8 @@
   ansible.builtin.shell: |
     if [ -e /etc/debian_version ]; then
       [ ! -e /run/reboot-required ] || echo required
+    elif [ -d /etc/zypp/repos.d ]; then
+      zypper needs-rebooting >&2 || { [ $? = 102 ] && echo required; }
     else
       dnf needs-restarting --help >/dev/null || exit
       dnf needs-restarting --reboothint >&2 || echo required

@@ -1,5 +1,6 @@
 # These variables are derived from others, and are not meant to be overridden.
 __picket_apt: "{{ picket_package_manager == 'apt' }}"
+__picket_zypper: "{{ picket_package_manager == 'zypper' }}"
 __picket_failed_hosts: "{{ ansible_play_hosts_all | difference(ansible_play_hosts) }}"
 __picket_ignore: "{{ picket_ignored_warnings | map('quote') | map('regex_replace', '^', '--ignore ') | join(' ') }}"
 __picket_allow_down: "{{ picket_allow_down | map('quote') | map('regex_replace', '^', '--allow-down ') | join(' ') }}"

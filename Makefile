@@ -91,8 +91,8 @@ test: go ## static checks, unit tests and the most valuable integration tests (u
 	@$(WITH) test packaging/dev/test.sh checks unit integration cluster
 
 .PHONY: test-all
-test-all: go ## every test: adds the race detector, the slow tests and the virtual machines (hours; resumes after an interruption)
-	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/dev/test.sh --resume checks race slow vm
+test-all: go ## every test: adds the race detector, a big-endian processor, the slow tests and the virtual machines (hours; resumes after an interruption)
+	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/dev/test.sh --resume checks race big-endian slow vm
 
 .PHONY: quick
 quick: go ## gofmt, and the unit tests that your changes affect; Go reuses the results of the others
@@ -119,6 +119,10 @@ stories: cluster
 .PHONY: race
 race: go ## only the tests under the race detector
 	@OUT=$${OUT:-out/race} $(WITH) test packaging/dev/test.sh --resume race
+
+.PHONY: big-endian
+big-endian: go ## only the unit tests of wire formats, stored data and eBPF assembly, for s390x under qemu-user
+	@OUT=$${OUT:-out/big-endian} $(WITH) all packaging/dev/test.sh big-endian
 
 .PHONY: slow
 slow: go ## the unit and integration tests, including the slow ones

@@ -51,7 +51,10 @@ product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resour
 # go test starts packages in the order given, so each tier begins with those that take longest.
 integration=$(with_integration_tests ./cmd/picket/node ./packaging/release ./resources/{script,ocf,process} $product ./packaging/...)
 cluster=$(with_integration_tests ./integration/e2e ./integration/... ./cmd/picket-lab)
-# Those tiers also run the unit tests of their packages, so the unit tier can leave them out.
+# These packages turn numbers into bytes for the network, a disk or the kernel.
+encodings="./heartbeat/wire ./consensus/state ./consensus/raftnode ./consensus/raftnode/mesh ./consensus/vote/disk ./consensus/vote/sel
+	./fencing/ipmi ./resources/reservation ./cmd/picket/internal/addrfilter"
+# The integration and cluster tiers also run the unit tests of their packages, so the unit tier can leave them out.
 covered=
 [[ " $* " != *" integration "* ]] || covered+=" $integration"
 [[ " $* " != *" cluster "* ]] || covered+=" $cluster"
@@ -68,9 +71,13 @@ for tier; do
 	integration) go_test integration "$integration" -p 4 -parallel 4 ;;
 	cluster) go_test integration "$cluster" -p 2 -parallel 5 -timeout 20m ;;
 	race) CGO_ENABLED=1 go_test integration "$product" -race -timeout 1h ;;
+	big-endian)
+		qemu=$(command -v qemu-s390x-static || command -v qemu-s390x) || qemu=qemu-s390x-static
+		GOARCH=s390x go_test "" "$encodings" -vet=off -exec "$qemu" -timeout 1h
+		;;
 	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 3h ;;
 	vm) go_test vm ./integration/vmlab -timeout 2h ;;
-	*) echo "usage: test.sh [--resume] checks|unit|integration|cluster|race|slow|vm..." >&2; exit 2 ;;
+	*) echo "usage: test.sh [--resume] checks|unit|integration|cluster|race|big-endian|slow|vm..." >&2; exit 2 ;;
 	esac
 	files+=("$OUT/$tier.json")
 done </dev/null

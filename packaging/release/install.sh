@@ -101,7 +101,8 @@ main() {
 	[ "$(id -u)" = 0 ] || die "installing packages requires root; run: sudo sh install.sh${1:+ $1}"
 	case $(uname -sm) in
 	'Linux x86_64' | 'Linux aarch64') ;;
-	*) die "packages are available only for Linux on x86_64 and aarch64, but this system is $(uname -sm)" ;;
+	'Linux ppc64le' | 'Linux s390x') echo "picket: the packages for $(uname -m) have not been tested on such a machine" >&2 ;;
+	*) die "packages are available only for Linux on x86_64, aarch64, ppc64le and s390x, but this system is $(uname -sm)" ;;
 	esac
 	umask 022
 	written=

@@ -76,7 +76,7 @@ env -u URL -u SITE -u KEY make "${CHECK:-test}"
 
 # The packages carry the plain release version. A build from the tag would append the commit ID.
 mkdir "$tmp/out"
-for arch in amd64 arm64; do
+for arch in amd64 arm64 ppc64le s390x; do
 	GOARCH=$arch make --no-print-directory packages VERSION="$version" OUT="$tmp/out"
 done
 git archive --format=tar --prefix="picket-$version/" HEAD | gzip -9n >"$tmp/out/picket-$version.tar.gz"

@@ -81,7 +81,7 @@ func TestRelease(t *testing.T) {
 		"git for-each-ref --format=%(contents) refs/tags": "picket 1.2.3\n\n* [FIX] a\n* [FEATURE] b",
 		"git status --porcelain":                          "",
 		"git log --format=%s":                             "Work on 1.3.0\nRelease 1.2.3\na",
-		"cat ../made":                                     "test\namd64 --no-print-directory packages VERSION=1.2.3 OUT=\narm64 --no-print-directory packages VERSION=1.2.3 OUT=",
+		"cat ../made":                                     strings.ReplaceAll("test\namd64 ARGS\narm64 ARGS\nppc64le ARGS\ns390x ARGS", "ARGS", "--no-print-directory packages VERSION=1.2.3 OUT="),
 		"cat out/picket-1.2.3/picket_arm64.deb":           "1.2.3",
 		"tar -xzOf out/picket-1.2.3/picket-1.2.3.tar.gz picket-1.2.3/packaging/VERSION": "1.2.3",
 	} {
@@ -103,7 +103,7 @@ func TestRelease(t *testing.T) {
 	}
 	check := exec.Command("sha256sum", "--check", "--strict", "SHA256SUMS")
 	check.Dir = filepath.Join(dir, "out/picket-1.2.3")
-	if out, err := check.CombinedOutput(); err != nil || strings.Count(string(out), "OK") != 3 {
+	if out, err := check.CombinedOutput(); err != nil || strings.Count(string(out), "OK") != 5 {
 		t.Errorf("%v: %s", err, out)
 	}
 	if out, err := run("packaging/release/release.sh"); err == nil || !strings.Contains(out, "CHANGELOG.md has no notes for this release; add a section '## 1.3.0'") {

@@ -75,14 +75,14 @@ versions=$(ls releases | sort -rV)
 # apt fetches indexes by hash, so a client that updates during an upload still gets a consistent set.
 (
 	cd deb
-	for arch in amd64 arm64; do
+	for arch in amd64 arm64 ppc64el s390x; do
 		mkdir -p dists/stable/main/binary-$arch
 		apt-ftparchive --arch $arch packages pool >dists/stable/main/binary-$arch/Packages
 		gzip -9nkf dists/stable/main/binary-$arch/Packages
 	done
 	rm -f dists/stable/{InRelease,Release}
 	options=()
-	for field in Origin=picket Label=picket Suite=stable Codename=stable Components=main 'Architectures=amd64 arm64'; do
+	for field in Origin=picket Label=picket Suite=stable Codename=stable Components=main 'Architectures=amd64 arm64 ppc64el s390x'; do
 		options+=(-o "APT::FTPArchive::Release::$field")
 	done
 	apt-ftparchive "${options[@]}" -o APT::FTPArchive::DoByHash=true release dists/stable >"$tmp/Release"

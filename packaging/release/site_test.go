@@ -19,7 +19,7 @@ for a; do case $a in OUT=*) out=${a#OUT=} ;; VERSION=*) v=${a#VERSION=} ;; esac;
 [ -n "$out" ] || exit 0
 d=$(mktemp -d) && cd "$d" && trap 'rm -rf "$d"' EXIT
 mkdir -p deb/DEBIAN deb/opt && chmod -R 755 deb && echo "$v" >deb/opt/picket
-printf 'Package: picket\nVersion: %s\nArchitecture: %s\nMaintainer: a <a@b.example>\nDescription: a\n' "$v" "$GOARCH" >deb/DEBIAN/control
+printf 'Package: picket\nVersion: %s\nArchitecture: %s\nMaintainer: a <a@b.example>\nDescription: a\n' "$v" "$(echo "$GOARCH" | sed s/ppc64le/ppc64el/)" >deb/DEBIAN/control
 dpkg-deb -Znone --root-owner-group --build deb "$out" >/dev/null
 printf 'Name: picket\nVersion: %s\nRelease: 1\nSummary: a\nLicense: a\n%%description\na\n%%install\ncp -r %s/deb/opt %%{buildroot}\n%%files\n/opt/picket\n' "$v" "$d" >spec
 rpmbuild --quiet -bb --target "$(echo "$GOARCH" | sed 's/amd64/x86_64/; s/arm64/aarch64/')" --define "_topdir $d" spec >/dev/null
@@ -65,6 +65,7 @@ func TestSite(t *testing.T) {
 	if tags := must(t, "git -C ../origin tag"); tags != "v1.2.3\nv1.3.0" {
 		t.Errorf("origin has the tags %q, want v1.2.3 and v1.3.0", tags)
 	}
+	must(t, "for a in amd64 arm64 ppc64el s390x; do grep -qx \"Architecture: $a\" ../whole/deb/dists/stable/main/binary-$a/Packages; done")
 	serve := func(t *testing.T, change string) { must(t, "cd ..; rm -rf www; cp -a whole www; cd www; "+change) }
 
 	t.Run("the lines of the page", func(t *testing.T) {

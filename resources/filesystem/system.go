@@ -253,7 +253,7 @@ func (*kernel) Claim(node string) (deviceHead, error) {
 		return deviceHead{}, err
 	}
 	defer unix.Close(fd)
-	ro, err := unix.IoctlGetInt(fd, unix.BLKROGET)
+	ro, err := unix.IoctlGetUint32(fd, unix.BLKROGET)
 	if err != nil {
 		return deviceHead{}, fmt.Errorf("cannot determine whether the device is write-protected: %w", err)
 	}

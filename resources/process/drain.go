@@ -47,7 +47,7 @@ func openIfBacklogged(pid int, fd string) *os.File {
 	if err != nil {
 		return nil
 	}
-	if buffered, err := unix.IoctlGetInt(n, unix.TIOCINQ); err != nil || buffered < backlogThreshold {
+	if buffered, err := unix.IoctlGetUint32(n, unix.TIOCINQ); err != nil || buffered < backlogThreshold {
 		_ = unix.Close(n)
 		return nil
 	}

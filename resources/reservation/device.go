@@ -32,12 +32,21 @@ func (n devicePath) withFD(f func(fd int) error) error {
 	return f(fd)
 }
 
+// The direction bits of an ioctl number are different on ppc64le, so they are taken from numbers that package unix has
+// for every architecture.
+const (
+	iocDirection = 7 << 29
+	iocNone      = unix.BLKFLSBUF & iocDirection
+	iocRead      = unix.FS_IOC_GETFLAGS & iocDirection
+	iocWrite     = unix.FS_IOC_SETFLAGS & iocDirection
+)
+
 // The ioctl numbers of linux/pr.h, which encode the sizes of their structures: _IOW('p', 200, struct
 // pr_registration) and so on.
 const (
-	prRegister     = 1<<30 | 24<<16 | 'p'<<8 | 200
-	prReserve      = 1<<30 | 16<<16 | 'p'<<8 | 201
-	prPreemptAbort = 1<<30 | 24<<16 | 'p'<<8 | 204
+	prRegister     = iocWrite | 24<<16 | 'p'<<8 | 200
+	prReserve      = iocWrite | 16<<16 | 'p'<<8 | 201
+	prPreemptAbort = iocWrite | 24<<16 | 'p'<<8 | 204
 )
 
 // The statuses with which the ioctls report a reservation conflict. Since Linux 6.2, it is

@@ -22,9 +22,9 @@ type nvmeCommand struct {
 }
 
 const (
-	nvmeIoctlID            = 'N'<<8 | 0x40
-	nvmeIoctlAdmin         = 3<<30 | 72<<16 | 'N'<<8 | 0x41
-	nvmeIoctlIO            = 3<<30 | 72<<16 | 'N'<<8 | 0x43
+	nvmeIoctlID            = iocNone | 'N'<<8 | 0x40
+	nvmeIoctlAdmin         = iocRead | iocWrite | 72<<16 | 'N'<<8 | 0x41
+	nvmeIoctlIO            = iocRead | iocWrite | 72<<16 | 'N'<<8 | 0x43
 	nvmeHostIDInconsistent = 0x18 // status: the hosts use identifiers of the other length
 	nvmeGetFeatures        = 0x0a
 )

@@ -92,7 +92,7 @@ func isSameDevice(a, b state.Disk) bool { return a.Resource == b.Resource && a.D
 // reservedDevices returns the devices, without their claims, that the resources in list reserve.
 func reservedDevices(list []state.ResourceConfig) (out []state.Disk) {
 	for i := range list {
-		if r := &list[i]; r.Filesystem != nil && r.Filesystem.Reserve {
+		if r := &list[i]; r.ReservesDisk() {
 			out = append(out, state.Disk{Resource: r.ID, Device: r.Device()})
 		}
 	}

@@ -100,6 +100,9 @@ func (j *availabilityJudge) mustBeServed(gc *state.GroupConfig) bool {
 		if owned := &st.Groups[i]; (owned == g || holdsAnyOf(owned, gc)) && owned.Epoch != 0 && !j.canEndOwnership(owned) {
 			return false
 		}
+		if other := &st.Groups[i]; holdsDiskOf(other, gc) && (j.isLeftToOperator(other) || j.awaitsHungStart(other) || !j.canEndOwnership(other)) {
+			return false
+		}
 	}
 	return slices.ContainsFunc(j.machines, func(m *machine) bool { return j.couldRun(m, gc) })
 }
@@ -139,6 +142,13 @@ func (j *availabilityJudge) awaitsHungStart(g *state.Group) bool {
 
 func holdsAnyOf(g *state.Group, gc *state.GroupConfig) bool {
 	return slices.ContainsFunc(slices.Concat(g.Held, g.Dropped), func(r state.ResourceConfig) bool { return gc.Resource(r.ID) != nil })
+}
+
+// holdsDiskOf reports whether g reserves a disk that gc lists, under any name.
+func holdsDiskOf(g *state.Group, gc *state.GroupConfig) bool {
+	return slices.ContainsFunc(g.Held, func(held state.ResourceConfig) bool {
+		return held.IsDisk() && slices.ContainsFunc(gc.Resources, func(r state.ResourceConfig) bool { return diskNumber(r) == diskNumber(held) })
+	})
 }
 
 // isLeftToOperator reports whether an operator has forbidden picket to start or stop the group.

@@ -155,6 +155,9 @@ func (w *lastingWorld) disturb() {
 	if w.opt.Durability {
 		events = append(events, w.restoreSnapshots, w.restoreSnapshots, w.changeMinStandbys, w.changeMinStandbys)
 	}
+	if slices.ContainsFunc(st.Config.Groups, func(g state.GroupConfig) bool { return g.Resources[0].IsDisk() }) {
+		events = append(events, w.changeStacks, w.changeStacks, w.changeStacks)
+	}
 	events[w.rng.IntN(len(events))](m, gc)
 }
 
@@ -237,9 +240,9 @@ func (w *lastingWorld) breakNode(m *machine, gc *state.GroupConfig) {
 	}
 }
 
-// serviceOf returns the service or database of a group, or else its address.
+// serviceOf returns the volume group, service or database of a group, or else its address.
 func serviceOf(gc *state.GroupConfig) state.ResourceConfig {
-	return gc.Resources[max(0, slices.IndexFunc(gc.Resources, func(r state.ResourceConfig) bool { return r.IP == nil && r.Filesystem == nil }))]
+	return gc.Resources[max(0, slices.IndexFunc(gc.Resources, func(r state.ResourceConfig) bool { return r.IP == nil && r.Device() == "" }))]
 }
 
 func (w *lastingWorld) hangService(m *machine, gc *state.GroupConfig) {
@@ -310,7 +313,7 @@ func (w *lastingWorld) reconfigure(_ *machine, gc *state.GroupConfig) {
 	c := w.ledger.head.Config
 	c.Groups = slices.Clone(c.Groups)
 	g := c.Group(gc.Name)
-	hasData := slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.Filesystem != nil || r.ID == dataResource })
+	hasData := slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.IsStorage() || r.ID == dataResource })
 	switch name, renamed := strings.CutSuffix(string(g.Name), "-new"); {
 	case !hasData && w.chance(40):
 		setExpiry(g, c.Timing.AddressLifetime()-g.Proof().Lifetime)

@@ -172,9 +172,9 @@ func (p *process) reserveDisk(a core.Run) string {
 	}
 	key := w.reservations[disk]
 	switch {
-	case a.Resource.RenewalLifetime() == 0 && key.epoch != 0 && key.node != p.m.name:
+	case !a.Resource.ReservesDisk() && key.epoch != 0 && key.node != p.m.name:
 		return "the disk refuses what is not registered"
-	case a.Resource.RenewalLifetime() == 0:
+	case !a.Resource.ReservesDisk():
 		return ""
 	case key.epoch > p.diskKey(a):
 		return "a later owner has the disk"
@@ -240,7 +240,7 @@ func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	g := old.Group(name)
 	w.recordDatabaseLapse(g)
 	for _, r := range slices.Concat(g.Held, g.Dropped) {
-		if r.Twice {
+		if r.Twice || r.CoveringDisks() != nil {
 			w.mayOutlive[ownedResource{r.ID, g.Epoch}] = true
 		}
 	}

@@ -17,6 +17,16 @@ var diskMutants = []mutant{
 		{"core/owner.go", "if l == nil || l.serial != serial || l.state != localActive {", "if l == nil || l.serial != serial {"}}, 0, caughtByCore},
 	{"a start does not wait until another group has released the disk", []sourceEdit{
 		{"core/owner.go", "return l.leftover || why.IsZero()", "return l.leftover || why.IsZero() || true"}}, 0, caughtByCore},
+	{"stacks: a disk is added to a running group, which does not wait for it", []sourceEdit{
+		{"state/held.go", " || changesDisks(g.Held, gc.Resources) {", " {"}}, 100, caughtByAvailability},
+	{"stacks: groups that exchange disks wait for each other", []sourceEdit{
+		{"state/held.go", "gc == nil || g.mustStopToFreeResources(gc)", "gc == nil"}}, 100, caughtByAvailability},
+	{"stacks: a volume on reserved disks needs fencing", []sourceEdit{
+		{"state/proof.go", "case r.Disks != nil && r.Disks.Life > 0:", "case r.IsDisk() && r.Disks.Life > 0:"}}, 0, caughtByReservedDisks},
+	{"stacks: the address deadline shortens the wait for a disk", []sourceEdit{
+		{"state/address_deadline.go", "list[i].IsStorage()", "list[i].Filesystem != nil"}}, 0, caughtByReservedDisks},
+	{"stacks: a volume may start before the last disk", []sourceEdit{
+		{"state/reserved_disks.go", "len(taken) < max(len(disks), 1)", "len(taken) == 0"}}, 0, caughtByState},
 	{"disk keys: a disk from another group is reserved with the epoch", []sourceEdit{
 		{"core/owner_disk_keys.go", "if key == 0 || m.history.wasHeldByOtherSince(l.name, d, key) {", "if key == 0 {"}}, 0, caughtByReservedDisks},
 	{"disk keys: the epoch is used although entries may have been missed", []sourceEdit{

@@ -123,6 +123,8 @@ func (m mutant) run(n int, program string) (string, error) {
 			test = "TestConstrainedAvailability"
 		} else if strings.HasPrefix(m.name, "durability") {
 			test = "TestDurability"
+		} else if strings.HasPrefix(m.name, "stacks") {
+			test = "TestStackAvailability"
 		}
 		tries = [][]string{{"-test.run", test, "-from", fmt.Sprint(max(1, seed)), "-availability-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByDeadline:

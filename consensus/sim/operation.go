@@ -68,6 +68,8 @@ type runningResource struct {
 	claimsEnabled bool // whether the log format had disk claims when it started
 	// reserved is set if the disk rejects this mount once another owner has registered.
 	reserved bool
+	// volumeDisks lists the disks of a volume group.
+	volumeDisks []int
 	// hung is set if the resource serves no client and fails its health check until it is stopped.
 	hung bool
 	// startedBy is the process that started or adopted the resource. It extends the lifetime, and restores an expired address.
@@ -127,7 +129,7 @@ func (p *process) runOp(a core.Run) {
 			return
 		}
 		do, done := func() string { return p.applyOp(a) }, func(err string) { answer(0, err) }
-		if a.Request.Op == resources.OpStart && a.Resource.RenewalLifetime() > 0 {
+		if a.Request.Op == resources.OpStart && a.Resource.RenewalLifetime() > 0 && a.Resource.CoveringDisks() == nil {
 			p.whenDiskAssigned(a, done, func() { p.startWithinExtensionWindow(a, do, done) })
 			return
 		}
@@ -145,6 +147,9 @@ func (p *process) applyOp(a core.Run) string {
 	case resources.OpStart:
 		if cur != nil && !r.Adopt {
 			return fmt.Sprintf("%s is present already", r.Resource)
+		}
+		if why := p.startStackResource(a); why != "" {
+			return why
 		}
 		if why := p.reserveDisk(a); why != "" {
 			return why
@@ -166,7 +171,8 @@ func (p *process) applyOp(a core.Run) string {
 			epoch:         r.Epoch,
 			disk:          diskNumber(a.Resource),
 			claimsEnabled: p.raft.st.Has(state.RuleObjectClaims),
-			reserved:      a.Resource.Filesystem != nil && a.Resource.RenewalLifetime() > 0,
+			reserved:      a.Resource.ReservesDisk() && a.Resource.RenewalLifetime() > 0,
+			volumeDisks:   volumeDisks(a.Resource),
 			hung:          cur != nil && cur.hung,
 			startedBy:     p,
 		}

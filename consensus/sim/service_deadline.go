@@ -62,7 +62,7 @@ func (w *World) checkServiceDeadlines(m *machine) {
 	s := &w.ledger.head
 	for _, f := range s.FormerOwners {
 		for _, r := range f.Lasting {
-			if run := m.running[r]; f.Silenced && run != nil && run.epoch == f.Epoch && run.disk == 0 && !m.isSilenced(r) {
+			if run := m.running[r]; f.Silenced && run != nil && run.epoch == f.Epoch && run.disk == 0 && run.volumeDisks == nil && !m.isSilenced(r) {
 				w.violationf("rule 33: %s counts as silenced on %s, but can use the network", r, m.name)
 			}
 		}

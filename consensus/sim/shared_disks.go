@@ -117,7 +117,7 @@ type issuedKey struct {
 // That includes keys that are never registered, because a paused holder can register its key at any later time.
 func (p *process) checkKeyOrder(op *operation) {
 	w, q := p.m.w, op.run.Request
-	if q.Op != resources.OpStart || op.run.Resource.RenewalLifetime() == 0 {
+	if q.Op != resources.OpStart || !op.run.Resource.ReservesDisk() {
 		return
 	}
 	k := issuedKey{diskNumber(op.run.Resource), q.Group, q.Epoch, op.diskKey, p.raft.st.Index}
@@ -145,7 +145,7 @@ func (p *process) hasPassedDiskClaim(a core.Run) bool {
 		return true
 	}
 	g := p.raft.st.Group(a.Request.Group)
-	if g == nil || a.Resource.RenewalLifetime() > 0 && p.diskKey(a) == 0 {
+	if g == nil || a.Resource.ReservesDisk() && p.diskKey(a) == 0 {
 		return false
 	}
 	has := g.ClaimedDisk(diskIdentity(a.Resource))

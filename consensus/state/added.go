@@ -91,6 +91,9 @@ func (c applyContext) recordAddedDuringMove(g *Group, old, now *GroupConfig) {
 	if len(now.Resources) <= had || !SameResources(old.Resources, now.Resources[:had]) || addsPromotable(old.Resources, now.Resources) {
 		return
 	}
+	if changesDisks(old.Resources, now.Resources) {
+		return
+	}
 	for _, r := range now.Resources[had:] {
 		if findResource(g.Held, r.ID) == nil && g.FindAdded(r.ID) == nil {
 			g.Added = append(slices.Clone(g.Added), AddedResource{Resource: r.ID})

@@ -52,8 +52,8 @@ func checkAddressDeadline(t Timing) error {
 // IsExpiringAddress reports whether the resource is a virtual IP that only lease grants keep alive.
 func (r ResourceConfig) IsExpiringAddress() bool { return r.Proof().Kind == ProofAddress }
 
-// canUseDeadline reports whether an address deadline shortens the failover of the given expiring resources. A file
-// system rules that out, because the deadline does not prevent a late registration with its disk.
+// canUseDeadline reports whether an address deadline shortens the failover of the given expiring resources. Shared
+// storage rules that out, because the deadline does not prevent a late registration with its disk.
 func canUseDeadline(list []ResourceConfig) bool {
 	hasAddress := false
 	for i := range list {
@@ -61,7 +61,7 @@ func canUseDeadline(list []ResourceConfig) bool {
 		case ProofAddress:
 			hasAddress = true
 		case ProofReservation, ProofFencing:
-			if list[i].Filesystem != nil {
+			if list[i].IsStorage() {
 				return false
 			}
 		case ProofReplication, ProofNone:

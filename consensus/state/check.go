@@ -84,7 +84,7 @@ func checkGroups(c *Config) error {
 			return fmt.Errorf("group %s: on_stop_fail is %q, but must be %s or %s", g.Name, g.OnStopFail, OnStopFailFence,
 				OnStopFailBlock)
 		}
-		if err := checkRestarts(&g); err != nil {
+		if err := errors.Join(checkRestarts(&g), checkReservedDisks(&g)); err != nil {
 			return err
 		}
 		for _, r := range g.Resources {

@@ -93,6 +93,8 @@ func (r *ResourceConfig) unfilteredClaims(buf []Claim) []Claim {
 		out = append(out, scriptClaims(r.Script)...)
 	case r.OCF != nil:
 		out = append(out, agentClaims(r.OCF)...)
+	case r.IsDisk():
+		out = append(out, deviceClaims(r.Device())...)
 	case r.Other != nil:
 		out = append(out, r.Other.Claims...)
 	}

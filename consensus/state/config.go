@@ -224,6 +224,8 @@ type ResourceConfig struct {
 	// NetworkLife is Timing.AddressLifetime if the resource is a service of a group with 'deadline_covers: services' (rule 33,
 	// format 10), and otherwise 0. It limits how long the service can use the network after one lease renewal.
 	NetworkLife time.Duration `json:"network_life,omitempty"`
+	// Disks is set for a disk that the group reserves, and for a resource whose proof relies on those disks (format 10).
+	Disks *ReservedDisks `json:"disks,omitempty"`
 	// OnFail is the response to a failed health check, one of the OnFail constants. The value "" means
 	// OnFailRestart.
 	OnFail string `json:"on_fail,omitempty"`

@@ -30,11 +30,13 @@ const (
 	maxDisksPerResource = 8   // distinct disks recorded for one resource in one epoch
 )
 
-// Device returns the name of the device that the resource mounts, or "" if it mounts none.
+// Device returns the name of the device that the resource mounts or reserves, or "" if there is none.
 func (r *ResourceConfig) Device() string {
 	switch {
 	case r.Filesystem != nil:
 		return r.Filesystem.Device
+	case r.IsDisk() && r.Disks != nil && len(r.Disks.Devices) > 0:
+		return r.Disks.Devices[0]
 	case r.OCF != nil && r.OCF.Agent == filesystemAgent:
 		return r.OCF.param("device")
 	case r.Script != nil && path.Base(r.Script.Path) == filesystemAgent && len(r.Script.Args) > 0:

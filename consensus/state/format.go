@@ -179,6 +179,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			if r.Filesystem != nil && r.Filesystem.Reserve {
 				needs(RuleReservedDisks, "reserve")
 			}
+			if r.Disks != nil || r.IsStorage() && r.Other != nil {
+				needs(RuleStorageStacks, string(r.ID))
+			}
 			if r.IsCheck() {
 				needs(RuleBuiltInChecks, "'checks'")
 			}

@@ -24,7 +24,7 @@ func (c applyContext) reconcileHeldResources() {
 	for i := range c.s.Groups {
 		g := &c.s.Groups[i]
 		gc := c.s.Config.groupAt(i, g.Name)
-		if !g.differsFromConfig(gc) {
+		if !g.differsFromConfig(gc) || changesDisks(g.Held, gc.Resources) {
 			continue
 		}
 		if reserved == nil {
@@ -62,7 +62,7 @@ func (g *Group) differsFromConfig(gc *GroupConfig) bool {
 // released it yet. reserved is the result of State.Reserved or State.Contested.
 func (s *State) AwaitsResourceRelease(g *Group, reserved Reserved) bool {
 	gc := s.Config.Group(g.Name)
-	if gc == nil {
+	if gc == nil || g.mustStopToFreeResources(gc) {
 		return false
 	}
 	return slices.ContainsFunc(gc.Resources, func(r ResourceConfig) bool { return reserved.mustWaitFor(s, g, r) })

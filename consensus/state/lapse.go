@@ -56,6 +56,8 @@ func checkLifetime(g *GroupConfig, r *ResourceConfig) error {
 		}
 	case r.IP != nil:
 		t = r.IP.Lifetime
+	case r.Disks != nil:
+		t = r.Disks.Life
 	case r.Filesystem != nil:
 		if t = r.Filesystem.ReserveLife; t != 0 && !r.Filesystem.Reserve {
 			return fmt.Errorf("group %s: %s has a lifetime but no reservation", g.Name, r.ID)

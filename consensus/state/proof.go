@@ -54,7 +54,9 @@ func (r ResourceConfig) Proof() RequiredProof {
 		return RequiredProof{ProofAddress, r.IP.Lifetime}
 	case r.Filesystem != nil && r.Filesystem.Reserve && r.Filesystem.ReserveLife > 0:
 		return RequiredProof{ProofReservation, r.Filesystem.ReserveLife}
-	case r.IP != nil, r.Filesystem != nil: // No setting makes it harmless to have one of these on two nodes.
+	case r.Disks != nil && r.Disks.Life > 0:
+		return RequiredProof{ProofReservation, r.Disks.Life}
+	case r.IP != nil, r.IsStorage(): // No setting makes it harmless to have one of these on two nodes.
 		return RequiredProof{Kind: ProofFencing}
 	case r.Twice, r.needsNoProof():
 		return RequiredProof{ProofNone, r.NetworkLife}

@@ -211,6 +211,8 @@ const (
 	RuleStuckStartCounts Rule = 10
 	// RuleNoDrainForOwnCopy omits the drain time for a database that tolerates the late writes of a fenced node.
 	RuleNoDrainForOwnCopy Rule = 10
+	// RuleStorageStacks lets a group reserve disks for the resources that are stored on them.
+	RuleStorageStacks Rule = 10
 	// RulePoolPause lets a resource pause a connection pool during a switchover.
 	RulePoolPause Rule = 10
 	// RuleStructuredAlerts stores the parts of an alert item, and not only its sentences.

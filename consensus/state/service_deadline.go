@@ -18,7 +18,7 @@ type ServiceCoverage struct {
 
 // IsService reports whether the resource has processes that only the owner should run.
 func (r ResourceConfig) IsService() bool {
-	return r.IP == nil && r.Filesystem == nil && !r.needsNoProof()
+	return r.IP == nil && !r.IsStorage() && !r.needsNoProof()
 }
 
 // HasServiceDeadline reports whether the resource is a service that can use the network only as long as lease grants allow it.

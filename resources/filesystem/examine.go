@@ -12,12 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
 )
 
 var _ resources.Examiner = (*Filesystem)(nil)
 
 // Examine implements resources.Examiner. It checks that the device exists, that the kernel supports the type,
-// and that the mount point is usable. It does not open the device, which another node may have mounted. A
+// and that the mount point is usable. It does not open the device exclusively, because it may be mounted. A
 // missing mount point is not an obstacle, because Start creates it.
 func (f *Filesystem) Examine(ctx context.Context) *resources.Obstacle {
 	found := make(chan *resources.Obstacle, 1)
@@ -52,7 +53,7 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 	if f.isRemote() {
 		return nil // Whether the server responds now says little about a later start.
 	}
-	dev, _, err := f.sys.Device(devicePath(f.opt.Device))
+	dev, node, err := f.sys.Device(devicePath(f.opt.Device))
 	switch {
 	case err == nil:
 		table, err := f.sys.Mounts()
@@ -61,6 +62,9 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 		}
 		if _, err = f.currentDevice(table); err != nil {
 			return &resources.Obstacle{Text: err.Error(), Sure: true}
+		}
+		if o := blockdev.Obstacle(f.checkCoverage(device{dev, node}, true)); o != nil {
+			return o
 		}
 		if o := f.reservationObstacle(dev); o != nil {
 			return o

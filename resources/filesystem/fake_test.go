@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
@@ -341,7 +342,7 @@ func newTestFilesystem(t *testing.T, f *fakeSystem, change func(*Options)) *File
 	if change != nil {
 		change(&opt)
 	}
-	r, err := newFilesystem(opt, f, newOpRunner(), newOpRunner())
+	r, err := newFilesystem(opt, f, blockdev.NewRunner(), blockdev.NewRunner())
 	if err != nil {
 		t.Fatal(err)
 	}

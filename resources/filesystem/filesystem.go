@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
 	"github.com/picket-ha/picket/resources/meter"
 	"github.com/picket-ha/picket/resources/reservation"
 )
@@ -72,12 +73,14 @@ type Filesystem struct {
 	data  string
 	log   *slog.Logger
 	sys   system
+	// coveringDisks is the result of state.ResourceConfig.CoveringDisks.
+	coveringDisks []string
 
 	// ops runs one start or stop at a time. An operation that hangs in the kernel blocks all later ones, even
 	// after its caller has given up. A replacement created by WithOptions shares the runner.
-	ops *opRunner
+	ops *blockdev.Runner
 	// checks does the same for health checks. It is separate so that a hung health check cannot delay a stop.
-	checks *opRunner
+	checks *blockdev.Runner
 
 	// Everything that an operation learns or acquires belongs in mountState, so that it survives WithOptions.
 	*mountState
@@ -106,7 +109,7 @@ type mountState struct {
 }
 
 // Filesystem deliberately does not implement resources.HolderReporter. The error from Stop already names the
-// holders, and another scan of all processes, outside the opRunner, could hang on an unresponsive disk.
+// holders, and another scan of all processes, outside the blockdev.Runner, could hang on an unresponsive disk.
 var (
 	_ resources.Resource    = (*Filesystem)(nil)
 	_ resources.DeepMonitor = (*Filesystem)(nil)
@@ -114,7 +117,7 @@ var (
 
 // New validates opt and returns the resource. It does not access the device or the mount point.
 func New(opt Options) (*Filesystem, error) {
-	return newFilesystem(opt, &kernel{}, newOpRunner(), newOpRunner())
+	return newFilesystem(opt, &kernel{}, blockdev.NewRunner(), blockdev.NewRunner())
 }
 
 // WithOptions returns a replacement for f that has the same ID but different options. An operation of f that
@@ -130,7 +133,7 @@ func (f *Filesystem) WithOptions(opt Options) (*Filesystem, error) {
 	return next, err
 }
 
-func newFilesystem(opt Options, sys system, ops, checks *opRunner) (*Filesystem, error) {
+func newFilesystem(opt Options, sys system, ops, checks *blockdev.Runner) (*Filesystem, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -157,7 +160,7 @@ func (f *Filesystem) Describe() string {
 // If the device is already mounted correctly, Start adopts the mount, and logs a warning unless adopt is set.
 // If Options.Reserve is set, the reservation key is derived from epoch, unless Options.ClaimKey returns a later index.
 func (f *Filesystem) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
-	return f.ops.run(ctx, "mount of "+f.opt.Device+" on "+f.opt.Mount, func(ctx context.Context) error { return f.start(ctx, epoch, adopt) })
+	return f.ops.Run(ctx, "mount of "+f.opt.Device+" on "+f.opt.Mount, func(ctx context.Context) error { return f.start(ctx, epoch, adopt) })
 }
 
 // Stop unmounts the file system, its bind mounts and everything mounted on top of them. It terminates the
@@ -174,5 +177,5 @@ func (f *Filesystem) Stop(ctx context.Context) error { return f.runStop(ctx, f.s
 func (f *Filesystem) runStop(ctx context.Context, stop func(context.Context) error) error {
 	m := meter.Start(f.bytesWritten, 1)
 	defer m.Close()
-	return f.wrapIfStillFlushing(ctx, f.ops.run(ctx, "unmount of "+f.opt.Mount, stop), m)
+	return f.wrapIfStillFlushing(ctx, f.ops.Run(ctx, "unmount of "+f.opt.Mount, stop), m)
 }

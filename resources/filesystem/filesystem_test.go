@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/resources/internal/blockdev"
 )
 
 func mountPoints(list []mount) []string {
@@ -331,11 +333,11 @@ func TestStopFailsWhileMountedInOtherNamespace(t *testing.T) {
 	})
 }
 
-// slowSearch simulates a machine so busy that searching all mount namespaces takes longer than replyMargin.
+// slowSearch simulates a machine so busy that searching all mount namespaces takes longer than blockdev.ReplyMargin.
 type slowSearch struct{ system }
 
 func (s slowSearch) DescribeForeignUse(dev devno) (string, bool) {
-	time.Sleep(5 * replyMargin)
+	time.Sleep(5 * blockdev.ReplyMargin)
 	return s.system.DescribeForeignUse(dev)
 }
 

@@ -53,7 +53,7 @@ func (f *Filesystem) runFsck(ctx context.Context, node string) error {
 	if f.opt.Fsck != FsckPreen || f.flags&unix.MS_RDONLY != 0 {
 		return nil
 	}
-	f.ops.setStep("fsck." + f.opt.Type)
+	f.ops.SetStep("fsck." + f.opt.Type)
 	began := time.Now()
 	code, output, err := f.sys.Fsck(ctx, f.opt.Type, node)
 	switch {

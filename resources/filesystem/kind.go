@@ -3,7 +3,6 @@ package filesystem
 import (
 	"cmp"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -40,18 +39,21 @@ var Kind = kind.Kind{
 			ClaimKey:   on.ClaimKey,
 			Known:      on.KnownNames,
 			Reserve:    c.Filesystem.Reserve,
-		}
-		if on.StateDir != "" {
-			opt.NotedKeys = reservation.KeyFile(filepath.Join(on.StateDir, "nvme-keys.json"))
+			NotedKeys:  reservation.KeyFileIn(on.StateDir),
 		}
 		if c.Filesystem.ReserveLife > 0 {
 			opt.GrantedUntil = on.GrantedUntil
 		}
+		create := New
 		// A hung operation of the previous resource must also block its replacement.
 		if before, ok := on.Previous.(*Filesystem); ok {
-			return before.WithOptions(opt)
+			create = before.WithOptions
 		}
-		return New(opt)
+		f, err := create(opt)
+		if err == nil {
+			f.coveringDisks = c.CoveringDisks()
+		}
+		return f, err
 	},
 }
 

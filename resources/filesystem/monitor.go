@@ -39,11 +39,11 @@ func (f *Filesystem) Monitor(ctx context.Context) error { return f.MonitorDepth(
 func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
 	ctx, cancel := withMonitorDeadline(ctx)
 	defer cancel()
-	return f.checks.run(ctx, "health check of "+f.opt.Mount, func(ctx context.Context) error {
+	return f.checks.Run(ctx, "health check of "+f.opt.Mount, func(ctx context.Context) error {
 		if err := f.monitor(ctx); err != nil || depth < DepthWrite || f.flags&unix.MS_RDONLY != 0 {
 			return err
 		}
-		f.checks.setStep("write and fsync(2)")
+		f.checks.SetStep("write and fsync(2)")
 		err := f.sys.WriteTest(f.opt.Mount)
 		switch {
 		case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
@@ -78,13 +78,16 @@ func (f *Filesystem) monitor(ctx context.Context) error {
 	if err := f.verifyMount(table, d.dev); err != nil {
 		return err
 	}
-	f.checks.setStep("statfs(2)")
+	f.checks.SetStep("statfs(2)")
 	if err := f.sys.CheckResponds(f.opt.Mount); err != nil {
 		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
-	f.checks.setStep("read(2) of the device")
+	f.checks.SetStep("read(2) of the device")
 	if err := f.sys.ReadTest(d.node); err != nil {
 		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", f.opt.Device, f.opt.Mount, err)
+	}
+	if err := f.checkCoverage(d, false); err != nil {
+		return err
 	}
 	f.refreshClaim(ctx)
 	if err := ctx.Err(); err != nil {

@@ -92,7 +92,7 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 // and mounts it. Unless the options specify a version, it tries nfsVersions until both sides support one.
 func (f *Filesystem) mountRemote(ctx context.Context) error {
 	server, _, _ := parseExport(f.opt.Device)
-	f.ops.setStep("resolving " + server)
+	f.ops.SetStep("resolving " + server)
 	addr, err := f.sys.ResolveServer(ctx, server)
 	if err != nil {
 		return fmt.Errorf("cannot resolve the server %s of %s on this node: %w", server, f.opt.Device, err)
@@ -121,7 +121,7 @@ func (f *Filesystem) mountRemote(ctx context.Context) error {
 		if v != "" {
 			all += ",vers=" + v
 		}
-		f.ops.setStep("mount(2)")
+		f.ops.SetStep("mount(2)")
 		if err = f.sys.Mount(f.opt.Device, f.opt.Mount, "nfs", f.flags, all); !errors.Is(err, unix.EPROTONOSUPPORT) && !errors.Is(err, unix.EPROTOTYPE) {
 			break
 		}
@@ -180,7 +180,7 @@ func (f *Filesystem) monitorRemote(ctx context.Context) error {
 	if err := f.verifyRemoteMount(table); err != nil {
 		return err
 	}
-	f.checks.setStep("statfs(2)")
+	f.checks.SetStep("statfs(2)")
 	if err := f.sys.CheckResponds(f.opt.Mount); err != nil {
 		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
@@ -191,7 +191,7 @@ func (f *Filesystem) monitorRemote(ctx context.Context) error {
 // unmounted file system dev. Until then this node could still write to it.
 func (f *Filesystem) waitUnmountedInOtherNamespaces(ctx context.Context, dev devno) error {
 	for {
-		f.ops.setStep("searching other mount namespaces")
+		f.ops.SetStep("searching other mount namespaces")
 		who := f.sys.DescribeNamespaceMount(dev)
 		if who == "" {
 			return nil

@@ -34,7 +34,7 @@ func checkReserveOption(opt Options) error {
 // Without Options.Reserve, it only checks, before a new mount, that picket has not reserved the disks for
 // another machine.
 func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mounted bool) error {
-	f.ops.setStep("reserving the disk")
+	f.ops.SetStep("reserving the disk")
 	if !f.opt.Reserve {
 		f.replaceReservation(nil)
 		if disks, err := f.sys.Disks(d.dev); err == nil && !mounted {
@@ -71,7 +71,7 @@ func (f *Filesystem) checkReservation(ctx context.Context) error {
 	if h == nil {
 		return nil
 	}
-	f.checks.setStep("checking the disk reservation")
+	f.checks.SetStep("checking the disk reservation")
 	if err := h.Check(ctx); err != nil {
 		return fmt.Errorf("this node no longer has exclusive access to %s: %w", f.opt.Mount, err)
 	}
@@ -106,7 +106,7 @@ func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 			Works: true,
 		}
 	}
-	return nil
+	return f.layoutObstacle(dev)
 }
 
 // Twin implements resources.IdentityReporter. It returns a warning that applies if another machine returns the

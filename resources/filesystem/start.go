@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
 )
 
 // devicePollInterval is the time between checks for a device that does not exist yet.
@@ -33,6 +34,12 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	}
 	d, err := f.chooseDevice(table, device{dev, node}, f.sys.DevicesMatchingLink(devicePath(f.opt.Device), dev))
 	if err != nil {
+		return err
+	}
+	if err := f.checkCoverage(d, true); err != nil {
+		return err
+	}
+	if err := blockdev.CheckCovered(f.coveringDisks, true); err != nil {
 		return err
 	}
 	if at := topMount(table, f.opt.Mount); at != nil {
@@ -91,7 +98,7 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 		return err
 	}
 	mounted := mountedDevice{d, f.deviceClaims(d.dev, head)}
-	f.ops.setStep("waiting for the Raft log")
+	f.ops.SetStep("waiting for the Raft log")
 	key, err := f.claimInCluster(ctx, mounted)
 	if err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
@@ -108,7 +115,7 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
-	f.ops.setStep("mount(2)")
+	f.ops.SetStep("mount(2)")
 	if err := f.sys.Mount(d.node, f.opt.Mount, f.opt.Type, f.flags, f.data); err != nil {
 		return fmt.Errorf("mount of %s on %s as %s failed: %w%s", f.opt.Device, f.opt.Mount, f.opt.Type, err, mountHint(err))
 	}
@@ -172,7 +179,7 @@ func (f *Filesystem) prepareMountPoint() error {
 // inspectDevice briefly opens the device exclusively, which fails while anything on this machine uses it, and
 // checks that its contents match the configuration.
 func (f *Filesystem) inspectDevice(node string) (deviceHead, error) {
-	f.ops.setStep("open(2) of the device")
+	f.ops.SetStep("open(2) of the device")
 	head, err := f.sys.Claim(node)
 	switch {
 	case errors.Is(err, unix.EBUSY):

@@ -32,7 +32,7 @@ const (
 	maxRespawns = 3
 	// maxListedUsers is the maximum number of users that a message names.
 	maxListedUsers = 5
-	// stepUnmount and stepSync are the opRunner steps in which the kernel flushes cached data.
+	// stepUnmount and stepSync are the blockdev.Runner steps in which the kernel flushes cached data.
 	stepUnmount = "umount2(2)"
 	stepSync    = "syncfs(2)"
 )
@@ -153,7 +153,7 @@ func (s *stopState) tryUnmount(ctx context.Context, t unmountPlan) error {
 		s.sync()
 	}
 	for _, m := range slices.Concat(t.ours, t.strays) {
-		s.f.ops.setStep(stepUnmount)
+		s.f.ops.SetStep(stepUnmount)
 		switch err := s.f.sys.Unmount(m.point); {
 		case err == nil, errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOENT):
 			// The mount is gone. The caller reads the table again.
@@ -200,7 +200,7 @@ func (s *stopState) unmountLazily(t unmountPlan) error {
 	for _, m := range t.ours {
 		s.f.log.Warn("unmounting lazily because new processes keep using the file system; the stop waits until they have released the disk",
 			"code", reason.UnmountBlocked, "point", m.point, "processes", s.describeUsers())
-		s.f.ops.setStep(stepUnmount)
+		s.f.ops.SetStep(stepUnmount)
 		if err := s.f.sys.UnmountLazily(m.point); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("lazy unmount of %s failed: %w", m.point, err)
 		}
@@ -225,7 +225,7 @@ func (s *stopState) evictUsers(ctx context.Context, t unmountPlan) error {
 	for _, m := range t.ours {
 		points = append(points, m.point)
 	}
-	s.f.ops.setStep("scanning all processes")
+	s.f.ops.SetStep("scanning all processes")
 	list, err := s.f.sys.Holders(ctx, points, t.devs)
 	if err != nil {
 		return err
@@ -261,7 +261,7 @@ func (s *stopState) evictUsers(ctx context.Context, t unmountPlan) error {
 }
 
 func (s *stopState) sync() {
-	s.f.ops.setStep(stepSync)
+	s.f.ops.SetStep(stepSync)
 	if err := s.f.sys.Sync(s.f.opt.Mount); err != nil {
 		s.f.log.Warn("failed to flush the file system; some writes may not have reached the disk",
 			"code", reason.FilesystemErrors, "error", err)
@@ -306,7 +306,7 @@ func (s *stopState) signalHolders(sig unix.Signal, points []string, devs []devno
 // uses that it cannot release.
 func (s *stopState) releaseKernelUses() {
 	for _, p := range s.kernelUses {
-		s.f.ops.setStep("removing " + p.String())
+		s.f.ops.SetStep("removing " + p.String())
 		if err := s.f.sys.ReleaseKernelUse(p); err != nil {
 			s.f.log.Warn("failed to remove "+p.String()+", which blocks the unmount", "code", reason.UnmountBlocked, "error", err)
 			continue
@@ -327,7 +327,7 @@ func (s *stopState) describeUsers() string {
 }
 
 // scheduleForeignUseSearch returns a function, findUser, to call in place of system.DescribeForeignUse when ctx ends. On a
-// busy machine, reading the mount tables of all processes can take longer than replyMargin, and the stop would
+// busy machine, reading the mount tables of all processes can take longer than blockdev.ReplyMargin, and the stop would
 // then blame the disk instead of naming the namespace. The search therefore also runs in the background shortly
 // before the deadline, unless cancel is called.
 func (f *Filesystem) scheduleForeignUseSearch(ctx context.Context, dev devno) (findUser func() (string, bool), cancel func()) {
@@ -360,7 +360,7 @@ func (s *stopState) waitUntilDeviceUnused(ctx context.Context, dev devno, node s
 	findUser, cancel := f.scheduleForeignUseSearch(ctx, dev)
 	defer cancel()
 	for {
-		f.ops.setStep("open(2) of the device")
+		f.ops.SetStep("open(2) of the device")
 		if s.detached { // After a lazy unmount, only a successful exclusive open proves that the disk is released.
 			if _, err := f.sys.Claim(node); err == nil {
 				return nil

@@ -19,7 +19,7 @@ import (
 )
 
 // system is the interface to the kernel, which tests replace. Any method may hang on a dead disk, so starts,
-// stops and health checks call them through an opRunner.
+// stops and health checks call them through a blockdev.Runner.
 type system interface {
 	// Mounts returns the mount table of this process.
 	Mounts() ([]mount, error)

@@ -27,7 +27,7 @@ func (p writebackError) Unwrap() error { return p.error }
 // shows that data is still being written. Otherwise it returns err unchanged.
 func (f *Filesystem) wrapIfStillFlushing(ctx context.Context, err error, m *meter.Meter) error {
 	var p writebackError
-	if err == nil || !errors.As(err, &p) && (ctx.Err() == nil || !f.ops.isFlushing()) || !m.IsProgressing() {
+	if err == nil || !errors.As(err, &p) && (ctx.Err() == nil || !f.ops.IsBlockedIn(stepUnmount, stepSync)) || !m.IsProgressing() {
 		return err
 	}
 	return fmt.Errorf("%w: the data written to %s is still being flushed to the disk: %w", resources.ErrAdvancing, f.opt.Mount, err)

@@ -52,7 +52,7 @@ func TestStopReportsAdvancing(t *testing.T) {
 				}
 				r := newTestFilesystem(t, f, nil)
 				stop := r.Stop
-				// Bypass the opRunner so that the stop returns its own error, as the earlier deadline would
+				// Bypass the blockdev.Runner so that the stop returns its own error, as the earlier deadline would
 				// normally allow it to.
 				if c.hang == "" {
 					stop = func(ctx context.Context) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/resources/follow"
 	"github.com/picket-ha/picket/resources/internal/check"
 	"github.com/picket-ha/picket/resources/internal/pgbouncer"
+	"github.com/picket-ha/picket/resources/internal/storage"
 	"github.com/picket-ha/picket/resources/ip"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/ocf"
@@ -32,6 +33,8 @@ var All = []kind.Kind{
 	follow.Kind,
 	drbd.Kind,
 	pgbouncer.Kind,
+	storage.DiskKind,
+	storage.VolumeGroupKind,
 }
 
 // PoolGuard is the part of the pgbouncer type that runs on every node.

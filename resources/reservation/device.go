@@ -17,7 +17,10 @@ import (
 type devicePath struct {
 	name   string
 	isNVMe bool
+	dir    string // in sysfs
 }
+
+func (n devicePath) session() string { return n.dir }
 
 func (n devicePath) Name() string { return n.name }
 

@@ -43,10 +43,10 @@ func disksBelow(dir string, depth int) ([]Disk, error) {
 			name,
 		)
 	case strings.HasPrefix(name, "sd"), strings.HasPrefix(name, "nvme"):
-		return []Disk{{name, []Path{devicePath{name, strings.HasPrefix(name, "nvme")}}}}, nil
+		return []Disk{{name, []Path{devicePath{name, strings.HasPrefix(name, "nvme"), dir}}}}, nil
 	case !has("dm"):
 		return nil, fmt.Errorf(
-			"%s does not support reservations, which require a SCSI (including iSCSI and Fibre Channel) or NVMe disk: remove 'reserve'",
+			"%s does not support reservations, which require a SCSI (including iSCSI and Fibre Channel) or NVMe disk: remove 'reserve' or the 'disk' entry",
 			name,
 		)
 	}

@@ -78,7 +78,7 @@ type Hold struct {
 	Log *slog.Logger
 
 	mu         sync.Mutex
-	registered map[string]bool // by path name
+	registered map[string]bool // by pathID
 	timer      deadline.Timer
 }
 
@@ -113,6 +113,14 @@ func (h *Hold) forEachDisk(ctx context.Context, do func(context.Context, Disk) e
 		}
 	}
 	return nil
+}
+
+// pathID identifies a path. Its name is not enough, because a new session, which is not registered, may get that of an old one.
+func pathID(p Path) string {
+	if s, ok := p.(interface{ session() string }); ok {
+		return s.session()
+	}
+	return p.Name()
 }
 
 func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
@@ -165,7 +173,7 @@ func CheckWritable(disks []Disk) error {
 		}
 		if !slices.ContainsFunc(d.Paths, isRegistered) {
 			return fmt.Errorf(
-				"disk %s is reserved for another machine with the key %v: set 'reserve: true' again, or %s",
+				"disk %s is reserved for another machine with the key %v: set 'reserve: true' again, restore its 'disk' entry, or %s",
 				d.Name,
 				status.Holder,
 				clearKeysAdvice,
@@ -191,7 +199,7 @@ func (h *Hold) preemptOrReserve(d Disk, action step, other Key) error {
 func (h *Hold) tryRegisteredPaths(d Disk, f func(Path) error) error {
 	err := errKeyLost
 	for _, p := range d.Paths {
-		if h.registered[p.Name()] {
+		if h.registered[pathID(p)] {
 			if err = retryOnPath(p, func() error { return f(p) }); err == nil || errors.Is(err, ErrConflict) {
 				return err
 			}
@@ -256,7 +264,7 @@ func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 				return p.Register(0, h.Key)
 			})
 		})
-		h.registered[p.Name()] = err == nil
+		h.registered[pathID(p)] = err == nil
 		switch {
 		case err == nil:
 			ok = true
@@ -295,12 +303,12 @@ func (h *Hold) replaceOwnOldKey(p Path, status Status, isOwnKey func(Key) bool) 
 // unregisterPaths removes h.Key from all registered paths of d.
 func (h *Hold) unregisterPaths(d Disk) {
 	for _, p := range d.Paths {
-		if h.registered[p.Name()] {
+		if h.registered[pathID(p)] {
 			if err := retryOnPath(p, func() error { return p.Register(h.Key, 0) }); err != nil && !errors.Is(err, ErrConflict) {
 				h.Log.Warn("failed to remove the reservation key of an abandoned start from the disk",
 					"code", reason.ReservationIncomplete, "path", p.Name(), "error", err)
 			}
-			delete(h.registered, p.Name())
+			delete(h.registered, pathID(p))
 		}
 	}
 }
@@ -341,7 +349,7 @@ func (h *Hold) adoptDisk(ctx context.Context, d Disk) error {
 	ok := false
 	for _, p := range d.Paths { // The disk is in use here, so any key that is registered through these paths is this machine's.
 		err := retryOnPath(p, func() error { return h.replaceOwnOldKey(p, status, Key.isPicketKey) })
-		h.registered[p.Name()] = err == nil
+		h.registered[pathID(p)] = err == nil
 		ok = ok || err == nil
 	}
 	if !ok {
@@ -383,7 +391,7 @@ func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
 // request or, for a Path that does not support that, kill the process.
 func (h *Hold) registerNewPaths(d Disk) error {
 	for _, p := range d.Paths {
-		if h.registered[p.Name()] {
+		if h.registered[pathID(p)] {
 			continue
 		}
 		if _, err := p.Look(); err != nil { // The path is still dead.
@@ -401,7 +409,7 @@ func (h *Hold) registerNewPaths(d Disk) error {
 				"code", reason.ReservationIncomplete, "disk", d.Name,
 				"path", p.Name(), "error", err)
 		}
-		h.registered[p.Name()] = err == nil
+		h.registered[pathID(p)] = err == nil
 	}
 	return nil
 }

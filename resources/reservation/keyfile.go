@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -56,4 +57,12 @@ func (f KeyFile) add(k Key) error {
 		return err
 	}
 	return atomicfile.Write(string(f), b, 0o600)
+}
+
+// KeyFileIn returns the KeyFile in the daemon's state directory, which is "" if there is none.
+func KeyFileIn(stateDir string) KeyFile {
+	if stateDir == "" {
+		return ""
+	}
+	return KeyFile(filepath.Join(stateDir, "nvme-keys.json"))
 }

@@ -96,6 +96,8 @@ var (
 
 func (w *fakePath) Name() string { return cmp.Or(w.name, w.initiator) }
 
+func (w *fakePath) session() string { return w.initiator }
+
 func (w *fakePath) do(f func() error) error {
 	if w.beforeCommand != nil {
 		w.beforeCommand()

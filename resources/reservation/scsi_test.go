@@ -86,7 +86,7 @@ func TestStatusError(t *testing.T) {
 		{"NVMe before 6.2, hosts with identifiers of two lengths", true, 0x4018, false},
 		{"a path that failed", true, 0x10000, false},
 	} {
-		if err := (devicePath{"disk", c.nvme}).statusError(c.status); err == nil || (err == ErrConflict) != c.conflict {
+		if err := (devicePath{name: "disk", isNVMe: c.nvme}).statusError(c.status); err == nil || (err == ErrConflict) != c.conflict {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}

@@ -103,6 +103,8 @@ func specimens() []specimen {
 			"  monitor:", "    interval: 10s", "    timeout: 5s", "    depth:", "      - depth: 10", "        interval: 1m"),
 		resourceSpecimen("- ocf: pacemaker:Stateful", "  promote: true"),
 		resourceSpecimen("- drbd: r0"),
+		resourceSpecimen("- disk: /dev/sdc"),
+		resourceSpecimen("- lvm: vg0"),
 		resourceSpecimen("- postgresql: 15/main", "  max_loss: 16MB"),
 		resourceSpecimen("- postgresql: 16/main", "  min_standbys: 1"),
 		resourceSpecimen("- postgresql: 18/main", "  data_dir: /srv/data", "  config_dir: /srv/etc", "  bin_dir: /opt/pg/bin",

@@ -257,7 +257,7 @@ func defaultCheckedServices(g *state.GroupConfig) []ids.Resource {
 		switch {
 		case res.Copies == state.Promoted:
 			primaries = append(primaries, res.ID)
-		case res.Copies == "" && res.IP == nil && res.Filesystem == nil:
+		case res.Copies == "" && res.IP == nil && !res.IsStorage():
 			services = append(services, res.ID)
 		}
 	}

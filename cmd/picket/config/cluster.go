@@ -151,6 +151,7 @@ func readCluster(name string, data []byte, stored bool, storedLines map[string]b
 	if len(r.errs) == 0 {
 		r.warnUnwatchedInterfaces() // This comes first, so that the warnings about each group cannot displace it.
 		r.applyExpiryProof()
+		r.checkDiskEntries()
 		r.rejectUnsafeKeep()
 	}
 	if len(r.errs) == 0 {

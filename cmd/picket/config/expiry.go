@@ -45,9 +45,7 @@ func (r *clusterReader) applyExpiryProof() {
 		if at == nil || r.rejectProofWithoutPrimary(g) || !g.Proof().NeedsFencing() { // A group that has only clones needs no proof.
 			continue
 		}
-		reserved := slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {
-			return res.Filesystem != nil && res.Filesystem.Reserve
-		})
+		reserved, disks := slices.ContainsFunc(g.Resources, state.ResourceConfig.ReservesDisk), reservedDevices(g)
 		var overlapping, stateful []string
 		expiring := 0
 		g.Resources = slices.Clone(g.Resources)
@@ -65,7 +63,9 @@ func (r *clusterReader) applyExpiryProof() {
 				fs := *res.Filesystem
 				fs.ReserveLife = r.cfg.Timing.AddressLifetime()
 				res.Filesystem, expiring = &fs, expiring+1
-			case res.Filesystem != nil || usesDiskDirectly(res) || !reserved && storesData(res):
+			case len(disks) > 0 && r.coverByDisks(g, j, disks):
+				expiring++
+			case res.IsStorage() || usesDiskDirectly(res) || !reserved && storesData(res):
 				r.failUnsafeOverlap(g.Name, res)
 			default:
 				res.Twice = true
@@ -75,7 +75,7 @@ func (r *clusterReader) applyExpiryProof() {
 				overlapping = append(overlapping, string(res.ID))
 			}
 		}
-		coverage := r.applyServiceDeadline(g)
+		coverage := r.applyServiceDeadline(g) + describeStackLimits(g)
 		switch overlap := describeOverlap(overlapping, stateful, reserved) + coverage; {
 		case r.proofs[g.Name] == proofReplication && r.coversServices(g.Name):
 			r.warn(at, "see docs/how-to/postgresql-without-fencing.md",
@@ -118,6 +118,9 @@ func (r *clusterReader) failUnsafeOverlap(g ids.Group, res *state.ResourceConfig
 	if res.Filesystem != nil && !strings.Contains(res.Filesystem.Device, ":/") {
 		fix = "add 'reserve: true' if its disk supports persistent reservations (SCSI, NVMe), or " + fix
 	}
+	if res.Kind() == state.VolumeGroupKind || res.OCF != nil && programNameHasPrefix(res, []string{"lvm", "iscsi"}) {
+		fix = "use 'disk' and 'lvm' entries as in docs/how-to/shared-storage.md, or " + fix
+	}
 	r.fail(r.astNodes["id/"+string(res.ID)], fix,
 		"group %s has 'proof: %s', but %s stores data that would be destroyed if it ran on two nodes", g, r.proofs[g], res.ID)
 }
@@ -156,7 +159,7 @@ var statefulPrograms = []string{
 
 // storesData reports whether a resource is known to write persistent data.
 func storesData(r *state.ResourceConfig) bool {
-	return r.Filesystem != nil || usesDiskDirectly(r) || programNameHasPrefix(r, statefulPrograms)
+	return r.IsStorage() || usesDiskDirectly(r) || programNameHasPrefix(r, statefulPrograms)
 }
 
 // usesDiskDirectly reports whether a resource is known to use a device of its own or to be one of

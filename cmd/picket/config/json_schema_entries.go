@@ -81,6 +81,10 @@ func resourceJSONSchema() *jsonSchema {
 			"params":  paramsJSONSchema("The agent's parameters."),
 			"promote": jsonBool("true runs the agent on every node of the group, and promotes it on the active node.", false),
 		}),
+		"disk": resource(jsonProperties{
+			"disk": jsonPattern("A whole shared disk, which is reserved so that it rejects writes from all other nodes.", `^/dev/`, "a path under /dev"),
+		}),
+		"lvm":  resource(jsonProperties{"lvm": jsonText("The name of an LVM volume group, which is activated on the active node.")}),
 		"drbd": resource(jsonProperties{"drbd": jsonText("The name of a DRBD resource, which is promoted on the active node.")}),
 		"postgresql": resource(jsonProperties{
 			"postgresql": jsonPattern("A replicated PostgreSQL cluster, as VERSION/NAME. The primary runs on the active node.", `^[0-9]+/\w`,

@@ -37,7 +37,7 @@ func (r *clusterReader) readClone(f field, res *state.ResourceConfig) {
 		r.fail(f.key, r.adviceToRemove(f), "%s already runs on every node of its group without 'clone'", res.ID)
 	case res.Filesystem != nil && shared:
 		r.fail(f.key, "mount it through /etc/fstab, or clone 'ocf: heartbeat:Filesystem'", "a resource of kind 'filesystem' cannot be a clone")
-	case res.Systemd == nil && programNameHasPrefix(res, exclusiveDiskPrograms) && !shared:
+	case res.IsStorage(), res.Systemd == nil && programNameHasPrefix(res, exclusiveDiskPrograms) && !shared:
 		r.fail(f.key, r.adviceToRemove(f), "%s cannot be a clone, because using it on two nodes would destroy its data", res.ID)
 	default:
 		res.Copies = state.Cloned

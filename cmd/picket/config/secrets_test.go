@@ -17,7 +17,7 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface announce bgp_socket dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		drbd postgresql max_loss min_standbys data_dir config_dir bin_dir may_differ program rcd severity groups link keepalive to from server tls format
-		tcp method status expect_regex redirects server_name cert_file interval rise fall pgbouncer databases pause_timeout max_pause
+		tcp method status expect_regex redirects server_name cert_file interval rise fall disk lvm pgbouncer databases pause_timeout max_pause
 		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)
 	examples := map[string][]string{
 		"ipmitool":         {"-I lanplus -H h -U a -f /canary", "-I lanplus -H h -U a -P canary", "-I lanplus -H h -k canary"},

@@ -133,6 +133,9 @@ func (insp *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *res
 		return &resources.Obstacle{Text: err.Error()}
 	}
 	defer done()
+	if obstacle := kinds.NewAgentCoverage(c).Examine(ctx); obstacle != nil {
+		return obstacle
+	}
 	if insp, ok := x.(resources.Examiner); ok {
 		if obstacle := insp.Examine(ctx); obstacle != nil {
 			return withServiceDeadlineWarning(c, obstacle)

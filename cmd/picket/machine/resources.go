@@ -74,6 +74,8 @@ func NewResources(o ResourceOptions) *Resources {
 type instance struct {
 	config   state.ResourceConfig
 	resource resources.Resource
+	// disks verifies that an agent keeps its data on reserved disks.
+	disks *kinds.AgentCoverage
 	// failedOp is the latest start or stop if it failed, and is empty if it succeeded.
 	failedOp atomicString
 	// lastStart and lastStop are the latest start and stop requests, or nil.
@@ -168,6 +170,7 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 		x.resource = r.Lend(c, r.Name(c))
 		return x, nil
 	}
+	x.disks = kinds.NewAgentCoverage(c)
 	env := r.nodeEnv()
 	env.ClaimKey = x.claimDisk
 	env.Claim = func(ctx context.Context, names []state.Claim) error { _, err := x.claimDisk(ctx, names); return err }

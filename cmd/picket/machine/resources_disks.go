@@ -33,11 +33,11 @@ func recordedDiskClaims(s state.State, c state.ResourceConfig) []state.Claim {
 	return nil
 }
 
-// claimBeforeStart claims the disk that an agent or a script is about to mount. It skips picket's own file
-// system resources, which claim their disk once they have found the device.
+// claimBeforeStart claims the disk that an agent or a script is about to mount. It skips picket's own
+// storage resources, which claim their disk once they have found the device.
 func claimBeforeStart(ctx context.Context, c state.ResourceConfig, claim driver.Claim) error {
 	device := c.Device()
-	if device == "" || c.Filesystem != nil {
+	if device == "" || c.IsStorage() {
 		return nil
 	}
 	names, err := filesystem.DeviceClaims(ctx, device)

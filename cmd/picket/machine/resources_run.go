@@ -137,6 +137,9 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 	if err := r.stopDuplicates(ctx, req); err != nil {
 		return err
 	}
+	if err := x.disks.Check(ctx, true); err != nil {
+		return err
+	}
 	if err := claimBeforeStart(ctx, x.config, claim); err != nil {
 		return err
 	}
@@ -148,12 +151,15 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 
 // monitor runs a health check. A failure does not count if the deadline has kept the group's services from answering.
 func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Request) (info resources.StartInfo, err error) {
+	if err := x.disks.Check(ctx, false); err != nil {
+		return info, err
+	}
 	services, began := r.opts.ServiceDeadlines, deadline.Now()
 	err = flattenError(runHealthCheck(ctx, x.resource, req.Depth))
 	switch {
 	case err == nil:
 		info.Coverage = services.checkCoverage(ctx, x.config, x.resource)
-	case x.config.Filesystem == nil && services.wasSilentSince(req.Group, began):
+	case !x.config.IsStorage() && services.wasSilentSince(req.Group, began):
 		err = fmt.Errorf("%w while the lease renewal was overdue: %w", resources.ErrNotAsked, err)
 	}
 	return info, err

@@ -26,6 +26,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/udp"
 	"github.com/picket-ha/picket/resources/ip"
+	"github.com/picket-ha/picket/resources/kinds"
 )
 
 // openMesh creates the mesh of connections to the other nodes. The mesh does not listen yet.
@@ -289,6 +290,7 @@ func (n *Node) createStatusComponents() error {
 		Resources:    n.inspector,
 		Probe:        n.inspector.Probe,
 		ProbeService: n.inspector.ProbeService,
+		TryDisk:      kinds.TryDisk,
 		Alerts:       sender.CheckTargets,
 		Watchdog:     n.watchdogGuard.CheckUsable,
 		Attachment:   ip.AttachmentOf,

@@ -260,7 +260,9 @@ groups:
     nodes: [node1]
     start: false
     resources:
+      - disk: /dev/picket-none
       - drbd: picket-none
+      - lvm: picket-none
       - postgresql: 99/none
       - follow: http://127.0.0.1:9/primary
       - {pgbouncer: 192.0.2.1, databases: [none], password_file: /nonexistent/pgbouncer.password}

@@ -22,6 +22,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/ip"
+	"github.com/picket-ha/picket/resources/reservation"
 )
 
 // callExamine is the RPC method with which the leader checks whether a node can run the resources and use the
@@ -42,6 +43,8 @@ type ExaminerOptions struct {
 	Probe func(context.Context, state.ResourceConfig) string
 	// ProbeService makes one probe of a client check. It may be nil.
 	ProbeService func(context.Context, core.ProbeService) core.ServiceProbed
+	// TryDisk takes one step of the test of whether a disk enforces reservations. It may be nil.
+	TryDisk func(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error)
 	// Alerts returns the problems that may keep this node's alerts from arriving, keyed by target ID.
 	Alerts func(context.Context, []state.AlertTarget) map[string]string
 	// Watchdog returns an error if this node cannot use the watchdog that a configuration assigns to it.
@@ -173,7 +176,7 @@ func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[i
 	var wg sync.WaitGroup
 	for name, q := range requests {
 		if len(q.Resources)+len(q.Twins)+len(q.Fence)+len(q.Times)+len(q.Running)+len(q.Names)+len(q.Alerts) == 0 &&
-			len(q.Interfaces)+len(q.Neighbors)+len(q.ClientChecks) == 0 && q.Watchdog == nil {
+			len(q.Interfaces)+len(q.Neighbors)+len(q.ClientChecks) == 0 && q.Watchdog == nil && q.Disk == nil {
 			continue
 		}
 		switch st := states[name]; {
@@ -269,6 +272,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 			v.notes = append(v.notes, fmt.Sprintf("only the first %[2]d resources were checked on %[1]s", name, maxExaminedResources))
 		}
 	}
+	r.testDisks(ctx, *c, s, dry, &v)
 	a.Examined = true
 	a.Warnings, a.Notes = append(a.Warnings, v.warnings...), append(a.Notes, v.notes...)
 	a.Findings = append(a.Findings, v.findings...)

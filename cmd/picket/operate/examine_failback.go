@@ -36,7 +36,7 @@ func (e examineResults) nodesUnfitForFailback(c *state.Config, g state.GroupConf
 			continue
 		}
 		for _, f := range e.resourceFindings(c, g, i) {
-			if !f.obstacle.Works && f.providedBy == "" && (r.Filesystem != nil || f.obstacle.Failing || f.obstacle.Sure && !f.presentElsewhere) {
+			if !f.obstacle.Works && f.providedBy == "" && (r.Filesystem != nil || r.IsDisk() || f.obstacle.Failing || f.obstacle.Sure && !f.presentElsewhere) {
 				nodes = append(nodes, f.nodes...)
 			}
 		}

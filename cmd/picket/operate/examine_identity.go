@@ -14,7 +14,7 @@ import (
 // needsDistinctIdentity reports whether a resource must be able to tell its nodes apart, as a disk with SCSI
 // reservations must.
 func needsDistinctIdentity(r state.ResourceConfig) bool {
-	return r.Filesystem != nil && r.Filesystem.Reserve
+	return r.ReservesDisk()
 }
 
 // identityConflicts returns a finding for each set of nodes of g that reported the same identity for a

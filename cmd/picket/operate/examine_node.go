@@ -53,6 +53,8 @@ type examineRequest struct {
 	// Interfaces lists the interfaces to describe, and Neighbors lists the addresses to probe for.
 	Interfaces []string        `json:"interfaces,omitempty"`
 	Neighbors  []neighborProbe `json:"neighbors,omitempty"`
+	// Disk is a step of the test of one disk.
+	Disk *diskRequest `json:"disk,omitempty"`
 }
 
 // nodeFenceDevice is a fence device together with the node that it fences.
@@ -92,9 +94,11 @@ type examineResponse struct {
 	// Neighbors holds the MAC address that replied to each probe, or "" if none did, keyed by neighborProbe.key. A
 	// probe that could not be sent is omitted.
 	Neighbors map[string]string `json:"neighbors,omitempty"`
+	// Disk is nil if the node has tested no disk.
+	Disk *diskResponse `json:"disk,omitempty"`
 }
 
-// examineLocal carries out a request on this machine. It does not start or change anything.
+// examineLocal carries out a request on this machine. It starts nothing, and changes nothing but a trial reservation.
 func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineResponse {
 	ctx, cancel := context.WithTimeout(ctx, examineLocalTimeout)
 	defer cancel()
@@ -156,6 +160,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	})
 	wg.Go(func() { out.ClientChecks = r.probeClientChecks(ctx, q.ClientChecks) })
 	wg.Go(func() { out.Interfaces, out.Neighbors = r.examineLocalInterfaces(ctx, q) })
+	wg.Go(func() { out.Disk = r.tryLocalDisk(ctx, q.Disk) })
 	if len(q.Alerts) > 0 && r.Alerts != nil {
 		wg.Go(func() { out.Alerts = r.Alerts(ctx, q.Alerts) })
 	}

@@ -153,7 +153,7 @@ func findProvider(c *state.Config, g state.GroupConfig, i int, o resources.Obsta
 // custom script or from a file system that holds units.
 func mayProvide(provider, dependent state.ResourceConfig, o resources.Obstacle) bool {
 	switch {
-	case provider.IP != nil, provider.IsCheck():
+	case provider.IP != nil, provider.IsCheck(), provider.IsDisk():
 		return false
 	case o.Uninstalled:
 		return provider.Script != nil || provider.Filesystem != nil && strings.Contains(provider.Filesystem.Mount, "/systemd")

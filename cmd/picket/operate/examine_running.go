@@ -88,6 +88,9 @@ func (e examineResults) findExternallyStartedGroups(c config.Cluster, s state.St
 		if conflict == nil {
 			conflict = e.findDuplicateAddresses(gc, owner, list)
 		}
+		if conflict == nil {
+			conflict = e.findUnreservedUse(gc, owner, list)
+		}
 		if conflict != nil {
 			d := c.DiagAtResource(list[0].ID)
 			d.Text, d.Fix = conflict.text, conflict.fix

@@ -193,7 +193,9 @@ func runningFor(gc state.GroupConfig, s Observation) time.Duration {
 // runs is unknown.
 func locateGroup(gc state.GroupConfig, observations map[ids.Node]Observation, isMachineDown func(ids.Node) bool) GroupSnapshot {
 	out := GroupSnapshot{Name: gc.Name}
-	gc.Resources = slices.DeleteFunc(slices.Clone(gc.Resources), func(r state.ResourceConfig) bool { return r.RunsEverywhere() || r.IsCheck() || r.PausesClients() })
+	gc.Resources = slices.DeleteFunc(slices.Clone(gc.Resources), func(r state.ResourceConfig) bool {
+		return r.RunsEverywhere() || r.IsCheck() || r.PausesClients() || r.IsDisk()
+	})
 	var unobserved, partial []string
 	haveResult := false
 	nodesByResource := map[ids.Resource][]ids.Node{}

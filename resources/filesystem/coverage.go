@@ -1,0 +1,107 @@
+package filesystem
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
+)
+
+// coverableTypes are the types for which picket can tell whether a file system has further devices, and
+// secondDeviceOptions the mount options that give it one.
+var (
+	coverableTypes      = []string{"ext2", "ext3", "ext4", "xfs", "btrfs"}
+	secondDeviceOptions = []string{"logdev", "rtdev", "journal_dev", "journal_path", "device"}
+)
+
+// CheckCoverable returns an error unless a file system with the given type and mount options stores everything on its one device.
+func CheckCoverable(fsType, options string) error {
+	const fix = "remove 'proof' from the group, so that it fails over only after fencing"
+	if !slices.Contains(coverableTypes, fsType) {
+		return clusterfile.NewValueError(fix, "picket cannot verify that a file system of type %s is stored only on the reserved disks", fsType)
+	}
+	for option := range strings.SplitSeq(options, ",") {
+		name, _, _ := strings.Cut(option, "=")
+		if slices.Contains(secondDeviceOptions, name) {
+			return clusterfile.NewValueError(fix, "picket cannot verify that the device in the option %s is on the reserved disks", name)
+		}
+	}
+	return nil
+}
+
+// hasExternalJournal reports whether the superblock of an ext file system names another device (s_journal_uuid).
+func (c deviceHead) hasExternalJournal() bool {
+	const at = extSuper + 0xD0
+	return c.fsType() == "ext" && len(c.data) >= at+16 && [16]byte(c.data[at:]) != [16]byte{}
+}
+
+// checkCoverage verifies that the file system on d is stored only on the disks that its group reserves, if its proof relies on them.
+func (f *Filesystem) checkCoverage(d device, readSuperblock bool) error {
+	if f.coveringDisks == nil {
+		return nil
+	}
+	if readSuperblock || f.opt.Type == "btrfs" { // Only btrfs can gain a device while it is mounted.
+		head, err := f.sys.ReadHead(d.node)
+		if err != nil {
+			return fmt.Errorf("cannot read device %s: %w", f.opt.Device, err)
+		}
+		if head.hasExternalJournal() || head.isMultiDevice() {
+			return fmt.Errorf("the file system on %s also uses another device, for its journal or its data: move everything to one device", f.opt.Device)
+		}
+	}
+	dev, err := blockdev.ByNumber(d.dev.String())
+	if err != nil {
+		return err
+	}
+	return blockdev.CheckCovered(f.coveringDisks, false, dev)
+}
+
+// DeviceNumberOf returns the number (MAJOR:MINOR) of the block device that stores path, or that would if path were created.
+func DeviceNumberOf(path string) (string, error) {
+	resolved, err := filepath.EvalSymlinks(path)
+	if errors.Is(err, os.ErrNotExist) && filepath.Dir(path) != path {
+		return DeviceNumberOf(filepath.Dir(path))
+	}
+	if err != nil {
+		return "", err
+	}
+	table, err := (&kernel{}).Mounts()
+	if err != nil {
+		return "", err
+	}
+	for topMount(table, resolved) == nil && filepath.Dir(resolved) != resolved {
+		resolved = filepath.Dir(resolved)
+	}
+	at := topMount(table, resolved)
+	switch {
+	case at != nil && at.dev.major != 0:
+		return at.dev.String(), nil
+	case at != nil && at.sourceDev.major != 0:
+		return at.sourceDev.String(), nil
+	}
+	return "", fmt.Errorf("%s is not stored on a disk", path)
+}
+
+// layoutObstacle warns if Options.Reserve applies to a volume that could continue without one of its disks. It is not an error,
+// because the group may rely on fencing, and because earlier versions accept such a volume.
+func (f *Filesystem) layoutObstacle(dev devno) *resources.Obstacle {
+	disks, _ := f.sys.Disks(dev)
+	d, err := blockdev.ByNumber(dev.String())
+	if err != nil || len(disks) < 2 {
+		return nil
+	}
+	var paths []string
+	for _, disk := range disks {
+		paths = append(paths, "/dev/"+disk.Name)
+	}
+	if err := blockdev.CheckCovered(paths, false, d); err != nil && !errors.Is(err, resources.ErrUnsure) {
+		return &resources.Obstacle{Text: err.Error(), Works: true}
+	}
+	return nil
+}

@@ -1,0 +1,146 @@
+package blockdev
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/reservation"
+)
+
+// passingLayouts store each block in one place, and fail a write if that place rejects it.
+var passingLayouts = []string{"linear", "striped", "crypt", "error"}
+
+// singleDiskLayouts keep metadata that can disagree with the data if only one of the two is writable. For example, a volume whose
+// snapshot rejects a write continues without it. A single disk rejects everything at once, which has the effect of a crash.
+var singleDiskLayouts = []string{"snapshot", "snapshot-origin", "snapshot-merge", "thin", "thin-pool"}
+
+// Cover is the set of disks that a group reserves.
+type Cover struct {
+	disks       []Device
+	readMapping func(Device) (mapping, error)
+}
+
+// FindCover returns the Cover that consists of the disks with the given paths.
+func FindCover(paths []string) (Cover, error) {
+	c := Cover{readMapping: readMapping}
+	for _, p := range paths {
+		d, err := ByPath(p)
+		if err != nil {
+			return c, unsure(err)
+		}
+		c.disks = append(c.disks, d)
+	}
+	return c, nil
+}
+
+// unsure marks an error that can result from a change that udev or LVM is making at this moment.
+func unsure(err error) error { return unsureError{err} }
+
+type unsureError struct{ error }
+
+func (e unsureError) Unwrap() []error { return []error{e.error, resources.ErrUnsure} }
+
+// CheckHeld returns an error unless this machine holds the reservation of every disk.
+func (c Cover) CheckHeld() error {
+	for _, d := range c.disks {
+		disks, err := reservation.FindDisks("", d.Number())
+		if err == nil {
+			err = reservation.CheckHeld(disks[0])
+		}
+		if err != nil {
+			return fmt.Errorf("disk %s: %w", d, err)
+		}
+	}
+	return nil
+}
+
+// CheckLayout returns an error if the named volume, which has the given type of segment, could acknowledge a write while some
+// of the disks reject writes.
+func (c Cover) CheckLayout(volume, layout string) error {
+	switch {
+	case slices.Contains(passingLayouts, layout):
+	case !slices.Contains(singleDiskLayouts, layout):
+		return fmt.Errorf("%s has the layout %s, with which a former active node could acknowledge writes that the next one never sees: "+
+			"use linear or striped volumes, or remove 'proof' from the group and configure fencing", volume, layout)
+	case len(c.disks) > 1:
+		return fmt.Errorf("%s has the layout %s, which is safe without fencing only in a group with a single disk: "+
+			"remove the snapshot or thin pool, or remove 'proof' from the group and configure fencing", volume, layout)
+	}
+	return nil
+}
+
+// Check returns an error unless every write to d goes to one of the disks, through layouts that CheckLayout accepts.
+func (c Cover) Check(d Device) error {
+	switch {
+	case slices.Contains(c.disks, d):
+		return nil
+	case d.isPartition():
+		return c.Check(Device(filepath.Dir(string(d))))
+	case d.Number() == "":
+		return unsure(fmt.Errorf("cannot inspect %s", d))
+	case d.read("md/level") != "":
+		return c.CheckLayout(d.String(), "software RAID")
+	case !d.isMapped() || d.isMultipath():
+		return fmt.Errorf("data is stored on %s, which the group does not reserve: add a 'disk' entry for it", d)
+	}
+	m, err := c.readMapping(d)
+	if err != nil {
+		return unsure(err)
+	}
+	for _, layout := range slices.Compact(m.targets) {
+		if err := c.CheckLayout(d.String(), layout); err != nil {
+			return err
+		}
+	}
+	below, err := list(string(d) + "/slaves")
+	if err != nil {
+		return unsure(err)
+	}
+	for _, b := range below {
+		if err := c.Check(b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CheckCovered runs Cover.Check for each device. Before a start, it also runs Cover.CheckHeld. Afterward, the health checks of
+// the disks do that.
+func CheckCovered(disks []string, starting bool, devices ...Device) error {
+	c, err := FindCover(disks)
+	if err != nil {
+		return err
+	}
+	for _, d := range devices {
+		if err := c.Check(d); err != nil {
+			return err
+		}
+	}
+	if starting {
+		return c.CheckHeld()
+	}
+	return nil
+}
+
+// CheckWritable runs reservation.CheckWritable for the disks under the devices with the given paths. It ignores other paths.
+func CheckWritable(paths []string) error {
+	var all []reservation.Disk
+	for _, p := range paths {
+		if d, err := ByPath(p); err == nil {
+			disks, _ := reservation.FindDisks("", d.Number())
+			all = append(all, disks...)
+		}
+	}
+	return reservation.CheckWritable(all)
+}
+
+// Obstacle converts the result of a coverage check into that of an examination.
+func Obstacle(err error) *resources.Obstacle {
+	if err == nil || errors.Is(err, resources.ErrUnsure) {
+		return nil
+	}
+	return &resources.Obstacle{Text: err.Error(), Sure: true, Invalid: true}
+}

@@ -1,0 +1,136 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/filesystem"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
+)
+
+const logicalUnitAgent = "iSCSILogicalUnit"
+
+// dataParams maps the stock agents that serve storage to the parameter that names their data.
+var dataParams = map[string]string{logicalUnitAgent: "path", "exportfs": "directory", "nfsserver": "nfs_shared_infodir"}
+
+func param(o *state.OCFResource, name string) state.Param {
+	i := slices.IndexFunc(o.Params, func(p state.Param) bool { return p.Name == name })
+	if i < 0 {
+		return state.Param{}
+	}
+	return o.Params[i]
+}
+
+// dataPaths returns the devices or directories in which an agent keeps its data. exportfs accepts several.
+func dataPaths(o *state.OCFResource) []string {
+	return strings.Fields(param(o, dataParams[o.Agent]).Value)
+}
+
+// CanCover reports whether nodes can verify that resource c keeps its data on reserved disks. before lists the resources that
+// precede c in its group. The error describes a setting with which those disks would not protect the data.
+func CanCover(c state.ResourceConfig, before []state.ResourceConfig) (bool, error) {
+	switch {
+	case c.Filesystem != nil:
+		return true, filesystem.CheckCoverable(c.Filesystem.Type, c.Filesystem.Options)
+	case c.OCF == nil || c.OCF.Provider != "heartbeat":
+		return c.IsStorage(), nil
+	case c.OCF.Agent == "iSCSITarget": // A target has no data apart from its logical units.
+		return true, nil
+	case c.OCF.Agent == logicalUnitAgent:
+		return true, checkLogicalUnit(c.OCF)
+	}
+	dirs := dataPaths(c.OCF)
+	for _, dir := range dirs {
+		contains := func(r state.ResourceConfig) bool {
+			return r.Filesystem != nil && strings.HasPrefix(path.Clean(dir)+"/", r.Filesystem.Mount+"/")
+		}
+		fsid := param(c.OCF, "fsid").Value
+		switch {
+		case slices.ContainsFunc(before, contains):
+		case len(dirs) == 1 && (fsid == "0" || fsid == "root"): // The root of an NFSv4 tree usually holds only mount points.
+			return false, nil
+		default:
+			return true, clusterfile.NewValueError("list the file system that contains it first",
+				"the directory %.80q is not on a file system of the group, so the reserved disks do not protect it", dir)
+		}
+	}
+	return len(dirs) > 0, nil
+}
+
+// checkLogicalUnit accepts only the kernel's block backstore, which passes every write on before it acknowledges it.
+func checkLogicalUnit(o *state.OCFResource) error {
+	backstore, paths := param(o, "liot_bstype"), dataPaths(o)
+	if param(o, "implementation").Value != "lio-t" || backstore.Name != "" && backstore.Value != "block" ||
+		len(paths) != 1 || !strings.HasPrefix(paths[0], "/dev/") {
+		return clusterfile.NewValueError("set 'implementation' to lio-t and 'path' to a block device, and remove 'liot_bstype'",
+			"this logical unit may cache writes, so a former active node could acknowledge writes that the disks reject")
+	}
+	return nil
+}
+
+// AgentCoverage verifies that the data of one OCF resource is on the disks that its group reserves.
+type AgentCoverage struct {
+	config state.ResourceConfig
+	checks *blockdev.Runner
+}
+
+// NewAgentCoverage returns the AgentCoverage of c, or nil if there is nothing to verify or the resource does that itself.
+func NewAgentCoverage(c state.ResourceConfig) *AgentCoverage {
+	if c.OCF == nil || c.CoveringDisks() == nil && c.OCF.Agent != logicalUnitAgent {
+		return nil
+	}
+	return &AgentCoverage{c, blockdev.NewRunner()}
+}
+
+// Check must precede each start and health check of the resource. The receiver may be nil.
+func (a *AgentCoverage) Check(ctx context.Context, starting bool) error {
+	if a == nil || a.config.Disks == nil && !starting {
+		return nil
+	}
+	return a.checks.Run(ctx, "check of the reserved disks", func(context.Context) error {
+		if a.config.Disks == nil { // The agent would not notice the reservation of a disk whose entry has been removed.
+			return blockdev.CheckWritable(dataPaths(a.config.OCF))
+		}
+		for _, p := range dataPaths(a.config.OCF) {
+			dev, err := a.findDevice(p)
+			if err == nil {
+				err = blockdev.CheckCovered(a.config.CoveringDisks(), starting, dev)
+			}
+			if err != nil {
+				return fmt.Errorf("the reserved disks do not protect %s: %w", p, err)
+			}
+		}
+		return nil
+	})
+}
+
+// Examine checks a logical unit whose device already exists. The receiver may be nil.
+func (a *AgentCoverage) Examine(ctx context.Context) *resources.Obstacle {
+	if a == nil || a.config.OCF.Agent != logicalUnitAgent {
+		return nil
+	}
+	err := a.Check(ctx, false)
+	if ctx.Err() != nil || errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return blockdev.Obstacle(err)
+}
+
+func (a *AgentCoverage) findDevice(p string) (blockdev.Device, error) {
+	if a.config.OCF.Agent == logicalUnitAgent {
+		return blockdev.ByPath(p)
+	}
+	number, err := filesystem.DeviceNumberOf(p)
+	if err != nil {
+		return "", err
+	}
+	return blockdev.ByNumber(number)
+}

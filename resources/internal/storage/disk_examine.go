@@ -1,0 +1,94 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
+	"github.com/picket-ha/picket/resources/reservation"
+)
+
+// Examine implements resources.Examiner.
+func (d *disk) Examine(ctx context.Context) *resources.Obstacle {
+	persistent, err := await(ctx, func() (bool, error) {
+		dev, paths, err := findDisk(d.path)
+		if err == nil {
+			err = reservation.CheckKeys(paths)
+		}
+		if err == nil {
+			err = checkNotWitness(d.path)
+		}
+		if err != nil {
+			return false, err
+		}
+		return reservation.CheckSupport(dev.Number())
+	})
+	switch {
+	case ctx.Err() != nil:
+		return &resources.Obstacle{Text: fmt.Sprintf("disk %s does not respond", d.path)}
+	case errors.Is(err, os.ErrNotExist):
+		return &resources.Obstacle{Sure: true, Shared: true,
+			Text: fmt.Sprintf("disk %s does not exist on this node: attach it, or correct 'disk' in the cluster configuration", d.path)}
+	case err != nil:
+		return &resources.Obstacle{Text: fmt.Sprintf("cannot reserve %s: %v", d.path, err), Sure: true}
+	case !persistent:
+		return &resources.Obstacle{Works: true, Text: fmt.Sprintf("disk %s does not keep reservations across a power failure, "+
+			"after which a former active node that is still running could write to it", d.path)}
+	}
+	return nil
+}
+
+// checkNotWitness returns an error if the disk begins with the header of package consensus/vote/disk.
+func checkNotWitness(path string) error {
+	const header = "picket vote "
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	head := make([]byte, len(header))
+	_, err = f.Read(head)
+	if string(head) == header {
+		return fmt.Errorf("%s stores a witness vote, which both nodes must be able to write: use separate disks for the witness and the data", path)
+	}
+	return err
+}
+
+// Twin implements resources.IdentityReporter.
+func (d *disk) Twin(ctx context.Context) string {
+	text, _ := await(ctx, func() (string, error) {
+		dev, err := blockdev.ByPath(d.path)
+		if err != nil {
+			return "", err
+		}
+		return reservation.SharedIdentityProblem(dev.Number()), nil
+	})
+	return text
+}
+
+// TryDisk takes one step of the test of whether the disk with the given path enforces reservations.
+func TryDisk(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error) {
+	return await(ctx, func() (none reservation.Observation, _ error) {
+		dev, paths, err := findDisk(path)
+		if err != nil {
+			return none, err
+		}
+		if step == reservation.TrialRelease {
+			reservation.EndTrial(paths)
+		}
+		seen, err := reservation.Observe(paths)
+		seen.Free = seen.Free && dev.CheckUnused() == nil
+		if step != reservation.TrialReserve || !seen.Free || ctx.Err() != nil {
+			return seen, err
+		}
+		err = reservation.BeginTrial(paths)
+		if err != nil || ctx.Err() != nil { // The request to release the disk may have come and gone.
+			reservation.EndTrial(paths)
+			return none, errors.Join(err, ctx.Err())
+		}
+		return reservation.Observe(paths)
+	})
+}

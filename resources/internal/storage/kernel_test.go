@@ -1,0 +1,191 @@
+//go:build vm
+
+package storage
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/filesystem"
+	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/reservation"
+)
+
+// guest runs resources in the machine that TestStorageKernel of integration/vmlab prepares. That machine has the disks sda, sdb
+// and sdc. It also reaches them as another initiator under the names sdd, sde and sdf, which stand in for a second node.
+type guest struct {
+	*testing.T
+	epoch ids.Epoch
+}
+
+func (g *guest) sh(script string) {
+	g.Helper()
+	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+		g.Fatalf("%s: %v: %s", script, err, out)
+	}
+}
+
+// want requires an error that contains text, or no error if text is empty.
+func (g *guest) want(err error, text string) {
+	g.Helper()
+	if (err == nil) != (text == "") || err != nil && !strings.Contains(err.Error(), text) {
+		g.Fatalf("got the error %v, want %q", err, text)
+	}
+}
+
+func (g *guest) create(k kind.Kind, c state.ResourceConfig, disks ...string) resources.Resource {
+	c.Disks = &state.ReservedDisks{Devices: disks, Life: time.Second}
+	r, err := k.New(c, kind.Node{Log: slog.Default(), ClaimKey: func(context.Context, []state.Claim) (ids.Epoch, error) { return 0, nil }})
+	g.want(err, "")
+	return r
+}
+
+func (g *guest) disk(path string) resources.Resource {
+	return g.create(DiskKind, state.ResourceConfig{Other: &state.Other{Kind: state.DiskKind}}, path)
+}
+
+func (g *guest) volumeGroup(name string, disks ...string) resources.Resource {
+	return g.create(VolumeGroupKind, state.ResourceConfig{Other: state.NewOther(state.VolumeGroupKind, volumeGroupOptions{name})}, disks...)
+}
+
+func (g *guest) mount(device string, disks ...string) resources.Resource {
+	return g.create(filesystem.Kind, state.ResourceConfig{Filesystem: &state.FilesystemResource{Mount: "/data", Device: device, Type: "ext4"}}, disks...)
+}
+
+// start starts and checks the resources under a new epoch.
+func (g *guest) start(list ...resources.Resource) error {
+	g.epoch++
+	for _, r := range list {
+		if err := r.Start(g.Context(), g.epoch, false); err != nil {
+			return err
+		}
+		g.want(r.Monitor(g.Context()), "")
+	}
+	return nil
+}
+
+func (g *guest) stop(list ...resources.Resource) {
+	g.Helper()
+	for _, r := range list {
+		g.want(r.Stop(g.Context()), "")
+	}
+}
+
+func TestInGuest(t *testing.T) {
+	if os.Getenv("PICKET_ERASE_GUEST_DISKS") == "" {
+		t.Skip("TestStorageKernel in integration/vmlab runs this test in a virtual machine")
+	}
+	g := &guest{t, 10}
+	g.sh(`lvm vgcreate my-vg /dev/sda /dev/sdb; lvm lvcreate -n data -i 2 -L 16M my-vg; /bin/mke2fs -qt ext4 /dev/my-vg/data`)
+	g.sh("echo picket vote 1 > /dev/sdc")
+	g.want(g.start(g.disk("/dev/sdc")), "stores a witness vote")
+	g.checkTrial()
+	g.checkFormerOwner()
+	g.checkLayouts()
+	g.checkSingleDisk()
+}
+
+func (g *guest) checkTrial() {
+	try := func(path string, step reservation.TrialStep, want reservation.Observation) {
+		g.Helper()
+		if got, err := TryDisk(g.Context(), path, step); err != nil || got != want {
+			g.Fatalf("%s of %s: got %+v, %v; want %+v", step, path, got, err, want)
+		}
+	}
+	g.sh("mount -t ext4 /dev/my-vg/data /webdata")
+	try("/dev/sda", reservation.TrialReserve, reservation.Observation{})
+	g.want(g.start(g.disk("/dev/sda")), "is mounted or open")
+	g.sh("umount /webdata")
+	try("/dev/sda", reservation.TrialReserve, reservation.Observation{Holder: reservation.TrialKey, Holds: true, Access: reservation.AccessRegistered})
+	try("/dev/sdd", reservation.TrialObserve, reservation.Observation{Holder: reservation.TrialKey, Access: reservation.AccessRejected})
+	try("/dev/sda", reservation.TrialRelease, reservation.Observation{Free: true})
+}
+
+var bothDisks = []string{"/dev/sda", "/dev/sdb"}
+
+// checkFormerOwner lets another node take one disk of two, and checks that the stack works again only after a complete stop.
+func (g *guest) checkFormerOwner() {
+	a, b, vg, fs := g.disk("/dev/sda"), g.disk("/dev/sdb"), g.volumeGroup("my-vg", bothDisks...), g.mount("/dev/my-vg/data", bothDisks...)
+	g.want(g.start(g.disk("/dev/my-vg/data")), "covers a whole disk")
+	g.want(g.start(a, vg), "does not hold")
+	g.sh("test ! -e /sys/block/dm-0; busybox hostname renamed") // The start has to take over the system ID.
+	g.want(g.start(a, b, vg, fs), "")
+	g.sh("echo kept > /data/file; sync; lvm vgs --binary -o systemid,autoactivation my-vg | grep 'renamed *0'")
+	g.sh("mv /bin/lvm /bin/away") // An adoption must not depend on LVM's commands.
+	for _, r := range []resources.Resource{g.disk("/dev/sda"), vg, fs} {
+		g.want(r.Start(g.Context(), g.epoch, true), "")
+	}
+	g.sh("mv /bin/away /bin/lvm")
+	for dir, text := range map[string]string{"/data/new/dir": "", "/disk": "does not reserve", "/tmp": "not stored on a disk"} {
+		agent := &state.OCFResource{Agent: "exportfs", Params: []state.Param{{Name: "directory", Value: dir}}}
+		g.want(NewAgentCoverage(state.ResourceConfig{OCF: agent, Disks: &state.ReservedDisks{Devices: bothDisks}}).Check(g.Context(), true), text)
+	}
+
+	g.want(g.start(g.disk("/dev/sde")), "")
+	g.want(b.Monitor(g.Context()), "a later active node")
+	g.sh("! dd if=/dev/zero of=/data/late bs=64k count=4 conv=fsync")
+	g.want(b.Start(g.Context(), g.epoch, true), "outdated data")
+	g.want(g.start(b), "outdated data")
+	g.want(vg.Stop(g.Context()), "is mounted or open")
+	g.sh("busybox hostname again") // LVM now takes the volume group for that of another node.
+	g.stop(fs, vg, b, a)
+	g.want(g.start(g.volumeGroup("my-vg")), "reserved for another machine")
+	g.want(g.start(a, b, vg, fs), "")
+	g.sh("grep kept /data/file")
+	g.stop(fs, vg)
+}
+
+// checkLayouts changes a running volume group in ways that the proof does not cover.
+func (g *guest) checkLayouts() {
+	vg := g.volumeGroup("my-vg", bothDisks...)
+	g.sh("lvm vgextend my-vg /dev/sdc")
+	for _, c := range [][2]string{
+		{"my-vg /dev/sdc", "/dev/sdc, which the group does not reserve"},
+		{"--type raid1 --nosync my-vg /dev/sda /dev/sdb", "layout raid"},
+		{"--snapshot my-vg/data /dev/sda", "single disk"},
+	} {
+		g.want(g.start(vg), "")
+		g.sh("lvm lvcreate -y -n extra -L 4M " + c[0])
+		g.want(vg.Monitor(g.Context()), c[1])
+		g.want(g.start(g.mount("/dev/my-vg/extra", bothDisks...)), c[1])
+		if o := g.mount("/dev/my-vg/extra", bothDisks...).(resources.Examiner).Examine(g.Context()); o == nil || !o.Invalid {
+			g.Fatalf("the examination has found %+v", o)
+		}
+		g.stop(vg)
+		g.want(g.start(vg), c[1])
+		g.sh("test ! -e /sys/block/dm-0; lvm lvremove -y my-vg/extra")
+	}
+	g.want(g.start(vg), "")
+	g.sh("lvm vgreduce my-vg /dev/sdc; /bin/mke2fs -qF -b 4096 -O journal_dev /dev/sdc; /bin/mke2fs -qFt ext4 -b 4096 -J device=/dev/sdc /dev/my-vg/data")
+	g.want(g.start(g.mount("/dev/my-vg/data", bothDisks...)), "also uses another device")
+	g.sh("echo 1 > /sys/block/sdb/device/delete")
+	g.stop(vg)
+	g.want(g.start(g.volumeGroup("my-vg")), "is missing")
+}
+
+// checkSingleDisk checks that snapshots and thin volumes survive the loss of their only disk.
+func (g *guest) checkSingleDisk() {
+	g.sh(`dd if=/dev/zero of=/dev/sdc bs=64k count=1 conv=fsync; lvm vgcreate -y one /dev/sdc
+lvm lvcreate -n plain -L 4M one; lvm lvcreate -s -L 4M one/plain
+lvm lvcreate -T -L 16M -V 12M -n thin one/pool; /bin/mke2fs -qt ext4 /dev/one/thin`)
+	d, vg, fs := g.disk("/dev/sdc"), g.volumeGroup("one", "/dev/sdc"), g.mount("/dev/one/thin", "/dev/sdc")
+	g.want(g.start(d, vg, fs), "")
+	g.sh("echo kept > /data/file; sync")
+	g.want(g.start(g.disk("/dev/sdf")), "")
+	g.sh("! dd if=/dev/zero of=/data/late bs=64k count=4 conv=fsync")
+	g.sh("! dd if=/dev/zero of=/dev/one/plain bs=64k count=1 conv=fsync")
+	g.stop(fs, vg, d)
+	g.want(g.start(d, vg, fs), "")
+	g.sh("grep kept /data/file; cat /sys/block/dm-*/diskseq > /tmp/before")
+	g.stop(fs)
+	g.want(g.start(g.volumeGroup("one")), "") // Without reserved disks, the volume group itself must discard the old pool.
+	g.sh("! cat /sys/block/dm-*/diskseq | grep -xf /tmp/before")
+}

@@ -1,0 +1,107 @@
+// Package storage implements the resource types disk, which holds a persistent reservation, and lvm, which activates a volume
+// group. It also verifies that agents keep their data on reserved disks. See "Storage stacks" in consensus/DESIGN.md.
+package storage
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/filesystem"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
+	"github.com/picket-ha/picket/resources/kind"
+)
+
+// DiskKind describes the disk resource type.
+var DiskKind = kind.Kind{
+	Name: state.DiskKind,
+	Read: parseDisk,
+	New:  newDisk,
+	// A reservation outlasts its group, and runs nothing that could be a second instance.
+	Running: func(context.Context, state.ResourceConfig, kind.Node) (bool, error) { return false, nil },
+	Shared:  func(state.ResourceConfig) bool { return true },
+}
+
+// VolumeGroupKind describes the lvm resource type.
+var VolumeGroupKind = kind.Kind{
+	Name:      state.VolumeGroupKind,
+	Read:      parseVolumeGroup,
+	New:       newVolumeGroup,
+	Exclusive: func(state.ResourceConfig) bool { return true },
+	Running: func(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
+		var o volumeGroupOptions
+		if err := c.Other.DecodeOptions(&o); err != nil {
+			return false, err
+		}
+		active, err := blockdev.Volumes(o.Name)
+		return len(active) > 0, err
+	},
+}
+
+func parseDisk(e *clusterfile.Entry, res *state.ResourceConfig) {
+	const example = "/dev/disk/by-id/wwn-0x5000c500a0b1c2d3"
+	for f := range e.Own {
+		path, ok := e.Text(f, f.Name, "the path of a whole disk, such as "+example)
+		if ok && (!strings.HasPrefix(path, "/dev/") || filesystem.CheckDevice(path) != nil) {
+			e.Fail(f.Val, "use a path that is the same on every node, such as "+example, "%.80q is not the path of a disk", path)
+		}
+		res.ID, res.Other = ids.Resource(state.DiskKind+":"+path), state.NewOther(state.DiskKind, struct{}{})
+		res.Disks = &state.ReservedDisks{Devices: []string{path}}
+	}
+}
+
+type volumeGroupOptions struct {
+	Name string `json:"name"`
+}
+
+// namePattern matches the name of a volume group or a system ID (lvm(8), "Valid names").
+var namePattern = regexp.MustCompile(`^[A-Za-z0-9_+][A-Za-z0-9_+.-]{0,127}$`)
+
+func parseVolumeGroup(e *clusterfile.Entry, res *state.ResourceConfig) {
+	for f := range e.Own {
+		name, ok := e.Text(f, f.Name, "the name of a volume group, such as vg0")
+		if ok && !namePattern.MatchString(name) {
+			e.Fail(f.Val, "use a name that vgs lists, such as vg0", "%.80q is not the name of a volume group", name)
+		}
+		res.ID, res.Other = ids.Resource(state.VolumeGroupKind+":"+name), state.NewOther(state.VolumeGroupKind, volumeGroupOptions{name})
+		res.Other.Claims = []state.Claim{state.VolumeGroupClaim(name)}
+	}
+}
+
+// retryBriefly repeats f until it succeeds, for as long as udev may need to create a device or to finish probing one.
+func retryBriefly(ctx context.Context, f func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, filesystem.DefaultDeviceWait)
+	defer cancel()
+	for {
+		err := f()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// await returns the result of f, or the error of ctx if that ends first. A dead disk may block f indefinitely.
+func await[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
+	var value T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		value, err = f()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return value, err
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+}

@@ -1,0 +1,272 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/filesystem"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
+	"github.com/picket-ha/picket/resources/kind"
+)
+
+// volumeGroup is a resource that activates all logical volumes of an LVM volume group.
+type volumeGroup struct {
+	name        string
+	disks       []string // see state.ResourceConfig.CoveringDisks
+	ops, checks *blockdev.Runner
+}
+
+func newVolumeGroup(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
+	var o volumeGroupOptions
+	if err := c.Other.DecodeOptions(&o); err != nil {
+		return nil, err
+	}
+	if !namePattern.MatchString(o.Name) { // Without a name, LVM would act on every volume group.
+		return nil, fmt.Errorf("%.80q is not the name of a volume group", o.Name)
+	}
+	g := &volumeGroup{o.Name, c.CoveringDisks(), blockdev.NewRunner(), blockdev.NewRunner()}
+	if before, ok := on.Previous.(*volumeGroup); ok {
+		g.ops, g.checks = before.ops, before.checks
+	}
+	return g, nil
+}
+
+func (g *volumeGroup) Describe() string { return "volume group " + g.name }
+
+// Least implements resources.TimeoutAdvisor, with the timeouts of the agent LVM-activate.
+func (g *volumeGroup) Least(context.Context) (start, stop time.Duration) {
+	return 90 * time.Second, 90 * time.Second
+}
+
+func (g *volumeGroup) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
+	return g.ops.Run(ctx, "activation of "+g.name, func(ctx context.Context) error { return g.start(ctx, adopt) })
+}
+
+func (g *volumeGroup) start(ctx context.Context, adopt bool) error {
+	active, err := g.activeVolumes()
+	if err != nil {
+		return err
+	}
+	if err := blockdev.CheckCovered(g.disks, true); err != nil {
+		return err
+	}
+	// Another node may have changed volumes that are merely active here. Reloading them would keep the old state of a thin pool.
+	if len(active) > 0 && (adopt || retryBriefly(ctx, func() error { return checkUnused(active) }) != nil) {
+		return g.checkActive()
+	}
+	if err := removeVolumes(active); err != nil {
+		return err
+	}
+	g.ops.SetStep("running lvm")
+	meta, err := readMetadata(ctx, g.name)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(g.checkDevices(meta), g.checkWritable(meta)); err != nil {
+		return err
+	}
+	// A node that refuses the layout has the reservation, so it also needs the system ID for the administrator's repair.
+	if err := g.takeOver(ctx, meta); err != nil {
+		return err
+	}
+	if err := g.checkLayouts(meta); err != nil { // Activating a mirror already writes to it.
+		return fmt.Errorf("%w; see 'Repair a refused layout' in docs/how-to/shared-storage.md", err)
+	}
+	if _, err := runLVM(ctx, "", "vgchange", "--activate", "y", "--activationmode", "complete", g.name); err != nil {
+		return err
+	}
+	return g.checkActive()
+}
+
+// takeOver gives the volume group this node's system ID if it has one, and keeps all nodes from activating it at boot.
+func (g *volumeGroup) takeOver(ctx context.Context, meta metadata) error {
+	if meta.systemID != "" {
+		own, err := readSystemID(ctx)
+		if err != nil {
+			return err
+		}
+		if own != meta.systemID {
+			allow := fmt.Sprintf("local/extra_system_ids=[%q]", meta.systemID)
+			if _, err := runLVM(ctx, allow, "vgchange", "--yes", "--systemid", own, g.name); err != nil {
+				return err
+			}
+		}
+	}
+	if meta.autoactivation != autoactivationOn {
+		return nil
+	}
+	_, err := runLVM(ctx, "", "vgchange", "--setautoactivation", "n", g.name)
+	return err
+}
+
+// checkDevices returns an error if a physical volume is missing, or holds data that the reserved disks should cover.
+func (g *volumeGroup) checkDevices(meta metadata) error {
+	switch {
+	case meta.partial:
+		return fmt.Errorf("a physical volume of %s is missing on this node: attach the disk or, if it is lost for good, "+
+			"see --removemissing in vgreduce(8)", g.name)
+	case meta.shared:
+		return fmt.Errorf("volume group %s needs a lock manager, which picket does not provide: see 'changing a shared VG to a local VG' in lvmlockd(8)", g.name)
+	case g.disks == nil:
+		return nil
+	}
+	cover, err := blockdev.FindCover(g.disks)
+	if err != nil {
+		return err
+	}
+	for _, path := range meta.devices {
+		dev, err := blockdev.ByPath(path)
+		if err == nil {
+			err = cover.Check(dev)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *volumeGroup) checkLayouts(meta metadata) error {
+	cover, err := blockdev.FindCover(g.disks)
+	if err != nil || g.disks == nil {
+		return err
+	}
+	for _, s := range meta.segments {
+		if err := cover.CheckLayout(g.name+"/"+s.volume, s.layout); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkWritable detects the reservation of a disk whose entry has been removed. An activation alone would succeed on such a disk.
+func (g *volumeGroup) checkWritable(meta metadata) error {
+	if g.disks != nil {
+		return nil
+	}
+	return blockdev.CheckWritable(meta.devices)
+}
+
+func checkUnused(volumes []blockdev.Device) error {
+	for _, d := range volumes {
+		if err := d.CheckUnused(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeVolumes removes nothing while any volume is in use, because an origin that outlived its snapshot would corrupt it.
+func removeVolumes(volumes []blockdev.Device) error {
+	if err := checkUnused(volumes); err != nil {
+		return err
+	}
+	for _, d := range volumes {
+		if err := d.RemoveVolumes(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var errSystemGroup = errors.New("the volume group holds this node's operating system: name a volume group on the shared disks")
+
+// activeVolumes returns the volumes that the kernel has, or errSystemGroup.
+func (g *volumeGroup) activeVolumes() ([]blockdev.Device, error) {
+	active, err := blockdev.Volumes(g.name)
+	if err != nil || len(active) == 0 {
+		return nil, err
+	}
+	for _, dir := range []string{"/", "/usr", "/var"} {
+		number, err := filesystem.DeviceNumberOf(dir)
+		if err == nil && slices.ContainsFunc(active, func(d blockdev.Device) bool { return d.Number() == number }) {
+			return nil, errSystemGroup
+		}
+	}
+	return active, nil
+}
+
+// Monitor asks only the kernel. LVM's commands scan all disks, and would hang on one that has nothing to do with the group.
+func (g *volumeGroup) Monitor(ctx context.Context) error {
+	return g.checks.Run(ctx, "health check of "+g.name, func(context.Context) error { return g.checkActive() })
+}
+
+func (g *volumeGroup) checkActive() error {
+	active, err := blockdev.Volumes(g.name)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
+	case len(active) == 0:
+		return fmt.Errorf("no volume of %s is active: run 'lvs %[1]s', and check volume_list in lvm.conf", g.name)
+	case g.disks == nil:
+		return nil
+	}
+	return blockdev.CheckCovered(g.disks, false, active...)
+}
+
+func (g *volumeGroup) Stop(ctx context.Context) error {
+	return g.ops.Run(ctx, "deactivation of "+g.name, g.stop)
+}
+
+// maxDeactivation is how long a stop waits for LVM before it removes the volumes itself.
+const maxDeactivation = 15 * time.Second
+
+func (g *volumeGroup) stop(ctx context.Context) error {
+	active, err := g.activeVolumes()
+	if errors.Is(err, errSystemGroup) {
+		return nil // The start has refused it, and a failed stop would get the node fenced.
+	}
+	if len(active) == 0 {
+		return err
+	}
+	// LVM also ends the monitoring by dmeventd. It fails if the disks are gone or another node has changed the system ID, so
+	// only the kernel's answer counts.
+	g.ops.SetStep("running lvm")
+	lvmCtx, cancel := context.WithTimeout(ctx, maxDeactivation)
+	defer cancel()
+	_, _ = runLVM(lvmCtx, "", "vgchange", "--activate", "n", g.name)
+	g.ops.SetStep("removing the volumes")
+	active, err = blockdev.Volumes(g.name)
+	if err != nil {
+		return err
+	}
+	return removeVolumes(active)
+}
+
+// Examine implements resources.Examiner.
+func (g *volumeGroup) Examine(ctx context.Context) *resources.Obstacle {
+	if _, err := g.activeVolumes(); errors.Is(err, errSystemGroup) {
+		return &resources.Obstacle{Text: err.Error(), Sure: true, Invalid: true}
+	}
+	meta, err := readMetadata(ctx, g.name)
+	switch {
+	case errors.Is(err, errNoLVM):
+		return &resources.Obstacle{Text: err.Error(), Sure: true, Absent: true, Uninstalled: true}
+	case err != nil:
+		return &resources.Obstacle{Text: err.Error(), Absent: true}
+	}
+	if err := cmp.Or(g.checkDevices(meta), g.checkLayouts(meta)); err != nil {
+		return &resources.Obstacle{Text: err.Error(), Sure: true}
+	}
+	if meta.systemID != "" {
+		if _, err := readSystemID(ctx); err != nil {
+			return &resources.Obstacle{Text: err.Error(), Sure: errors.Is(err, errNoSystemID)}
+		}
+	} else if meta.autoactivation == autoactivationUnsupported {
+		return &resources.Obstacle{Works: true, Text: "this version of LVM may activate " + g.name +
+			" on every node at boot: exclude it with auto_activation_volume_list in lvm.conf"}
+	}
+	if slices.ContainsFunc(meta.segments, func(s segment) bool { return s.layout == "mirror" || strings.HasPrefix(s.layout, "raid") }) {
+		return &resources.Obstacle{Works: true, Text: "volume group " + g.name + " has redundant volumes, but does not start while a disk is missing: " +
+			"to allow that, use the agent LVM-activate"}
+	}
+	return nil
+}

@@ -1,0 +1,119 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/launcher"
+)
+
+const searchPath = "/usr/sbin:/sbin:/usr/local/sbin:/usr/bin:/bin"
+
+var (
+	errNoLVM      = errors.New("LVM is not installed on this node: install the package lvm2")
+	errNoSystemID = errors.New("the volume group has a system ID, but this node has none: set system_id_source in lvm.conf")
+)
+
+// runLVM runs an LVM command with additional settings, and returns its standard output.
+func runLVM(ctx context.Context, settings string, args ...string) (string, error) {
+	dirs := filepath.SplitList(searchPath)
+	i := slices.IndexFunc(dirs, func(dir string) bool { return unix.Access(dir+"/lvm", unix.X_OK) == nil })
+	if i < 0 {
+		return "", errNoLVM
+	}
+	program := launcher.Program{
+		Path: dirs[i] + "/lvm",
+		// LVM's hints would hide a physical volume that another node has created.
+		Args: slices.Concat([]string{"lvm"}, args, []string{"--config", `devices/hints="none" ` + settings}),
+		Env:  []string{"PATH=" + searchPath, "LC_ALL=C", "LVM_SUPPRESS_FD_WARNINGS=1"},
+	}
+	var stdout, stderr strings.Builder
+	// A killed command does not exit while it waits for a dead disk, but it can do nothing more.
+	code, err := await(ctx, func() (int, error) { return launcher.Run(ctx, program, "", &stdout, &stderr) })
+	if err == nil && code != 0 {
+		err = fmt.Errorf("exit code %d: %.400s", code, strings.Join(strings.Fields(stderr.String()), " "))
+	}
+	if err != nil {
+		return "", fmt.Errorf("lvm %s failed: %w", args[0], cmp.Or(ctx.Err(), err))
+	}
+	return stdout.String(), nil
+}
+
+// readSystemID returns this node's system ID (lvmsystemid(7)).
+func readSystemID(ctx context.Context) (string, error) {
+	out, err := runLVM(ctx, "", "systemid")
+	_, id, _ := strings.Cut(out, ":")
+	id = strings.TrimSpace(id)
+	if err == nil && !namePattern.MatchString(id) {
+		err = errNoSystemID
+	}
+	return id, err
+}
+
+// metadata describes a volume group as it is recorded on its disks.
+type metadata struct {
+	segments        []segment
+	devices         []string // the physical volumes that hold a segment
+	partial, shared bool
+	systemID        string
+	autoactivation  string
+}
+
+// segment is a part of a logical volume. layout is a segment type of lvs(8).
+type segment struct{ volume, layout string }
+
+// Two values of metadata.autoactivation. The property exists since LVM 2.03.12.
+const (
+	autoactivationOn          = "1"
+	autoactivationUnsupported = ""
+)
+
+// readMetadata reads a volume group without locking or repairing it, which is safe on a node that does not own it.
+func readMetadata(ctx context.Context, name string) (metadata, error) {
+	report := func(more string) (string, error) {
+		return runLVM(ctx, `report/compact_output=0 report/list_item_separator=","`, "lvs", "--all", "--foreign", "--shared", "--readonly",
+			"--reportformat", "basic", "--noheadings", "--binary", "--separator", "|",
+			"--options", "lv_name,lv_attr,segtype,devices,vg_attr,vg_systemid"+more, name)
+	}
+	text, err := report(",vg_autoactivation")
+	if err != nil && ctx.Err() == nil {
+		text, err = report("")
+	}
+	if err != nil {
+		return metadata{}, err
+	}
+	return parseMetadata(text)
+}
+
+// parseMetadata parses the report of readMetadata, which has a line for each segment.
+func parseMetadata(text string) (meta metadata, _ error) {
+	for line := range strings.Lines(text) {
+		f := strings.Split(strings.TrimSpace(line)+"|", "|")
+		if len(f) < 7 || f[1] == "" || len(f[4]) < 6 || f[5] != "" && !namePattern.MatchString(f[5]) {
+			return metadata{}, fmt.Errorf("lvs printed a line that picket does not understand: %.200q", line)
+		}
+		s, volumeType, groupAttr := segment{volume: f[0], layout: f[2]}, f[1][0], f[4]
+		meta.segments = append(meta.segments, s)
+		if volumeType == 's' || volumeType == 'S' { // The segments of a snapshot are those of its storage.
+			meta.segments = append(meta.segments, segment{s.volume, "snapshot"})
+		}
+		for extent := range strings.SplitSeq(f[3], ",") { // Each is DEVICE(N), or names an internal volume, which has its own line.
+			path, _, _ := strings.Cut(extent, "(")
+			if strings.HasPrefix(path, "/") && !slices.Contains(meta.devices, path) {
+				meta.devices = append(meta.devices, path)
+			}
+		}
+		meta.partial, meta.shared, meta.systemID, meta.autoactivation = groupAttr[3] == 'p', groupAttr[5] != '-', f[5], f[6]
+	}
+	if len(meta.segments) == 0 {
+		return metadata{}, errors.New("the volume group has no logical volumes: create one with lvcreate")
+	}
+	return meta, nil
+}

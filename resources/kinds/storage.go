@@ -1,0 +1,26 @@
+package kinds
+
+import (
+	"context"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/internal/storage"
+	"github.com/picket-ha/picket/resources/reservation"
+)
+
+// CanCover reports whether nodes can verify that resource c keeps its data on reserved disks. before lists the resources that
+// precede c in its group. The error describes a setting with which those disks would not protect the data.
+func CanCover(c state.ResourceConfig, before []state.ResourceConfig) (bool, error) {
+	return storage.CanCover(c, before)
+}
+
+// AgentCoverage makes that verification for an OCF resource. The built-in types verify their own devices.
+type AgentCoverage = storage.AgentCoverage
+
+// NewAgentCoverage returns the AgentCoverage of c. It is nil, and does nothing, if there is nothing to verify.
+func NewAgentCoverage(c state.ResourceConfig) *AgentCoverage { return storage.NewAgentCoverage(c) }
+
+// TryDisk takes one step of the test of whether the disk with the given path enforces reservations.
+func TryDisk(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error) {
+	return storage.TryDisk(ctx, path, step)
+}

@@ -1,0 +1,75 @@
+package reservation
+
+import (
+	"bytes"
+	"testing"
+)
+
+// TestWriteProbe checks how each response to the probe is judged, and that the probe cannot change data.
+func TestWriteProbe(t *testing.T) {
+	conflict, block := CommandError{Status: scsiConflict}, bytes.Repeat([]byte{7}, 512)
+	for _, c := range []struct {
+		empty, compare error
+		want           Access
+	}{
+		{conflict, nil, AccessRejected},
+		{nil, conflict, AccessRejected},
+		{nil, CommandError{Status: 2, Key: senseMiscompare}, AccessUnenforced},
+		{nil, CommandError{Status: 2, Key: senseIllegalRequest}, AccessUnknown},
+		{errDead, errDead, AccessUnknown},
+	} {
+		got := probeSCSIWrite(func(cdb, data []byte, _ int) ([]byte, error) {
+			switch {
+			case cdb[0] == opReadCapacity:
+				return []byte{6: 2, 7: 0}, nil
+			case cdb[0] == opRead:
+				return block, nil
+			case cdb[0] == opWrite && cdb[7]|cdb[8] == 0:
+				return nil, c.empty
+			case cdb[0] != opCompareAndWrite || bytes.Equal(data[:512], block) || !bytes.Equal(data[512:], block):
+				t.Errorf("the command %x could change the disk", cdb)
+			}
+			return nil, c.compare
+		})
+		if got != c.want {
+			t.Errorf("%v and %v give %q, want %q", c.empty, c.compare, got, c.want)
+		}
+	}
+}
+
+// TestTrialYieldsToOwner checks that a trial neither blocks an owner on any machine nor releases that owner's reservation.
+func TestTrialYieldsToOwner(t *testing.T) {
+	for _, owner := range []string{"a", "b"} {
+		m := newFakeDisk()
+		tester := Disk{Paths: []Path{&fakePath{disk: m, initiator: "a"}}}
+		for range 2 {
+			if err := BeginTrial(tester); err != nil || m.canWrite("c") {
+				t.Fatalf("the trial has not reserved the disk: %v", err)
+			}
+			if err := newTestHold(5, &fakePath{disk: m, initiator: owner}).Take(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			EndTrial(tester)
+			if m.status().Holder != KeyOf(5) || (CheckHeld(tester) == nil) != (owner == "a") {
+				t.Fatalf("after the trial, the disk of %s has %+v", owner, m.status())
+			}
+		}
+	}
+}
+
+// TestReturningPathIsRegistered checks that a path is registered again if it disappears and returns as a new session.
+func TestReturningPathIsRegistered(t *testing.T) {
+	m := newFakeDisk()
+	first := &fakePath{disk: m, initiator: "a"}
+	h := newTestHold(5, first, &fakePath{disk: m, initiator: "old", name: "sdb"})
+	if err := h.Take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h.Find = newTestHold(5, first, &fakePath{disk: m, initiator: "new", name: "sdb"}).Find
+	if err := h.Check(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if !m.canWrite("new") {
+		t.Error("the new session is not registered")
+	}
+}

@@ -22,7 +22,7 @@ func (d *leader) isBulkMove() bool {
 		return false
 	}
 	for i := range d.st.Config.Groups {
-		if g := &d.st.Config.Groups[i]; len(g.With)+len(g.After)+len(g.Apart) > 0 || g.ReplicaOf != nil {
+		if g := &d.st.Config.Groups[i]; len(g.RelatedGroups()) > 0 || g.ReplicaOf != nil {
 			return false
 		}
 	}

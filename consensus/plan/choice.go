@@ -126,6 +126,7 @@ var eligibleNodeRemarks = []nodeRule{
 	(*situation).remarkClientFailure,
 	(*situation).remarkEarlierFailure,
 	(*situation).remarkStrandedCompanion,
+	(*situation).remarkPreference,
 	(*situation).remarkEligible,
 }
 
@@ -159,7 +160,7 @@ func (c *situation) chooseNode() {
 		return
 	}
 	c.bestReason = c.choiceReason(&c.s, c.v, eligible)
-	c.failbackPending = cmp.Or(c.missingFailbackEvidence(&c.s, c.f.Inspection), c.unmetCapacityCondition())
+	c.failbackPending = cmp.Or(c.unmetPreferenceCondition(), c.missingFailbackEvidence(&c.s, c.f.Inspection), c.unmetCapacityCondition())
 	c.waitReason = c.findWaitReason(order)
 	for i := range c.verdicts {
 		switch verdict := &c.verdicts[i]; verdict.Is {
@@ -224,6 +225,9 @@ func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reas
 		}
 		return reason.New(reason.ReachesMore, "node", string(best), "instead", string(p.connectivity.nodes[0]), "why", worse.Text())
 	case eligible > 1:
+		if why := p.preferenceChoiceReason(); !why.IsZero() {
+			return why
+		}
 		return reason.New(reason.PreferredNode, "node", string(best))
 	}
 	return reason.New(reason.OnlyCandidate, "node", string(best))

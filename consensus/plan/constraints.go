@@ -21,6 +21,9 @@ type constraints struct {
 	apart [][]int // the groups whose nodes each group must avoid
 	// companions, followers and avoidedBy are the reverse edges of with, after and apart.
 	companions, followers, avoidedBy [][]int
+	// preferApart holds the edges of 'prefer_apart', and shunnedBy their reverse. recovering holds the reverse edges of
+	// 'recover_with', which does not affect the order, because it depends only on where a group is running.
+	preferApart, shunnedBy, recovering [][]int
 	// nics lists, for each group, the NICs of its own virtual IPs and of the groups that must run with it.
 	nics [][]string
 }
@@ -35,7 +38,7 @@ func buildConstraints(placements []placement) constraints {
 	for i := range placements {
 		if c := placements[i].conf; c != nil {
 			r.nics[i] = addressInterfaces(c)
-			related = related || len(c.With)+len(c.Apart)+len(c.After) > 0
+			related = related || len(c.RelatedGroups()) > 0
 		}
 	}
 	if !related {
@@ -50,6 +53,7 @@ func buildConstraints(placements []placement) constraints {
 	}
 	r.with, r.after, r.apart = make([][]int, n), make([][]int, n), make([][]int, n)
 	r.companions, r.followers, r.avoidedBy = make([][]int, n), make([][]int, n), make([][]int, n)
+	r.preferApart, r.shunnedBy, r.recovering = make([][]int, n), make([][]int, n), make([][]int, n)
 	link := func(i int, names []ids.Group, to, back [][]int) {
 		for _, x := range names {
 			if j, ok := at[x]; ok {
@@ -62,6 +66,10 @@ func buildConstraints(placements []placement) constraints {
 			link(i, c.With, r.with, r.companions)
 			link(i, c.After, r.after, r.followers)
 			link(i, c.Apart, r.apart, r.avoidedBy)
+			link(i, c.PreferApart, r.preferApart, r.shunnedBy)
+			if j, ok := at[c.RecoverWith]; ok {
+				r.recovering[j] = append(r.recovering[j], i)
+			}
 		}
 	}
 	seen := make([]bool, n)
@@ -71,7 +79,7 @@ func buildConstraints(placements []placement) constraints {
 			return
 		}
 		seen[i] = true
-		for _, list := range [][]int{r.with[i], r.after[i], r.apart[i]} {
+		for _, list := range [][]int{r.with[i], r.after[i], r.apart[i], r.preferApart[i]} {
 			for _, j := range list {
 				visit(j)
 			}

@@ -80,6 +80,20 @@ func runUntilStable(t *testing.T, s *state.State) map[ids.Group]int {
 	return nil
 }
 
+// threeNodes returns a cluster of three announced nodes without a configuration.
+func threeNodes(t *testing.T) state.State {
+	s := scenario.NewState()
+	for _, l := range []string{"admit n1 member eth0=10.0.0.1", "mint a", "mint b", "admit n2 member eth0=10.0.0.2 tok=a",
+		"admit n3 member eth0=10.0.0.3 tok=b", "up n1 boot=a uuid=1", "up n2 boot=b uuid=2", "up n3 boot=c uuid=3"} {
+		cmd, err := scenario.ParseCommand(s, l)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s = mustApply(t, s, cmd)
+	}
+	return s
+}
+
 // TestStandbyStopsGroupAtMostOnce checks that, with any constraints, putting a node on standby or bringing it
 // back stops each group at most once.
 func TestStandbyStopsGroupAtMostOnce(t *testing.T) {
@@ -91,17 +105,13 @@ func TestStandbyStopsGroupAtMostOnce(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		s := scenario.NewState()
+		s := threeNodes(t)
 		do := func(line string) {
 			cmd, err := scenario.ParseCommand(s, line)
 			if err != nil {
 				t.Fatal(err)
 			}
 			s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
-		}
-		for _, l := range []string{"admit n1 member eth0=10.0.0.1", "mint a", "mint b", "admit n2 member eth0=10.0.0.2 tok=a",
-			"admit n3 member eth0=10.0.0.3 tok=b", "up n1 boot=a uuid=1", "up n2 boot=b uuid=2", "up n3 boot=c uuid=3"} {
-			do(l)
 		}
 		next, res := state.Apply(s, s.Index+1, state.Entry{Cmd: state.ConfigSet{Config: conf}})
 		if !res.OK() {

@@ -163,10 +163,10 @@ func simulateStopOrders(makeWorld func() *world) Forecast {
 	return out
 }
 
-// hasPlacementContention reports whether a group may have to wait for another group to leave a node, because of
-// anti-colocation or a limit on the node's groups.
+// hasPlacementContention reports whether a group's node may depend on when another group leaves it, because of
+// anti-colocation, a preference or a limit on the node's groups.
 func hasPlacementContention(c state.Config) bool {
-	return slices.ContainsFunc(c.Groups, func(g state.GroupConfig) bool { return len(g.Apart) > 0 }) ||
+	return slices.ContainsFunc(c.Groups, func(g state.GroupConfig) bool { return len(g.Apart) > 0 || g.HasPreferences() }) ||
 		slices.ContainsFunc(c.Nodes, func(n state.NodeConfig) bool { return n.MaxGroups > 0 })
 }
 

@@ -23,7 +23,7 @@ func groupsToPlace(s *state.State, concerns func(*state.Group) bool) []*state.Gr
 	linked := map[ids.Group]bool{}
 	for i := range s.Config.Groups {
 		g := &s.Config.Groups[i]
-		for _, other := range slices.Concat(g.With, g.After, g.Apart) {
+		for _, other := range g.RelatedGroups() {
 			linked[g.Name], linked[other] = true, true
 		}
 		if g.ReplicaOf != nil {

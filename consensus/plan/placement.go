@@ -29,6 +29,7 @@ type placement struct {
 	connectivity      *connectivityRanking
 	connectivityCache *connectivityCache // shared by all placements
 	clients           clientTally
+	preferences       preferences
 	// readRank ranks the nodes of a read group, and lower is better. It is nil for any other group.
 	readRank map[ids.Node]int
 	// checksWaivedOn is a node that its cloned health checks do not exclude (see nodeLeftInVain).
@@ -101,6 +102,7 @@ func (c *situation) place() {
 		c.constraints.fillAvoidedAndDisplaced(c.all, c.at)
 		c.findStrandedCompanions()
 		c.rankReadNodes(&c.s, c.all)
+		c.rankByPreferences()
 		c.chooseNode()
 		c.checksWaivedOn = c.nodeLeftInVain(&c.s)
 		if c.checksWaivedOn != "" {
@@ -120,7 +122,7 @@ func (c *situation) place() {
 // candidateOrder returns the group's nodes in order of preference, ignoring connectivity. The target of an
 // operator's move comes first. The rest are ordered by the client check, recent failures, replica score,
 // degraded replicas, the colocated groups that could not follow, the need to displace another group, their rank
-// for a read group, and finally their configured order.
+// for a read group, the preferences, and finally their configured order.
 func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	// Nodes on which the group recently failed come last. For example, a service that lost its NIC must not be
 	// tried first on the node where the NIC is missing.
@@ -133,12 +135,14 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 		if reachability != 0 && p.ranksByClientCheckFirst() {
 			return reachability
 		}
-		if d := failurePenalty(p.group, a) - failurePenalty(p.group, b); d != 0 {
+		if d := p.failureRank(a) - p.failureRank(b); d != 0 {
 			return d
 		}
 		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), reachability, p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b),
-			len(p.stranded[a])-len(p.stranded[b]), p.displacementPenalty(a)-p.displacementPenalty(b), p.compareReadNodes(s, a, b))
+			len(p.stranded[a])-len(p.stranded[b]), p.displacementPenalty(a)-p.displacementPenalty(b), p.compareReadNodes(s, a, b),
+			p.preferences.compare(a, b))
 	})
+	order = moveToFront(order, p.promisedNode())
 	order = moveToFront(order, p.moveTarget())
 	return moveToBack(order, s.Drain.Node) // Even if its drain is suspended, it may go down at any time.
 }
@@ -331,6 +335,9 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 		return worse
 	}
 	if why := p.readMoveReason(x.node.Name); !why.IsZero() {
+		return why
+	}
+	if why := p.separationReason(); !why.IsZero() {
 		return why
 	}
 	if p.conf.Failback && p.isPreferred(p.best.Node, x.node.Name) && p.unmetFailbackCondition(x.node.Name) == "" {

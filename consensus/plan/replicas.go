@@ -112,10 +112,10 @@ func (p *placement) replicaReleaseReason(s *state.State) reason.Reason {
 	return p.replicaExclusion(s, owner)
 }
 
-// usesScores reports whether replica scores decide the next owner. They do not after a failback, because they
+// usesScores reports whether replica scores decide the next owner. They do not after a failback or a separation, because they
 // might choose the node that has just released the group.
 func (p *placement) usesScores() bool {
-	return p.group.Epoch == 0 && p.group.Why.Code != reason.Failback
+	return p.group.Epoch == 0 && p.group.Why.Code != reason.Failback && p.group.Why.Code != reason.MovesApart
 }
 
 // replicaScore returns the score of node n's replica of the group's first promoted resource. It returns 0 if

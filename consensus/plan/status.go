@@ -62,6 +62,7 @@ var runningReasons = []func(*situation) reason.Reason{
 	(*situation).awaitsMove,
 	(*situation).lacksHealthCheck,
 	(*situation).followsReplica,
+	(*situation).sharesNode,
 	(*situation).staysForCompanion,
 	(*situation).staysWithoutFailback,
 	(*situation).staysAsGranted,

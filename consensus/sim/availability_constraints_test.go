@@ -39,11 +39,14 @@ func constrainedOptions(seed uint64) Options {
 // renameInConstraints makes the constraints of c follow the renaming of a group.
 func renameInConstraints(c *state.Config, from, to ids.Group) {
 	for i := range c.Groups {
-		for _, list := range []*[]ids.Group{&c.Groups[i].With, &c.Groups[i].After, &c.Groups[i].Apart} {
+		for _, list := range []*[]ids.Group{&c.Groups[i].With, &c.Groups[i].After, &c.Groups[i].Apart, &c.Groups[i].PreferApart} {
 			if at := slices.Index(*list, from); at >= 0 {
 				*list = slices.Clone(*list)
 				(*list)[at] = to
 			}
+		}
+		if c.Groups[i].RecoverWith == from {
+			c.Groups[i].RecoverWith = to
 		}
 	}
 }

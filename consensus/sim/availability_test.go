@@ -63,6 +63,13 @@ var availabilityMutants = []mutant{
 		{"plan/constraints.go", "o.isPinned() && o.group", "false && o.group"}}, 0, caughtByPlan},
 	{"availability with constraints: dependents stop for a release that cannot happen", []sourceEdit{
 		{"plan/dependents.go", `if c.pinnedBy != "" && !c.urgent {`, "if false {"}}, 300, caughtByAvailability},
+	{"preferences: groups are not separated", []sourceEdit{
+		{"plan/placement.go", "p.separationReason(); !why.IsZero()", "p.separationReason(); false"}}, 300, caughtByAvailability},
+	{"preferences: a group leaves before the other has started", []sourceEdit{
+		{"plan/preferences.go", "!o.dormant && !isUp(o) {", "false {"}}, 300, caughtByAvailability},
+	{"preferences: a group is stopped again for a node on which it cannot start", []sourceEdit{
+		{"plan/preferences.go", "failurePenalty(p.group, best) > 0,", ""},
+		{"plan/placement.go", "d != 0 {\n\t\t\treturn d\n", "false {\n\t\t\treturn d\n"}}, 300, caughtByAvailability},
 	{"availability: a kept group stops without quorum", []sourceEdit{
 		{"core/owner_keep.go", "if !l.mayBeKept() || o.hasLostOwnership(l) {", "if true {"}}, 300, caughtByAvailability},
 	{"availability: a kept group is not restarted without quorum", []sourceEdit{

@@ -116,11 +116,13 @@ func runLastingWorld(seed uint64, o Options) (Result, time.Duration) {
 			w.disturb()
 		}
 		w.runUntilQuiet()
+		w.checkPreferences()
 	}
 	for len(w.repairs) > 0 {
 		w.repairOne()
 	}
 	w.runUntilQuiet()
+	w.checkPreferences()
 	return w.result(), w.longest
 }
 

@@ -232,6 +232,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		w.checkNotMarkedForFencing(old, index, cmd.To.Node, cmd.To.Boot, "is granted "+string(cmd.Group))
 	case state.Revoke:
 		w.checkRevokeOrder(old, index, cmd.Group)
+		w.checkOptionalMove(old, index, cmd)
 	case state.Expire:
 		w.stats.Expired++
 	case state.NodeQuarantine:

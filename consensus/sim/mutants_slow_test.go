@@ -121,6 +121,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		test := "TestAvailability"
 		if strings.HasPrefix(m.name, "availability with constraints") {
 			test = "TestConstrainedAvailability"
+		} else if strings.HasPrefix(m.name, "preferences") {
+			test = "TestPreferences"
 		} else if strings.HasPrefix(m.name, "durability") {
 			test = "TestDurability"
 		} else if strings.HasPrefix(m.name, "stacks") {

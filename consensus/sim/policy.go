@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -95,6 +96,23 @@ func (w *World) checkRevokeOrder(old state.State, index uint64, name ids.Group) 
 		} else if slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return m.running[r.ID] != nil }) {
 			w.violationf("[%d] %s has to stop while %s, which comes after it, runs on %s", index, name, g.Name, m.name)
 		}
+	}
+}
+
+// checkOptionalMove counts the moves that stop a working group for a better node, and checks that a separation is neither early nor futile.
+func (w *World) checkOptionalMove(old state.State, index uint64, cmd state.Revoke) {
+	if cmd.Why.Code == reason.Failback || cmd.Why.Code == reason.MovesApart {
+		w.optionalMoves++
+	}
+	if cmd.Why.Code != reason.MovesApart {
+		return
+	}
+	g, other, to := old.Group(cmd.Group), old.Group(ids.Group(cmd.Why.Get("other"))), ids.Node(cmd.Why.Get("node"))
+	if other != nil && (other.Owner.Node != g.Owner.Node || other.Phase == state.PhaseGranted) {
+		w.violationf("[%d] %s leaves %s before %s has started there", index, g.Name, g.Owner.Node, other.Name)
+	}
+	if slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Node == to && f.Start }) {
+		w.violationf("[%d] %s is stopped for %s, where it has failed to start", index, g.Name, to)
 	}
 }
 

@@ -123,6 +123,12 @@ func describeGroupChanges(old, g *GroupConfig, runs bool) []string {
 			add("%s", describePolicyChange(was.key, now[i].names))
 		}
 	}
+	if !slices.Equal(old.PreferApart, g.PreferApart) {
+		add("prefers to run apart from %s", cmp.Or(joinGroups(g.PreferApart), "no other group"))
+	}
+	if old.RecoverWith != g.RecoverWith {
+		add("recovers beside %s", cmp.Or(joinGroups(g.recoveryPartners()), "no particular group"))
+	}
 	if !slices.Equal(old.Beside, g.Beside) {
 		add("runs beside the clones of %s", cmp.Or(joinGroups(g.Beside), "no other group"))
 	}

@@ -86,8 +86,11 @@ func (cmd Grant) apply(c applyContext) Result {
 	c.preserveUnexpectedPrimaries(gc)
 	c.initInSyncSets(gc)
 	g = c.mutableGroup(cmd.Group)
-	if c.has(RuleSwitchoverTriedOnce) && addsPromotable(nil, gc.Resources) {
+	if c.has(RuleSwitchoverTriedOnce) && addsPromotable(nil, gc.Resources) || c.has(RulePreferences) && g.Why.Code == reason.MovesApart {
 		c.backOffIfSwitchoverFailed(g, cmd.To.Node)
+	}
+	if len(gc.PreferApart) > 0 && !gc.Failback && g.MoveTo != cmd.To.Node && g.MoveTerm.IsZero() {
+		g.MoveTo = "" // A move that was kept to override 'prefer_apart' must not act as a failback.
 	}
 	g.Owner = cmd.To
 	g.Epoch = ids.Epoch(c.index)
@@ -104,14 +107,14 @@ func (cmd Grant) apply(c applyContext) Result {
 	return Result{}
 }
 
-// backOffIfSwitchoverFailed cancels a move, or delays the next failback, if the group was released for one node but
+// backOffIfSwitchoverFailed cancels a move, or delays the next failback or separation, if the group was released for one node but
 // is granted to another. Whether a replica can take over is known only after the demotion, so every further
 // attempt would cause another outage.
 func (c applyContext) backOffIfSwitchoverFailed(g *Group, to ids.Node) {
 	switch target := ids.Node(g.Why.Get("node")); {
 	case g.Why.Code == reason.Moved && target != to && g.MoveTo == target:
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
-	case g.Why.Code == reason.Failback && target != to && c.s.Node(target) != nil:
+	case (g.Why.Code == reason.Failback || g.Why.Code == reason.MovesApart) && target != to && c.s.Node(target) != nil:
 		c.delayFailback(g, target, 1)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // Move moves a group to node To, or cancels an earlier move if To is empty. For the duration For, that node
 // takes precedence over the configured preference. If For is 0, the move lasts until the group has started
-// there or, for a group with failback, until a cleanup.
+// there or, if failback or prefer_apart would undo it, until a cleanup.
 type Move struct {
 	Group    ids.Group     `json:"group"`
 	To       ids.Node      `json:"to"`
@@ -45,7 +45,7 @@ func (cmd Move) apply(c applyContext) Result {
 	g.MoveTo, g.MoveTerm = cmd.To, c.overrideExpiry(cmd.For)
 	// An owner that is stopping the group needs a new grant, so the move must be kept.
 	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.has(RuleMoveToStoppingOwner))
-	if cmd.To == "" || (stays && !gc.Failback && cmd.For == 0) {
+	if cmd.To == "" || (stays && !c.s.keepsCompletedMove(gc, cmd.To, false) && cmd.For == 0) {
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 	}
 	g.Failures = slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == cmd.To })

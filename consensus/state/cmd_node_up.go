@@ -142,7 +142,9 @@ func (c applyContext) adoptGroups(old, inc ids.Incarnation) {
 			if g.Phase == PhaseStopFailed && c.has(RuleStopFailurePolicy) {
 				continue // Keep Why, which still explains the failed stop.
 			}
-			g.Why = reason.New(reason.Adopted, "node", string(inc.Node))
+			if !c.s.needsStopReason(g) {
+				g.Why = reason.New(reason.Adopted, "node", string(inc.Node))
+			}
 		}
 	}
 }

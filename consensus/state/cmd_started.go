@@ -32,7 +32,8 @@ func (cmd Started) apply(c applyContext) Result {
 	g.Phase, g.Since = PhaseStarted, c.at
 	c.recordStart(g)
 	c.clearExclusion(g)
-	if gc := c.s.Config.Group(cmd.Group); g.MoveTo == cmd.Inc.Node && gc != nil && !gc.Failback && g.MoveTerm.IsZero() {
+	gc, isAdoption := c.s.Config.Group(cmd.Group), g.Why.Code == reason.RanAlready
+	if g.MoveTo == cmd.Inc.Node && gc != nil && !c.s.keepsCompletedMove(gc, g.MoveTo, isAdoption) && g.MoveTerm.IsZero() {
 		g.MoveTo = "" // A completed move leaves no constraint behind.
 	}
 	return Result{}

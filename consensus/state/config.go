@@ -124,6 +124,10 @@ type GroupConfig struct {
 	With  []ids.Group `json:"with,omitempty"`
 	Apart []ids.Group `json:"apart,omitempty"`
 	After []ids.Group `json:"after,omitempty"`
+	// PreferApart lists, in sorted order, the groups whose nodes this group avoids and leaves if it can. RecoverWith names a
+	// group whose node this group prefers when it has failed or lost its own node. Both require format 10.
+	PreferApart []ids.Group `json:"prefer_apart,omitempty"`
+	RecoverWith ids.Group   `json:"recover_with,omitempty"`
 	// Beside lists the groups whose clones must be healthy on this group's node, regardless of which node owns
 	// those groups. It is sorted.
 	Beside []ids.Group `json:"beside,omitempty"`

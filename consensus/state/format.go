@@ -210,6 +210,11 @@ func RequiredFormat(c *Config) (format int, what string) {
 		if c.Groups[i].ReplicaOf != nil {
 			needs(RuleReadGroups, "replica_of")
 		}
+		for _, l := range c.Groups[i].preferences() {
+			if len(l.names) > 0 {
+				needs(RulePreferences, l.key)
+			}
+		}
 		if c.Groups[i].Stopped {
 			needs(RuleStoppedByConfig, "'start: false'")
 		}

@@ -12,17 +12,17 @@ import (
 // satisfy.
 type PolicyError struct {
 	Group ids.Group // the group that has the constraint
-	Key   string    // with, apart or after
+	Key   string    // with, apart, after, prefer_apart or recover_with
 	Text  string    // one sentence, without file name or line number
 }
 
 // Error returns e.Text.
 func (e *PolicyError) Error() string { return e.Text }
 
-// CheckPolicies checks that the 'with', 'apart' and 'after' constraints of all groups are consistent with each
+// CheckPolicies checks that the constraints and preferences of all groups are consistent with each
 // other. It returns the first error in the order of the groups, or nil.
 func CheckPolicies(c *Config) *PolicyError {
-	if !slices.ContainsFunc(c.Groups, func(g GroupConfig) bool { return len(g.With)+len(g.Apart)+len(g.After) > 0 }) {
+	if !slices.ContainsFunc(c.Groups, func(g GroupConfig) bool { return len(g.RelatedGroups()) > 0 }) {
 		return nil
 	}
 	t, err := newPolicyGraph(c)
@@ -45,7 +45,10 @@ func CheckPolicies(c *Config) *PolicyError {
 			return &PolicyError{g, "apart", fmt.Sprintf("group %s yields to group %s ('apart'), which depends on it ('after' or 'with'): list %s under 'apart' of group %s instead", g, n, g, n)}
 		}
 	}
-	return nil
+	if !slices.ContainsFunc(c.Groups, func(g GroupConfig) bool { return g.HasPreferences() }) {
+		return nil
+	}
+	return t.checkPreferences(c)
 }
 
 type policyList struct {

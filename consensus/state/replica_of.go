@@ -42,7 +42,7 @@ func (r *ReplicaOf) describe() string {
 // MovesBack reports whether the group leaves a working node for a better one without being asked to. Such a group must
 // remember where it has failed, or it would keep interrupting its service to try that node again.
 func (g *GroupConfig) MovesBack() bool {
-	return g.Failback || g.ReplicaOf != nil && (g.ReplicaOf.Fallback || g.ReplicaOf.Spread)
+	return g.Failback || len(g.PreferApart) > 0 || g.ReplicaOf != nil && (g.ReplicaOf.Fallback || g.ReplicaOf.Spread)
 }
 
 // HasPromotable reports whether the group has a resource with a primary.

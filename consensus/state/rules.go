@@ -205,6 +205,8 @@ const (
 	RuleMinStandbys Rule = 10
 	// RuleKeepWithoutQuorum lets a group keep running when its owner loses quorum.
 	RuleKeepWithoutQuorum Rule = 10
+	// RulePreferences lets a group prefer to run apart from other groups, or to recover beside one.
+	RulePreferences Rule = 10
 	// RuleServiceDeadline lets the deadline cover a group's services, and records whether it does.
 	RuleServiceDeadline Rule = 10
 	// RuleStuckStartCounts records a failed start even if the stop that follows it fails too.

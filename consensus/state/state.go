@@ -232,7 +232,7 @@ type Group struct {
 	// is "" unless an operator has stopped the group as well.
 	StoppedBy string `json:"stopped_by,omitempty"`
 	// MoveTo is the node to which an operator moved the group. It is cleared when the group starts there
-	// (unless the group has failback or the move has a time limit), when the group fails to start there, or
+	// (unless failback or prefer_apart would undo it, or it has a time limit), when the group fails to start there, or
 	// when the time limit in MoveTerm expires.
 	MoveTo   ids.Node       `json:"move_to,omitempty"`
 	MoveTerm OverrideExpiry `json:"move_term,omitzero"`

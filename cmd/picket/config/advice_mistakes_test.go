@@ -84,6 +84,7 @@ func specimens() []specimen {
 			"  reads:\n    nodes: [node1, node2]\n    resources: [{systemd: pool}]\n", 4,
 			"replica_of:", "  group: db", "  max_lag: 16MB", "  fallback: primary", "  spread: true"),
 		groupSpecimen("nodes: [node2]", "apart: [db]"),
+		groupSpecimen("nodes: [node1, node2]", "prefer_apart: [db]", "recover_with: dns"),
 		groupSpecimen("nodes: [node1, node2]", "on_quorum_loss: keep"),
 		resourceSpecimen("- ip: 192.168.60.201/24", "  interface: eth0", "  dad: probe", "  probe_wait: 40ms", "  refresh: 10s"),
 		resourceSpecimen("- ip: 192.0.2.80/32", "  interface: lo", "  announce: none"),

@@ -24,7 +24,7 @@ const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
 		"parallel", "restarts", "on_stop_fail", "on_quorum_loss", "connection_drain", "proof", "deadline_covers", "start",
-		"beside", "checks", "client_check", "replica_of"},
+		"beside", "checks", "client_check", "replica_of", "prefer_apart", "recover_with"},
 	planned: []string{"failure_limit", "managed"},
 	hints: map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint,
 		"max_lag": replicaOfHint, "spread": replicaOfHint},
@@ -114,7 +114,7 @@ func (r *clusterReader) readGroup(f field) {
 			g.ClientCheck, r.astNodes["client_check/"+f.name] = r.readClientCheck(subject, k), k.key
 		case "replica_of":
 			g.ReplicaOf = r.readReplicaOf(f.name, k)
-		case "with", "apart", "after", "beside":
+		case "with", "apart", "after", "beside", "prefer_apart", "recover_with":
 			r.readConstraint(&g, k)
 		}
 	}
@@ -178,7 +178,7 @@ func (r *clusterReader) readGroupNodes(group ids.Group, f field) []ids.Node {
 	return out
 }
 
-// readConstraint reads a group's "with", "apart", "after" or "beside" key, whose value is one group name or a
+// readConstraint reads a constraint or a preference of a group, whose value is one group name or a
 // list of them.
 func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 	subject := f.name + " of group " + string(g.Name)
@@ -212,6 +212,14 @@ func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 		g.Apart = out
 	case "beside":
 		g.Beside = out
+	case "prefer_apart":
+		g.PreferApart = out
+	case "recover_with":
+		if len(out) > 1 {
+			r.fail(f.key, "name only one group", "%s lists %d groups, which may be on different nodes", subject, len(out))
+		} else if len(out) == 1 {
+			g.RecoverWith = out[0]
+		}
 	default:
 		g.After = out
 	}

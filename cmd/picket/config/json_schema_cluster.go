@@ -84,6 +84,9 @@ func groupJSONSchema() *jsonSchema {
 		"apart":  constraint("Anti-colocation: this group never runs on the same node as the named groups, which have priority."),
 		"after":  constraint("Ordering: this group starts after the named groups are running, and stops before they do."),
 		"beside": constraint("This group runs only on a node where the clones of the named groups are healthy."),
+
+		"prefer_apart": constraint("This group avoids and leaves the nodes of the named groups whenever another node is suitable."),
+		"recover_with": constraint("When this group has failed or must leave its node, it prefers the node of the one named group."),
 	}, "nodes", "resources")
 }
 

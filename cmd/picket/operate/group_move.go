@@ -109,6 +109,8 @@ func wouldStayOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
 		return false
 	case g.MoveTo != "":
 		return g.MoveTo == n
+	case s.OwnsAvoidedGroup(n, conf):
+		return false
 	}
 	return !conf.Failback || conf.Nodes[0] == n || len(conf.With) > 0
 }
@@ -191,6 +193,9 @@ func (r *Operations) commitMove(ctx context.Context, op control.Operation) (cont
 	}
 	if op.For != 0 {
 		text += fmt.Sprintf(", which is its preferred node for %v; after that, the cluster configuration applies again", op.For)
+	}
+	if conf := s.Config.Group(name); op.For == 0 && conf != nil && s.OwnsAvoidedGroup(to, conf) {
+		text += "; this overrides its prefer_apart until you run 'picket group cleanup " + op.Group + "'"
 	}
 	if others := antiColocatedGroupsOn(&s, name, to); len(others) > 0 {
 		text += fmt.Sprintf("; these groups must not share a node with it and will move away first: %s", strings.Join(others, ", "))

@@ -50,6 +50,9 @@ func describeIncompatibility(o state.OCFResource, promote bool) (why, fix string
 // and "" for any other agent.
 func untestedWarning(o state.OCFResource) string {
 	const warning = "has not been tested with picket"
+	if o.Provider == "mssql" {
+		return warning
+	}
 	switch o.Agent {
 	case "SAPHana", "SAPHanaController":
 		return warning + ", and HANA's srHook cannot reach picket, so a secondary that has just lost sync may be promoted"

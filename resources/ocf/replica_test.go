@@ -539,7 +539,7 @@ func TestClusterInfrastructure(t *testing.T) {
 }
 
 func TestUntestedAgents(t *testing.T) {
-	for agent, warns := range map[string]bool{"suse:SAPHana": true, "heartbeat:mysql": true, "heartbeat:redis": false, "site:own": false} {
+	for agent, warns := range map[string]bool{"mssql:ag": true, "suse:SAPHana": true, "heartbeat:mysql": true, "heartbeat:redis": false, "site:own": false} {
 		provider, name, _ := strings.Cut(agent, ":")
 		if got := untestedWarning(state.OCFResource{Provider: provider, Agent: name}); (got != "") != warns {
 			t.Errorf("%s: %q", agent, got)

@@ -5,11 +5,33 @@
 tool=${0##*/}
 dir=${HA_RSCTMP:-/run/resource-agents}/picket-attributes
 ask() { eval "$PICKET_ASK"' "$@"'; }
+reject() { echo "$tool: picket does not implement $1 (docs/how-to/replicated-agents.md)" >&2; exit 64; }
+
+# check_options rejects the options that would change the answer of a tool other than the attribute tools.
+check_options() {
+	previous=
+	for word; do
+		case $word in --*=*) opt=${word%%=*} arg=${word#*=} ;; -*) opt=$word arg= ;; *) opt=$previous arg=$word ;; esac
+		case $tool:$opt in
+		*: | *:-V | *:--verbose | *:-Q | *:--quiet) ;;
+		crm_node:-[ilnpq] | crm_node:--cluster-id | crm_node:--list | crm_node:--name | crm_node:--partition | crm_node:--quorum) ;;
+		crm_mon:--one-shot | crm_mon:--inactive | crm_mon:--as-xml | crm_mon:-[1rX] | crm_mon:-[1rX][1rX] | crm_mon:-[1rX][1rX][1rX]) ;;
+		crm_mon:--output-as) [ "${arg:-xml}" = xml ] || reject "the format $arg" ;;
+		cibadmin:--query | cibadmin:-A | cibadmin:--xpath) ;;
+		crm_resource:-[rWB] | crm_resource:--resource | crm_resource:--locate | crm_resource:--ban) ;;
+		crm_resource:-N | crm_resource:--node)
+			[ "$(printf %s "${arg:-$PICKET_NODE}" | tr A-Z a-z)" = "$PICKET_NODE" ] || reject "$opt for another node" ;;
+		*) reject "the option $opt" ;;
+		esac
+		previous=$opt
+	done
+}
 
 case $tool:$* in
 crm_attribute:* | crm_master:* | attrd_updater:* | ocf_attribute:*) ;;
 crm_resource:*--get-parameter\ notify*) [ -n "${OCF_RESKEY_CRM_meta_notify-}" ] && echo "$OCF_RESKEY_CRM_meta_notify"; exit ;;
 *)
+	check_options "$@"
 	[ -z "${PICKET_ASK-}" ] || { ask "$tool" "$@"; exit; }
 	case "$tool: $* " in
 	crm_node:*" -i "* | crm_node:*" --cluster-id "* | crm_node:*" -q "* | crm_node:*" --quorum "*) echo 1 ;;
@@ -24,16 +46,19 @@ crm_resource:*--get-parameter\ notify*) [ -n "${OCF_RESKEY_CRM_meta_notify-}" ] 
 	exit 0 ;;
 esac
 
-name= value= op=get quiet= default= has_default= node= section= usual=
+name= value= op=get all= quiet= default= has_default= node= section= usual=
 case $tool in
 crm_master) name=master-$OCF_RESOURCE_INSTANCE usual=forever ;;
 attrd_updater) usual=reboot ;;
 esac
 while [ $# -gt 0 ]; do
-	opt=$1 arg=
+	opt=$1 rest=
+	shift
 	case $opt in
 	--*=*) arg=${opt#*=} opt=${opt%%=*} given=1 ;;
-	*) arg=${2-} given= ;;
+	-[!-]?*) rest=${opt#??}; opt=${opt%"$rest"} arg=$rest given=1 ;; # The rest is a value, or more options.
+	-*) arg=${1-} given= ;;
+	*) continue ;;
 	esac
 	took=
 	case $tool:$opt in
@@ -42,7 +67,8 @@ while [ $# -gt 0 ]; do
 	*:-D | *:--delete | *:--delete-attr) op=delete ;;
 	*:-G | *:--query | *:--get-value | attrd_updater:-Q) op=get ;;
 	*:-q | *:-Q | *:--quiet) quiet=1 ;;
-	attrd_updater:-R | attrd_updater:--refresh) exit 0 ;;
+	attrd_updater:-A | attrd_updater:--all) all=1 ;;
+	attrd_updater:-R | attrd_updater:--refresh) op=refresh ;;
 	attrd_updater:-d | attrd_updater:-l | attrd_updater:--lifetime) took=1 ;;
 	*:-d | *:--default) default=$arg has_default=1 took=1 ;;
 	crm_attribute:-p | crm_attribute:--promotion)
@@ -51,11 +77,20 @@ while [ $# -gt 0 ]; do
 	crm_master:-r | crm_master:--resource) name=master-$arg took=1 ;;
 	*:-N | *:--node | *:-U | *:--uname) node=$arg took=1 ;;
 	*:-l | *:--lifetime | *:-t | *:--type) section=$arg took=1 ;;
-	*:-s | *:--set-name | *:-S | *:--section | *:-i | *:--id | *:--delay | *:-P) took=1 ;;
+	# These say where and when Pacemaker would store the value in its CIB, or what it would log. They change no answer.
+	*:-s | *:--set | *:--set-name | *:-S | *:--section | *:-i | *:--id | *:--attr-id | *:--delay) took=1 ;;
+	attrd_updater:-W | attrd_updater:--wait) ;; # Every write waits for the cluster.
+	*:-V | *:--verbose | attrd_updater:-p | attrd_updater:--private | *:-z | *:--utilization) ;;
+	*) reject "the option $opt" ;;
 	esac
-	if [ -n "$took" ] && [ -z "$given" ] && [ $# -gt 1 ]; then shift; fi
-	shift
+	if [ -z "$took" ]; then
+		[ -z "$rest" ] || set -- "-$rest" "$@"
+	elif [ -z "$given" ] && [ $# -gt 0 ]; then
+		shift
+	fi
 done
+[ $op != refresh ] || exit 0
+[ -z "$all" ] || [ $op = get ] || reject "--all except in a query"
 file=$(printf %s "$name" | tr -c 'A-Za-z0-9_.:-' _)
 case $file in "" | .*) echo "$tool: no attribute is named" >&2; exit 64 ;; esac
 file=$dir/$file
@@ -64,8 +99,14 @@ file=$dir/$file
 case ${section:-${usual:-${node:+forever}}} in
 reboot | status) lifetime=reboot node=${node:-$PICKET_NODE} ;;
 forever | nodes) lifetime=forever node=${node:-$PICKET_NODE} ;;
-*) lifetime=forever node= ;;
+"" | crm_config) lifetime=forever node= ;;
+*) reject "the section $section" ;;
 esac
+
+if [ -n "$all" ]; then
+	[ -z "${PICKET_ASK-}" ] || { ask get-all "$name"; exit; }
+	node=$PICKET_NODE
+fi
 
 store() {
 	[ -z "${PICKET_ASK-}" ] || { ask "$op" "$node" "$name" "$lifetime" "$value"; return; }

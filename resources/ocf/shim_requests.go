@@ -87,12 +87,16 @@ func (a *Agent) cloneEnvironment() (env []string) {
 
 // Answer implements [resources.Answerer] for requests from shim.sh. For the attribute tools, the script has
 // already parsed the options, and args holds the operation (get, set or delete), node, name, lifetime and
-// value. For any other tool, args is the tool's command line.
+// value, or else get-all and a name. For any other tool, args is the tool's command line.
 func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	if a.opt.Cluster == nil || from != "" || len(args) == 0 {
 		return "", 0, fmt.Errorf("%s accepts requests only from its agent's helper programs", a.Describe())
 	}
 	b := a.clusterView()
+	if len(args) == 2 && args[0] == "get-all" {
+		lines, code := a.queryAllNodes(b, args[1])
+		return lines, code, nil
+	}
 	if len(args) == 5 && slices.Contains([]string{"get", "set", "delete"}, args[0]) {
 		k := attributeKey{ids.Node(strings.ToLower(args[1])), args[2], args[3] == "forever"}
 		switch args[0] {
@@ -131,6 +135,22 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 		return "", 0, a.setAttribute(ctx, attributeKey{b.Self, scorePrefix + b.instance, false}, &banned)
 	}
 	return "", 0, errors.New(args[0] + ": picket decides where resources run; use the picket command instead")
+}
+
+// queryAllNodes returns the output and the exit code of "attrd_updater --query --all". It omits unreachable nodes, because agents count
+// the lines as votes, and the value of such a node may be outdated.
+func (a *Agent) queryAllNodes(b clusterView, name string) (lines string, code int) {
+	for _, p := range b.Nodes {
+		value, exists := b.attribute(p.Name, name, false)
+		if exists && (p.Up || p.Name == b.Self) {
+			value = a.shimState.latestValue(attributeKey{node: p.Name, name: name}, value)
+			lines += `name="` + name + `" host="` + string(p.Name) + `" value="` + value + "\"\n"
+		}
+	}
+	if lines == "" {
+		return "", codeNoSuchObject
+	}
+	return lines, 0
 }
 
 // ensureOwnNodeID returns this node's ID, and records it both in the Raft log and in a file. The file serves a

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/agent/known"
@@ -33,10 +34,22 @@ func decodeOptions(d state.FenceDevice) (o Options) {
 	return o
 }
 
+// selectorParams lists the parameters other than the plug that select among the machines behind one address: a Redfish system, a
+// chained power switch, a server of an HMC, and a UCS organization.
+var selectorParams = []string{"systems_uri", "switch", "managed", "suborg"}
+
 func deviceInfo(o Options) device.Info {
 	info := device.Info{Host: o.get("ip"), Outlet: o.Port, CheckTime: o.checkTimeout(), Program: true}
 	if info.Outlet == "" && known.Finds[o.Agent] != known.ByPort {
 		info.Outlet = "the machine of " + string(o.Node)
+	}
+	for _, name := range selectorParams {
+		if value := strings.TrimSuffix(o.get(name), "/"); value != "" {
+			if info.Selectors == nil {
+				info.Selectors = map[string]string{}
+			}
+			info.Selectors[name] = value
+		}
 	}
 	all := o.Agent
 	for _, p := range o.Params {

@@ -55,6 +55,9 @@ type Info struct {
 	Host   string
 	Port   uint16
 	Outlet string
+	// Selectors holds further settings that select a machine at that address. As an exception to the rule above, two devices are
+	// distinct if both have one of these settings, with different values. An omitted setting may default to any value.
+	Selectors map[string]string
 	// Secrets lists the files that the fencing node reads each time it uses the device. PasswordEnv is true if
 	// the password comes from that node's environment.
 	Secrets     []string

@@ -29,8 +29,12 @@ func (r *runner) printImportResult(res convert.Result) error {
 	fmt.Fprint(r.stderr, sanitize(renderFindings(res.Findings)))
 	file := res.ClusterFile()
 	r.printText(file)
+	parsed, invalid := config.ParseCluster("cluster configuration", []byte(file))
+	if len(parsed.Warnings) > 0 {
+		fmt.Fprintf(r.stderr, "\nThe cluster configuration on stdout has these warnings:\n%s\n", sanitize(strings.Join(parsed.Warnings, "\n")))
+	}
 	fmt.Fprint(r.stderr, sanitize(renderMigrationSteps(res.MigrationSteps())))
-	err := r.printImportVerdict(res, file)
+	err := r.printImportVerdict(res, invalid)
 	if len(res.Unserved) > 0 {
 		r.notef("%s must keep running, because the cluster configuration does not manage this replicated data: %s.",
 			res.Manager, convert.JoinAnd(res.Unserved))
@@ -43,11 +47,11 @@ func (r *runner) printImportResult(res convert.Result) error {
 }
 
 // printImportVerdict prints whether the converted configuration can replace the original. If it cannot, the
-// returned error carries the exit code.
-func (r *runner) printImportVerdict(res convert.Result, file string) error {
-	if _, err := config.ParseCluster("cluster configuration", []byte(file)); err != nil {
+// returned error carries the exit code. invalid is the result of validating the configuration.
+func (r *runner) printImportVerdict(res convert.Result, invalid error) error {
+	if invalid != nil {
 		fmt.Fprintf(r.stderr, "\nThe cluster configuration on stdout is incomplete. Fix these errors before you apply it:\n%s\n",
-			sanitize(err.Error()))
+			sanitize(invalid.Error()))
 		return exitCode(control.ExitDegraded)
 	}
 	if res.HasLosses() {

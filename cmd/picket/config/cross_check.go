@@ -48,7 +48,11 @@ func (r *clusterReader) checkSharedBMC() {
 		port   uint16
 		outlet string
 	}
-	seen := map[socket]ids.Node{}
+	type user struct {
+		node      ids.Node
+		selectors map[string]string
+	}
+	seen := map[socket][]user{}
 	groupByVIP := map[netip.Addr]ids.Group{}
 	for _, g := range r.cfg.Groups {
 		for _, res := range g.Resources {
@@ -62,17 +66,22 @@ func (r *clusterReader) checkSharedBMC() {
 			at := r.astNodes["fence/"+string(n.Name)+"/"+d.ID]
 			info := devices.InfoOf(d)
 			key := socket{strings.ToLower(info.Host), info.Port, info.Outlet}
-			if other, dup := seen[key]; dup {
+			same := slices.IndexFunc(seen[key], func(u user) bool { return !selectDifferentMachines(u.selectors, info.Selectors) })
+			if same >= 0 {
+				other := seen[key][same].node
 				if info.Outlet != "" {
 					r.fail(at, "give each node its own outlet or machine", "%s at %s, of %s, is already the fence device of %s",
 						clip(info.Outlet), clip(info.Host), n.Name, other)
 					continue
 				}
-				r.fail(at, "give each node its own BMC", "the BMC %s port %d of %s is already the fence device of %s",
-					clip(info.Host), info.Port, n.Name, other)
+				address := clip(info.Host)
+				if info.Port != 0 {
+					address += fmt.Sprintf(" port %d", info.Port)
+				}
+				r.fail(at, "give each node its own BMC", "the BMC %s of %s is already the fence device of %s", address, n.Name, other)
 				continue
 			}
-			seen[key] = n.Name
+			seen[key] = append(seen[key], user{n.Name, info.Selectors})
 			if a, err := netip.ParseAddr(info.Host); err == nil {
 				if g, clash := groupByVIP[a.Unmap()]; clash {
 					r.fail(at, "check the BMC's address",
@@ -81,6 +90,16 @@ func (r *clusterReader) checkSharedBMC() {
 			}
 		}
 	}
+}
+
+// selectDifferentMachines reports whether two devices give different values to a selector that both have.
+func selectDifferentMachines(a, b map[string]string) bool {
+	for name, value := range a {
+		if b[name] != "" && b[name] != value {
+			return true
+		}
+	}
+	return false
 }
 
 // maxGroupsInWarning is the number of groups to which a warning shortens a long list.

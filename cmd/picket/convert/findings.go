@@ -256,6 +256,17 @@ func (l *Log) NoteUnfencedNodes(file string, unfenced, total int) {
 	}
 }
 
+// NoteWatchdogOnlyNodes records that a watchdog is the only fence device of some nodes, if that is so. The input does not say whether they
+// are virtual machines.
+func (l *Log) NoteWatchdogOnlyNodes(file string, nodes []Node) {
+	if slices.ContainsFunc(nodes, func(n Node) bool { return len(n.Fence) == 1 && n.Fence[0][0].Key == Watchdog[0].Key }) {
+		l.NoteTodo(file, 0, "give virtual machines a fence device for their hypervisor (docs/reference/fence-devices.md), or reserve "+
+			"their shared disks (docs/how-to/shared-storage.md)",
+			"picket does not accept softdog or the watchdog of a virtual machine as fencing, so a failover that requires fencing of "+
+				"such a node waits for an operator")
+	}
+}
+
 // WitnessRemedy is the advice given to a two-node cluster, which needs a tie-breaker.
 const WitnessRemedy = "add a witness vote stored in the BMCs, on a file share or on a small server ('picket witness use'), " +
 	"or join a third machine with --role witness"

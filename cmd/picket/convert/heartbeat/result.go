@@ -60,6 +60,7 @@ func (im *importer) buildResult() convert.Result {
 	for _, m := range im.alerts {
 		r.Alerts = append(r.Alerts, m.Keys())
 	}
+	im.NoteWatchdogOnlyNodes("ha.cf", r.Nodes)
 	r.Findings, r.Unserved = im.SortedFindings(), im.Unserved
 	return r
 }

@@ -22,8 +22,8 @@ const (
 
 // unneededAgents maps the agents that no service depends on under picket to the reason for omitting them.
 var unneededAgents = convert.ReasonsByKeyword(
-	reasonNodeAttribute, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr
-		SAPHanaFilesystem`,
+	reasonNodeAttribute, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr`,
+	"it tested HANA's shared file system, and had the primary fenced if that failed", "SAPHanaFilesystem",
 	reasonDiskMonitor, "diskd storage-mon",
 	"not needed, because it reports Pacemaker's state; use 'picket status' and 'picket events' instead", "ClusterMon",
 	"not needed, because picket monitors the link state of every interface that has a virtual IP", "ethmonitor",

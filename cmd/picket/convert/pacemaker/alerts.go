@@ -2,6 +2,8 @@ package pacemaker
 
 import (
 	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
@@ -43,6 +45,9 @@ func (im *importer) readAlert(e *elem) {
 // maxAlerts is the maximum number of entries in 'alerts' (see docs/reference/alerts.md).
 const maxAlerts = 16
 
+// sampleAlertAgents lists the agents that come with Pacemaker, which only pass events on.
+var sampleAlertAgents = []string{"alert_file.sh", "alert_smtp.sh", "alert_snmp.sh"}
+
 // convertAlerts returns the entries of 'alerts'. picket runs Pacemaker's alert agents unchanged.
 func (im *importer) convertAlerts() (out [][]convert.Pair) {
 	recipients, seen := 0, map[string]bool{}
@@ -77,6 +82,12 @@ func (im *importer) convertAlerts() (out [][]convert.Pair) {
 		im.noteMapped(a.line,
 			"keep the agent installed on every node when you remove Pacemaker, and test it with 'picket alerts test'",
 			"the alert %s becomes an entry in 'alerts' that calls %s", printable(a.id), printable(a.path))
+		if !slices.Contains(sampleAlertAgents, strings.TrimSuffix(path.Base(a.path), ".sample")) {
+			im.noteTodo(a.line, "if the program acts on events, for example by moving a cloud address, make it a resource of the group "+
+				"instead (docs/how-to/floating-ip.md)",
+				"%s now runs on the leader instead of the affected node, for problems and recoveries instead of after each resource "+
+					"action, and with the group's name instead of the resource's in CRM_alert_rsc", printable(a.path))
+		}
 	}
 	return out
 }

@@ -51,7 +51,9 @@ var droppedMeta = convert.ReasonsByKeyword(
 	"picket does not support unfencing", "provides",
 	"picket stops a resource that it finds running on a node other than the active node", "multiple-active",
 	"picket moves a group by stopping and starting it, and does not support live migration", "allow-migrate",
-	reasonOneInstance, `interleave notify clone-max clone-node-max clone-min globally-unique promoted-max promoted-node-max
+	"picket always notifies a promotable OCF agent, and no other resource", "notify",
+	"a group waits only for the instance of a clone on its own node", "interleave clone-min",
+	reasonOneInstance, `clone-max clone-node-max globally-unique promoted-max promoted-node-max
 		master-max master-node-max`,
 	reasonNodeHealth, "allow-unhealthy-nodes",
 	reasonRemoteNodes, "remote-node remote-addr remote-port remote-connect-timeout",

@@ -65,6 +65,8 @@ func (im *importer) classifyCloned(p *resource) {
 		p.exclusion = "it is part of a promotable clone, but its agent does not support promotion. Put it in a separate clone"
 	case clone.isPromotable(), p.isDRBD():
 		p.disposition = dispSingle
+	case p.isAddress() && isTrue(p.params.get("unique_clone_address")):
+		p.exclusion = "each of its instances had a separate address from a range (unique_clone_address). Add one group for each address"
 	case p.isAddress() && isTrue(clone.meta.get("globally-unique")):
 		p.exclusion = "current kernels no longer support sharing one address among several nodes (CLUSTERIP). Give each " +
 			"node its own virtual IP in a separate group and publish all of them in DNS, or use a load balancer"

@@ -32,8 +32,9 @@ var debianDataDir = regexp.MustCompile(`^/var/lib/postgresql/((?:1[3-9]|[2-9]\d)
 func (im *importer) convertPostgreSQL(r *resource) (convert.Resource, bool) {
 	m := debianDataDir.FindStringSubmatch(path.Clean(r.params.get("datadir", "pgdata")))
 	if m == nil {
-		im.noteMapped(r.line, "", "%s keeps its resource agent, because picket's built-in PostgreSQL support requires the "+
-			"Debian packages of version 13 or later, with data in /var/lib/postgresql/VERSION/NAME", printable(r.id))
+		im.noteMapped(r.line, "for version 13 or later, you can replace it with a 'postgresql' resource that has 'data_dir' (docs/how-to/postgresql.md)",
+			"%s keeps its resource agent, because the importer converts only a database of version 13 or later in "+
+				"/var/lib/postgresql/VERSION/NAME", printable(r.id))
 		return convert.Resource{}, false
 	}
 	r.params.take("datadir", "pgdata")

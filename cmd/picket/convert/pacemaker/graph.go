@@ -39,6 +39,8 @@ type relation struct {
 	// gatesStart is true if a is promotable and the relation restricts the start of its instances, not only
 	// their promotion.
 	gatesStart bool
+	// ordersStops is true if the relation comes from an order between two stops or demotions.
+	ordersStops bool
 	// withUnpromoted is true if a is colocated with an unpromoted instance of b.
 	withUnpromoted bool
 	// detail is the name of the ticket for relTicket, or a description for relUnsupported.
@@ -369,7 +371,7 @@ func (im *importer) addOrder(r relation, first, then resourceSet, options pairs)
 	firstAction, thenAction := im.takeAction(r.source, first.attrs, r.b), im.takeAction(r.source, then.attrs, r.a)
 	switch firstStops, thenStops := isStopOrDemote(firstAction), isStopOrDemote(thenAction); {
 	case firstStops && thenStops:
-		r.a, r.b, r.oneOf = r.b, r.a, nil
+		r.a, r.b, r.oneOf, r.ordersStops = r.b, r.a, nil, true
 	case firstStops:
 		r.kind, r.detail = relUnsupported, "starts after "+printable(r.b.id)+" has stopped"
 	case thenStops:

@@ -143,6 +143,7 @@ func Import(text []byte, o Options) (convert.Result, error) {
 
 	im.reportUnstartedResources()
 	im.reportReplicaDifferences()
+	im.reportLostNotifications()
 	im.reportConstraintVerdicts()
 	im.audit()
 	r := im.buildResult()

@@ -76,6 +76,7 @@ func (im *importer) buildResult() convert.Result {
 		}
 		r.Nodes = append(r.Nodes, node)
 	}
+	im.NoteWatchdogOnlyNodes("", r.Nodes)
 	for _, u := range im.units {
 		r.Groups = append(r.Groups, im.convertUnit(u, len(r.Pings) > 0))
 	}

@@ -260,6 +260,7 @@ func (u *unit) orderMembers(relations []*relation) {
 		}
 	}
 	applyRelations(func(r *relation) bool { return r.kind == relAfter && r.source == nil })
+	applyRelations((*relation).keepsAddressUp)
 	applyRelations(func(r *relation) bool { return r.kind == relAfter && r.required && r.oneOf == nil })
 	applyRelations(func(r *relation) bool { return r.kind == relAfter && r.mandatory })
 	applyRelations(func(r *relation) bool { return r.kind == relAfter })

@@ -80,6 +80,9 @@ func (im *importer) reportUnstartedResources() {
 // resourceVerdict returns the verdict on a primitive, and whether it should be reported. A primitive that a
 // group starts needs no finding, and fence devices and ping agents are reported where they are converted.
 func (im *importer) resourceVerdict(p *resource) (v verdict, report bool) {
+	if lost, ok := im.lostEffectVerdict(p); ok {
+		return lost, true
+	}
 	switch {
 	case p.unit != nil && p.state == stateStarted, p.disposition == dispFence, p.disposition == dispPing:
 		return v, false
@@ -88,11 +91,6 @@ func (im *importer) resourceVerdict(p *resource) (v verdict, report bool) {
 	case p.unit != nil:
 		return verdict{
 			convert.Lost, "may have been running, but gets 'start: false' so that picket does not start it: " + p.why, p.fix,
-		}, true
-	case p.exclusion == reasonDiskMonitor && p.state != stateStopped:
-		return verdict{
-			convert.Lost, "not imported: " + p.exclusion, "add a health check for the disk before the resources of each group " +
-				"(docs/how-to/health-checks.md)",
 		}, true
 	case p.disposition == dispUnneeded:
 		return droppedVerdict("%s", p.exclusion), true
@@ -212,7 +210,7 @@ func (im *importer) relationVerdict(r *relation) verdict {
 			"resource that checks for a healthy replica (docs/how-to/replicated-agents.md)",
 			"%s ran on a node where %s was not promoted, but can now run on any node, including the primary", a, printable(r.b.id))
 	case r.kind == relUnsupported:
-		return r.brokenVerdict("check whether 'nodes', 'with', 'apart' or 'after' can approximate it",
+		return r.brokenVerdict("check whether 'nodes', 'with', 'apart', 'prefer_apart' or 'after' can approximate it",
 			"picket cannot express that %s %s", a, r.detail)
 	case r.oneOf != nil:
 		for _, o := range r.oneOf {
@@ -302,8 +300,7 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 				convert.Lost,
 				fmt.Sprintf("not enforced: %s and %s start on %s, and are not separated automatically when they share a node",
 					a, b, begin),
-				"move one of them manually after a failover, or add 'apart: " + o.name + "' to group " + u.name +
-					", which then stops if only one node remains",
+				im.preferApartRemedy(u, o),
 			}, true
 		}
 		return r.brokenVerdict("add 'apart: "+o.name+"' to group "+u.name+" to prevent that",
@@ -316,6 +313,13 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 		return keptVerdict("group %s starts after %s ('after')", u.name, o.name), true
 	case !r.required && y.state == stateStopped:
 		return droppedVerdict("%s does not wait for %s, which is stopped", a, b), true
+	case u == o && x.isAddress() && y.needsAddressDuringDemotion() && !r.ordersStops:
+		return keptVerdict("%s now starts before %s is promoted, so that it stays up for the standbys during a demotion", a, b), true
+	case u == o && r.ordersStops && y.isAddress() && x.inPromotableClone() && x.converted.Conf.OCF == nil && !x.isDRBD():
+		return droppedVerdict("%s is stopped before %s is demoted, because picket's standbys do not replicate through a virtual IP", b, a), true
+	case u == o && r.ordersStops && r.mandatory && x.inPromotableClone():
+		return r.brokenVerdict("if the demotion needs it, list it first in group "+u.name,
+			"%s is stopped before %s is demoted, because a group stops in the reverse of its start order", b, a), true
 	case u == o && !r.required && x.inPromotableClone():
 		return droppedVerdict("%s is stopped before %s is demoted, because a group stops in the reverse of its start order", b, a), true
 	case u == o, im.paths.waits.reaches(o, u):
@@ -324,6 +328,15 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 	}
 	return r.brokenVerdict("add 'after: "+o.name+"' to group "+u.name+" to prevent that",
 		"%s can start before %s and stop after it", a, b), true
+}
+
+// preferApartRemedy advises on separating two units. A group cannot move away from one that depends on it.
+func (im *importer) preferApartRemedy(u, o *unit) string {
+	if im.paths.waits.reaches(o, u.colocationRoots()[0]) {
+		u, o = o, u
+	}
+	return "add 'prefer_apart: " + o.name + "' to group " + u.colocationRoots()[0].name +
+		", unless the other group gets that key (docs/how-to/constraints.md)"
 }
 
 // manualMovePrefixes lists the ID prefixes of the constraints that crm_resource leaves behind after a manual
@@ -352,9 +365,14 @@ func (im *importer) locationVerdict(r *relation) verdict {
 			" (docs/how-to/health-checks.md)",
 			"%s can run on %s regardless of %s", a, nodes, p.unknown)
 	case p.unknown != "":
+		grade := convert.Lost
+		if u.state == stateStopped {
+			grade = convert.Todo
+		}
 		return verdict{
-			convert.Todo, "the node preference of " + a + " depends on " + p.unknown + ", which picket does not evaluate",
-			"set the order of 'nodes' manually",
+			grade, "the node preference of " + a + " depends on " + p.unknown + ", which picket does not evaluate",
+			"if the rule led it to the node of another group, give group " + u.colocationRoots()[0].name + " 'recover_with: GROUP' " +
+				"instead of any 'failback' or 'apart' between them (docs/how-to/constraints.md); otherwise choose a fixed order of 'nodes'",
 		}
 	case p.usesPing && !slices.ContainsFunc(im.pings, func(p pingAgent) bool { return len(p.addrs) > 0 }):
 		return r.brokenVerdict("add 'connectivity: {ping: [ADDRESS]}' with the address of the clients' gateway",

@@ -64,6 +64,7 @@ var droppedMeta = convert.ReasonsByKeyword(
 // settings that are known to have no equivalent.
 func (im *importer) audit() {
 	im.addFenceDevices()
+	im.convertDiskFencing()
 	im.auditFencing()
 	im.auditQuorum()
 	im.reportClusterName()
@@ -151,7 +152,9 @@ func (im *importer) auditFencing() {
 		im.noteUnsafe(line("startup-fencing"), "",
 			"with startup-fencing=false, a node that had not been seen since startup was assumed to be down; %s", risk)
 	}
-	im.NoteUnfencedNodes("", unfenced, len(im.nodes))
+	if im.needsFencing() {
+		im.NoteUnfencedNodes("", unfenced, len(im.nodes))
+	}
 }
 
 func (im *importer) auditQuorum() {

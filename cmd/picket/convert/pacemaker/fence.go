@@ -121,6 +121,9 @@ func (im *importer) addDevice(d *resource) {
 				"shared disk, and instead waits until the watchdog must have reset the node", printable(d.id))
 		return
 	}
+	if d.reservesDisks() {
+		return // See convertDiskFencing.
+	}
 	if refusal := known.Never[kind]; refusal[0] != "" {
 		im.noteTodo(d.line, refusal[1], "%s was not imported: %s %s", printable(d.id), kind, refusal[0])
 		d.e.markReported()

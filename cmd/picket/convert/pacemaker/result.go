@@ -27,7 +27,7 @@ func (im *importer) buildResult() convert.Result {
 		Source:  "a Pacemaker configuration",
 		Cluster: im.clusterName(),
 		Timing:  "default",
-		Fencing: true,
+		Fencing: im.needsFencing(),
 		Stop: "on every node, starting with the passive ones, run 'systemctl disable --now pacemaker corosync' (and " +
 			"sbd, if it is used). The services are down until you apply the cluster configuration. Keep " +
 			"resource-agents and fence-agents installed",
@@ -76,7 +76,9 @@ func (im *importer) buildResult() convert.Result {
 		}
 		r.Nodes = append(r.Nodes, node)
 	}
-	im.NoteWatchdogOnlyNodes("", r.Nodes)
+	if r.Fencing {
+		im.NoteWatchdogOnlyNodes("", r.Nodes)
+	}
 	for _, u := range im.units {
 		r.Groups = append(r.Groups, im.convertUnit(u, len(r.Pings) > 0))
 	}
@@ -87,18 +89,20 @@ func (im *importer) buildResult() convert.Result {
 // connectivity check.
 func (im *importer) convertUnit(u *unit, hasPings bool) convert.Group {
 	g := convert.Group{
-		Name: u.name, Failback: im.failsBack(u),
+		Name: u.name, Failback: im.failsBack(u), Resources: u.resources(),
 		Nodes: nodeNames(im.preferredNodes(u)),
 		With:  unitNames(u.with), Apart: unitNames(u.apart), After: unitNames(u.after), Beside: unitNames(u.clones),
 	}
 	for _, p := range u.members {
-		g.Resources = append(g.Resources, p.converted)
 		if g.Stopped == "" && p.state != stateStarted {
 			g.Stopped = printable(p.id) + ": " + p.why
 		}
 	}
 	set := func(key, value string) {
 		g.Settings = append(g.Settings, convert.Pair{Key: key, Value: value, YAML: true})
+	}
+	if len(u.disks) > 0 {
+		set("proof", "expiry")
 	}
 	if hasPings && !u.usesPing {
 		set("connectivity", "ignore")

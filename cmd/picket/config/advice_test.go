@@ -166,6 +166,9 @@ func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 			judge("pasting", improves(splice(lines, i, i+len(d.Right), d.Right...)))
 			continue
 		}
+		if strings.HasPrefix(d.Fix, "move it to /etc/picket/node.yaml") {
+			judge("moving it out of the file", improves(withoutKey(lines, i)))
+		}
 		if m := removalPattern.FindStringSubmatch(d.Fix); m != nil {
 			named := slices.IndexFunc(lines, func(l string) bool { p, _ := parseLine(l); return m[1] != "" && p.key == m[1] })
 			judge("removing", improves(withoutKey(lines, i)) || named >= 0 && improves(withoutKey(lines, named)))

@@ -3,6 +3,7 @@ package resources
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -67,6 +68,8 @@ type ReplicaStatus struct {
 	// Position is the end of the replica's data, if that can be compared with other replicas. Like Score, it is
 	// needed while the group has no owner.
 	Position state.Position
+	// Async is as in state.Copy.
+	Async state.AsyncProgress
 	// Detached is the response to View.Deposed. It is set if the replica confirms no further write of that primary, even
 	// after a restart of the service, the daemon or the machine.
 	Detached bool
@@ -132,7 +135,7 @@ type View struct {
 	// none. That clone precedes this resource in its group, or belongs to a group that this group runs beside.
 	Awaits ids.Resource
 	// Nodes lists the nodes of the group, including Self, with the most preferred first. It also includes the
-	// owner and the members of the in-sync set if the configuration no longer lists them.
+	// asynchronous nodes, and the owner and the members of the in-sync set if the configuration no longer lists them.
 	Nodes []Peer
 	// Attributes lists all attributes that are currently valid.
 	Attributes []state.Attribute
@@ -151,6 +154,10 @@ type Peer struct {
 	// Complete is set if the node is in the in-sync set. Otherwise Behind records when and why it left the set.
 	Complete bool
 	Behind   state.OutOfSyncNode
+	// Async is set if no write may wait for the node. A node that has only just become asynchronous is still Complete until the
+	// owner has excluded it. Delay is its replay delay, which begins only then.
+	Async bool
+	Delay time.Duration
 	// Copy is the node's latest report on its replica since it booted, or the zero value if there is none.
 	Copy state.Copy
 }

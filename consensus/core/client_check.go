@@ -60,7 +60,7 @@ func (c *clientChecks) noteChange() { c.nextSendAt = min(c.nextSendAt, c.sentAt+
 // step starts the probes and sends the report that are due. A node probes only while its process is announced,
 // because its state may be outdated before that.
 func (c *clientChecks) step() {
-	if len(c.probes) == 0 || c.inc.Gen == 0 || c.stage >= lifeLeaving {
+	if len(c.probes) == 0 || c.inc.Gen == 0 || c.stage >= lifeLeaving || c.st.IsReplicaOnly(c.opt.Self) {
 		return
 	}
 	c.startDueProbes()

@@ -26,7 +26,7 @@ type remoteStops struct {
 // The node waits as long as the stops make progress. It allows each stop its own timeout, and allows the leader
 // Timing.OwnerLostTimeout to order the next one.
 func (n *lifecycle) mustStayForRemoteStops() bool {
-	if n.inc.Gen == 0 || len(n.servers) < 2 || !n.isNeededForQuorum() {
+	if n.inc.Gen == 0 || len(n.possibleVoters()) < 2 || !n.isNeededForQuorum() {
 		n.remote.awaited = ""
 		return false
 	}
@@ -71,7 +71,7 @@ func (n *lifecycle) mustLingerAsLeader() bool {
 		n.leftAt, n.leftIndex = n.now, n.st.Index
 	}
 	return n.isLeader() && !n.elapsedOrWake(n.leftAt, n.timing.Lease) && slices.ContainsFunc(n.st.Nodes, func(node state.Node) bool {
-		return node.Name != n.opt.Self && !node.Left && n.peers.isReachable(node.Name) &&
+		return node.Name != n.opt.Self && node.Role != state.ReplicaOnly && !node.Left && n.peers.isReachable(node.Name) &&
 			(node.Leaving || n.peers.view(node.Name).Beat.Applied < n.leftIndex)
 	})
 }

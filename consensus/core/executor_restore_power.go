@@ -31,7 +31,7 @@ type powerRestoreState struct {
 // node has been without a leader for Timing.InitialDead.
 func (x *executor) powerOnPeersIfLeaderless() {
 	g := &x.restore
-	if x.leader != "" || x.inc.Gen == 0 || x.resetting || len(x.servers) > 3 {
+	if x.leader != "" || x.inc.Gen == 0 || x.resetting || len(x.possibleVoters()) > 3 {
 		*g = powerRestoreState{leaderSeenAt: x.now}
 		return
 	}

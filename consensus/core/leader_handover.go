@@ -148,13 +148,13 @@ func (d *leader) isFitSuccessor(n *state.Node) bool {
 			return false
 		}
 	}
-	return countDeadLinks(p.Beat.Links) <= countDeadLinks(d.peers.links())
+	return d.countDeadLinks(p.Beat.Links) <= d.countDeadLinks(d.peers.links())
 }
 
-func countDeadLinks(links []heartbeat.LinkView) int {
+func (d *leader) countDeadLinks(links []heartbeat.LinkView) int {
 	n := 0
 	for _, l := range links {
-		if l.State == heartbeat.LinkDead {
+		if l.State == heartbeat.LinkDead && !d.st.IsReplicaOnly(l.Peer) {
 			n++
 		}
 	}
@@ -194,7 +194,7 @@ func (d *leader) successorHearingOwner() (to, peer ids.Node) {
 func (d *leader) successorReachingMissingPeer() (to, peer ids.Node) {
 	for i := range d.st.Nodes {
 		n := &d.st.Nodes[i]
-		if !d.peers.lacksPath(n.Name) || n.Up.Gen == 0 || n.Left {
+		if !d.peers.lacksPath(n.Name) || n.Up.Gen == 0 || n.Left || n.Role == state.ReplicaOnly {
 			continue
 		}
 		for j := range d.st.Nodes {

@@ -43,6 +43,9 @@ func (d *leader) reconcileMembership() {
 		if !known[n.Name] && reachable {
 			d.changeMembership(Membership{Name: n.Name})
 		}
+		if n.Role == state.ReplicaOnly {
+			continue
+		}
 		if known[n.Name] && !d.staleServers[n.Name] && reachable && n.Up.Gen != 0 && !n.Left &&
 			p.Beat.Applied+maxPromotionLag >= d.st.Index &&
 			d.peers.isReplicating(n.Name) &&

@@ -47,7 +47,7 @@ func (d *leader) isClusterSteady() bool {
 		return false
 	}
 	for i := range d.plan.Nodes {
-		if n := &d.plan.Nodes[i]; !n.Is(state.NodeOnline) || !d.isVoter(n.Name) || d.peers.isLeaving(n.Name) {
+		if n := &d.plan.Nodes[i]; !n.Is(state.NodeOnline) || !d.isVoter(n.Name) && !d.st.IsReplicaOnly(n.Name) || d.peers.isLeaving(n.Name) {
 			return false
 		}
 	}

@@ -110,7 +110,7 @@ func (n *lifecycle) mustLinger() bool {
 	if n.exec.hasUncommittedAttempt() || n.witness.isHandoverPending() { // Exiting now would leave the partner without the witness vote.
 		return true
 	}
-	if n.leader == "" || len(n.servers) < 2 || !n.isNeededForQuorum() {
+	if n.leader == "" || len(n.possibleVoters()) < 2 || !n.isNeededForQuorum() {
 		return false
 	}
 	for i := range n.st.Fences {
@@ -126,7 +126,7 @@ func (n *lifecycle) mustLinger() bool {
 // refused, because the machine may be going down anyway, but the operator should not have to learn of the loss
 // through an outage.
 func (n *lifecycle) warnIfShutdownLosesQuorum() {
-	if n.inc.Gen == 0 || n.leader == "" || len(n.servers) < 2 || !n.isNeededForQuorum() {
+	if n.inc.Gen == 0 || n.leader == "" || len(n.possibleVoters()) < 2 || !n.isNeededForQuorum() {
 		return
 	}
 	n.journalSelf(0, n.selfReason(reason.LeaveMajority))

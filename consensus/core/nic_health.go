@@ -70,7 +70,7 @@ func (v *connectivityTracker) judgeNIC(n *state.Node, a state.LinkAddr, wasFaili
 	for i := range v.st.Nodes {
 		o := &v.st.Nodes[i]
 		l, linked := findLink(own, o.Name, a.Interface)
-		if !linked {
+		if !linked || o.Role == state.ReplicaOnly { // A fault between two sites says nothing about the NIC.
 			continue
 		}
 		remoteNIC := cmp.Or(l.RoutedTo, nearestNIC(o.Links, a.Addr))

@@ -155,6 +155,9 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 		if s.Has(state.RuleReplicaPosition) {
 			w.Position = c.Position
 		}
+		if s.Has(state.RuleAsyncNodes) {
+			w.Async = c.Async
+		}
 	case c.Primary && g.Owner.Node != self:
 		w.After, w.Score, w.Position = g.LastEpoch, 0, state.Position{} // See State.UnexpectedPrimary.
 	case c.Primary && g.Phase != state.PhaseStarted:
@@ -201,7 +204,7 @@ const minReportedLag = 64 << 10
 // has doubled. After the owner has died, nobody else could tell an operator what a loss would cost.
 func (p ReplicaPlan) LagReports(c resources.ReplicaStatus) (out []state.ReplicaSet) {
 	for _, n := range p.View.Nodes {
-		if lag := c.Lag[n.Name]; p.View.Owner == p.View.Self && !n.Complete && lag >= max(minReportedLag, 2*n.Behind.Bytes) {
+		if lag := c.Lag[n.Name]; p.View.Owner == p.View.Self && !n.Complete && !n.Async && lag >= max(minReportedLag, 2*n.Behind.Bytes) {
 			out = append(out, p.ExcludeEntry(n.Name, "", lag))
 		}
 	}

@@ -33,7 +33,7 @@ func wantedReplica(s *state.State, self ids.Node, id ids.Resource) (state.Resour
 	}
 	if gc := s.Config.Group(s.GroupOf(id)); gc != nil && gc.Resource(id) != nil {
 		c := *gc.Resource(id)
-		return c, c.Copies != "" && slices.Contains(gc.Nodes, self)
+		return c, c.Copies != "" && slices.Contains(gc.NodesFor(&c), self)
 	}
 	if g != nil && held.Copies == state.Promoted && slices.Contains(s.Replica(id).Complete, self) {
 		return *held, true
@@ -91,8 +91,9 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 	v.Config, _ = wantedReplica(s, self, id)
 	start, stop := time.Minute, time.Minute
 	var names []ids.Node
-	if gc := s.Config.Group(v.Group); gc != nil {
-		names, start, stop = slices.Clone(gc.Nodes), gc.StartTimeout, gc.StopTimeout
+	gc := s.Config.Group(v.Group)
+	if gc != nil {
+		names, start, stop = slices.Clone(gc.NodesFor(&v.Config)), gc.StartTimeout, gc.StopTimeout
 		before, _ := neighboringClones(gc, id)
 		for r := range s.Config.RequiredReplicas(&state.GroupConfig{Beside: gc.Beside}) {
 			before = append(before, r.ID)
@@ -111,7 +112,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 	}
 	for _, name := range names {
 		if n := s.Node(name); n != nil {
-			v.Nodes = append(v.Nodes, replicaPeer(s, x, n, silent))
+			v.Nodes = append(v.Nodes, replicaPeer(s, x, n, gc.AsyncNode(name), silent))
 		}
 	}
 	for _, a := range s.Attributes {
@@ -122,12 +123,16 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 	return v
 }
 
-func replicaPeer(s *state.State, x *state.Replica, n *state.Node, silent []ids.Node) resources.Peer {
+func replicaPeer(s *state.State, x *state.Replica, n *state.Node, async *state.AsyncNode, silent []ids.Node) resources.Peer {
 	p := resources.Peer{
 		Name:     n.Name,
 		Up:       !n.Up.IsZero() && !n.Left && !s.IsMarkedForFencing(n.Name, n.Up.Boot) && !slices.Contains(silent, n.Name),
 		Silent:   slices.Contains(silent, n.Name) && !n.Left && !n.Leaving,
 		Complete: slices.Contains(x.Complete, n.Name),
+		Async:    async != nil,
+	}
+	if p.Async && !p.Complete {
+		p.Delay = async.Delay
 	}
 	if !p.Complete {
 		p.Behind = x.OutOfSyncRecord(n.Name)

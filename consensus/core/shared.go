@@ -95,7 +95,18 @@ func votersOf(servers []Server) (out []ids.Node) {
 	return out
 }
 
-func (s *shared) votingPair() []ids.Node { return VotingPair(s.servers) }
+func (s *shared) votingPair() []ids.Node { return VotingPair(s.possibleVoters()) }
+
+func (s *shared) possibleVoters() []Server { return PossibleVoters(&s.st, s.servers) }
+
+// PossibleVoters returns the servers that vote or may get a vote. The result may share its elements with servers.
+func PossibleVoters(s *state.State, servers []Server) []Server {
+	neverVotes := func(x Server) bool { return !x.Voter && s.IsReplicaOnly(x.Name) }
+	if !slices.ContainsFunc(servers, neverVotes) {
+		return servers
+	}
+	return slices.DeleteFunc(slices.Clone(servers), neverVotes)
+}
 
 // VotingPair returns the names of the two nodes that have a witness vote or may get one. These are the servers
 // if there are exactly two, or else the voters if there are exactly two. Otherwise it returns nil.

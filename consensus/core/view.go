@@ -48,7 +48,7 @@ type View struct {
 	Inc      ids.Incarnation
 	Links    []heartbeat.LinkView
 	Peers    []heartbeat.PeerView
-	Servers  []Server
+	Servers  []Server // without those that never vote
 	// Vote is the status of a two-node cluster's witness vote, or nil if the cluster has no witness store.
 	Vote  *vote.Status
 	Local []LocalGroup
@@ -119,7 +119,7 @@ func (c *Core) ViewWithCachedPlan() View {
 		Inc:        c.inc,
 		Links:      c.peers.links(),
 		Peers:      c.peers.views(),
-		Servers:    append([]Server(nil), c.servers...),
+		Servers:    append([]Server(nil), c.possibleVoters()...),
 		Vote:       c.witness.voteStatus(),
 		Ticks:      ticks,
 		Reach:      c.connectivity.localConnectivity(),

@@ -153,7 +153,16 @@ func (d *Driver) sendLoop(to ids.Node, q chan []byte) {
 // relay asks the other servers in turn to deliver a message that could not be sent directly. An owner that can
 // reach the leader only through a third node can thus still renew its lease and release groups (rule 20).
 func (d *Driver) relay(to ids.Node, b []byte) {
+	// Voters come first, because a server without a vote may be far away.
+	var voters, others []core.Server
 	for _, s := range d.log.Servers() {
+		if s.Voter {
+			voters = append(voters, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	for _, s := range append(voters, others...) {
 		if s.Name == to || s.Name == d.opts.Core.Self {
 			continue
 		}

@@ -107,7 +107,7 @@ func tallyClientCheck(s *state.State, f Facts, v nodeViews, g *state.Group) (t c
 	possible := 0 // the nodes that could be probers if all were up
 	for i := range v {
 		n := v[i].node
-		if n.Name == g.Owner.Node {
+		if n.Name == g.Owner.Node || n.Role == state.ReplicaOnly {
 			continue
 		}
 		var x ClientCheckFact

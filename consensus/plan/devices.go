@@ -113,6 +113,9 @@ func loginRefusalReason(f Facts, v nodeViews, fe *state.Fence) string {
 // a witness node ran it and the device passed a check by a present member other than the target. A witness node
 // often has one NIC and no route to the BMCs. An identity mismatch is never excused.
 func IsExcusedCheckFailure(s state.State, all []DeviceFact, df DeviceFact, isPresent func(ids.Node) bool) bool {
+	if s.IsReplicaOnly(df.Executor) { // It never fences.
+		return !df.OK
+	}
 	if df.OK || df.Identity == string(fencing.IdentityMismatch) || s.Node(df.Executor) == nil || s.Node(df.Executor).Role != state.Witness {
 		return false
 	}

@@ -54,7 +54,7 @@ func DecideDrain(s state.State, f Facts, q DrainRequest) DrainDecision {
 	}
 	cmd := &state.NodeDrain{Node: q.Node, Entry: d.Entry, Operator: q.Operator, Revision: s.Revision}
 	for i := range v {
-		if x := &v[i]; x.node.Name != q.Node && x.isStaying() {
+		if x := &v[i]; x.node.Name != q.Node && x.isStaying() && x.node.Role != state.ReplicaOnly {
 			cmd.Survivors = append(cmd.Survivors, x.node.Up)
 		}
 	}
@@ -112,7 +112,7 @@ func remainingDrainWork(s *state.State, x *nodeView) reason.Reason {
 			}
 		}
 	}
-	if x.self && len(s.Nodes) > 1 && !s.Drain.IsCompleted() {
+	if x.self && s.CountPossibleVoters() > 1 && !s.Drain.IsCompleted() {
 		return still("the Raft leadership")
 	}
 	return reason.Reason{}

@@ -128,7 +128,7 @@ func Decide(s state.State, f Facts) Plan {
 			p.Nodes[i].Reason = fenceWaitReason(s, f, v, fe)
 		}
 	}
-	p.Conditions = slices.Concat(divergenceConditions(f), collectConditions(s, f, v, p.Groups, placements), voteConditions(f), startBlockerConditions(f))
+	p.Conditions = slices.Concat(divergenceConditions(f), collectConditions(s, f, v, p.Groups, placements), voteConditions(&s, f), startBlockerConditions(f))
 	return p
 }
 

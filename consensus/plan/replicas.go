@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -210,7 +211,7 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.Gr
 	if best == nil {
 		return "", reason.Reason{}
 	}
-	resource, caution := best.resource, uncertaintyNote(best, maybeBetter)
+	resource, caution := best.resource, uncertaintyNote(best, maybeBetter)+p.asyncNote(s, best.resource)
 	if i := slices.IndexFunc(fallbacks, func(f fallback) bool { return f.unreported }); i >= 0 && len(fallbacks) > 1 && !p.reportsOverdue {
 		return state.GroupStarting, reason.New(reason.CopyUnheard, "node", string(fallbacks[i].behind.Node), "resource", string(resource))
 	}
@@ -300,11 +301,21 @@ func (p *placement) describeUnknownData(s *state.State, r ids.Resource) string {
 	if s.Replica(r).Version != 0 {
 		return "the last node with an in-sync replica was removed"
 	}
-	var claimants []ids.Node
+	var claimants, async []ids.Node
 	for _, n := range p.conf.Nodes {
 		if c := s.LatestReplicaReport(r, n); c != nil && c.Origin != "" {
 			claimants = append(claimants, n)
+		} else if c != nil && c.Cause == state.CauseAsync {
+			async = append(async, n)
 		}
+	}
+	if len(claimants) == 0 && len(async) > 0 {
+		var losses []string
+		for _, n := range async {
+			_, cost := s.DataLoss(r, n)
+			losses = append(losses, string(n)+" has only an asynchronous replica, and promoting it would lose "+cost)
+		}
+		return strings.Join(losses, "; ")
 	}
 	if len(claimants) == 0 {
 		return "no node reports that it has any data"

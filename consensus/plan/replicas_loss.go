@@ -17,6 +17,7 @@ const (
 	gradeLost    = iota // Its data is incomplete.
 	gradeUnknown        // It cannot be examined.
 	gradeIntact
+	gradeAsync   // Before the first grant, it has the data of an asynchronous replica.
 	gradeClaimed // Before the first grant, it claims the newest data.
 	gradePrimary // It also runs as a primary.
 )
@@ -71,6 +72,8 @@ func (p *placement) outdatedReplicaFallbacks(s *state.State, views nodeViews) (o
 			f.grade = gradePrimary
 		case c != nil && c.Origin != "":
 			f.grade = gradeClaimed
+		case c != nil && c.Cause == state.CauseAsync:
+			f.grade, f.position = gradeAsync, c.Position
 		case c != nil && f.available && !f.unreported && c.Is != state.CopyFailed && c.Is != state.CopyStopped:
 			f.grade, f.unmanagedWrites = gradeIntact, c.Position.Known() && c.Position.Epoch == 0
 			if !f.unmanagedWrites {
@@ -127,4 +130,14 @@ func uncertaintyNote(best *fallback, maybeBetter []ids.Node) string {
 		return ""
 	}
 	return "; picket cannot tell whether the data on " + state.JoinNodes(maybeBetter) + " is newer than that on " + string(best.behind.Node)
+}
+
+// asyncNote returns a message suffix that says what each asynchronous replica of r lacks, because accept-loss overwrites those too.
+func (p *placement) asyncNote(s *state.State, r ids.Resource) (note string) {
+	for _, a := range p.conf.Async {
+		if c := s.LatestReplicaReport(r, a.Node); c != nil && c.Async.CompleteAt != 0 {
+			note += "; promoting the asynchronous replica on " + string(a.Node) + " would lose " + c.Async.DescribeLoss(a.Node)
+		}
+	}
+	return note
 }

@@ -27,7 +27,7 @@ func replicaConditions(s *state.State, v nodeViews) (out []Condition) {
 	for i := range s.Config.Groups {
 		g := &s.Config.Groups[i]
 		for j := range g.Resources {
-			for _, n := range g.Nodes {
+			for _, n := range g.NodesFor(&g.Resources[j]) {
 				if r, x := &g.Resources[j], v.get(n); r.Copies != "" && x != nil {
 					if why := replicaCondition(s, g.Name, r, n, x.present); !why.IsZero() {
 						out = append(out, Condition{string(g.Name), why})
@@ -45,7 +45,7 @@ func replicaCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n id
 	switch b := x.OutOfSyncRecord(n); {
 	case present && isReplicaBroken(c) && (c.Is == state.CopyFailed || x.Version != 0):
 		return ReplicaReason(r, *c)
-	case x.Version == 0 || slices.Contains(x.Complete, n):
+	case x.Version == 0 || slices.Contains(x.Complete, n) || s.Config.Group(g).AsyncNode(n) != nil:
 		if present && isReplicaDegraded(c) {
 			return ReplicaReason(r, *c)
 		}

@@ -55,7 +55,7 @@ func ClusterStopObstacle(s state.State, f Facts, q StopQuery) reason.Reason {
 	t := timingOf(s)
 	for i := range v {
 		switch x, name := &v[i], v[i].node.Name; {
-		case x.self || !x.isStaying():
+		case x.self || !x.isStaying() || x.node.Role == state.ReplicaOnly:
 		case f.Settled < t.Dead:
 			return unconfirmed(name, "the leader has only just been elected")
 		case x.fact.Refused:
@@ -77,14 +77,14 @@ func (x *nodeView) isStaying() bool {
 // quorumStopObstacle returns the reason why the cluster would have no quorum without node n, or the zero Reason. The
 // only node of a cluster leaves nobody without quorum.
 func quorumStopObstacle(s state.State, f Facts, v nodeViews, n ids.Node) reason.Reason {
-	if len(s.Nodes) == 1 {
+	if s.CountPossibleVoters() == 1 {
 		return reason.Reason{}
 	}
 	w := world{s: s, f: f, assume: Assumptions{Lost: []ids.Node{n}}}
 	var causes []string
 	for i := range v {
 		switch x, name := &v[i], v[i].node.Name; {
-		case name == n:
+		case name == n, x.node.Role == state.ReplicaOnly:
 		case !x.isStaying():
 			w.assume.Lost = append(w.assume.Lost, name)
 			causes = append(causes, string(name)+" "+x.describeDeparture())

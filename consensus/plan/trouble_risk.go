@@ -97,7 +97,7 @@ func (c *troubleCase) wouldLoseQuorum(r reason.Reason) *Trouble {
 		return nil // A planned reboot is not a trouble.
 	}
 	t := &Trouble{Problem: reason.Problem{Code: reason.VoterDown, Causes: []reason.Cause{warning}, Remedy: reason.Remedy{reason.Do("bring back the missing nodes")}}}
-	if !slices.ContainsFunc(c.p.Nodes, func(x NodeView) bool { return !x.Is(state.NodeOnline) }) {
+	if !slices.ContainsFunc(c.p.Nodes, func(x NodeView) bool { return !x.Is(state.NodeOnline) && !c.s.IsReplicaOnly(x.Name) }) {
 		for _, x := range c.p.Conditions {
 			if x.Reason.Code == reason.WitnessFails || x.Reason.Code == reason.VoteSpent {
 				t.Problem = x.Reason.Problem("")
@@ -105,7 +105,7 @@ func (c *troubleCase) wouldLoseQuorum(r reason.Reason) *Trouble {
 		}
 	}
 	for _, x := range c.p.Nodes {
-		if x.Is(state.NodeOnline) || x.Reason.IsZero() {
+		if x.Is(state.NodeOnline) || x.Reason.IsZero() || c.s.IsReplicaOnly(x.Name) {
 			continue
 		}
 		cause := x.Reason.BriefCause(string(x.Name))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
@@ -62,9 +63,9 @@ func voteUnavailableReason(t *vote.Status, n ids.Node) string {
 }
 
 // voteConditions returns VoteConditions from the leader's point of view.
-func voteConditions(f Facts) []Condition {
+func voteConditions(s *state.State, f Facts) []Condition {
 	for _, n := range f.Nodes {
-		if n.Name != f.Self && (n.Voter || len(f.Nodes) == 2) {
+		if n.Name != f.Self && (n.Voter || s.CountPossibleVoters() == 2 && !s.IsReplicaOnly(n.Name)) {
 			return VoteConditions(f.Vote, f.Self, n.Name, n.Ever && !n.Silent)
 		}
 	}

@@ -2,6 +2,7 @@ package reason
 
 // The codes that concern the configuration of a PostgreSQL resource.
 const (
+	DatabaseAsyncStalled      Code = "DATABASE_ASYNC_STALLED"
 	DatabaseConfigInvalid     Code = "DATABASE_CONFIG_INVALID"
 	DatabaseFileChanged       Code = "DATABASE_FILE_CHANGED"
 	DatabaseConnectionsFull   Code = "DATABASE_CONNECTIONS_FULL"
@@ -18,6 +19,9 @@ const (
 )
 
 var databaseCatalogue = []definition{
+	{DatabaseAsyncStalled, Warning, NeedsRepair,
+		"the asynchronous replica of {resource} on {node} is not receiving WAL; promoting it would lose {cost}",
+		Remedy{Do("check the network between {node} and the primary"), Do("if the main site is lost, see docs/how-to/postgresql-second-site.md")}},
 	{DatabaseConfigInvalid, Warning, NeedsRepair,
 		"{resource} may fail to reload, restart or take over on {node}, because its configuration is invalid: {what}",
 		Remedy{Do("correct it on {node}")}},

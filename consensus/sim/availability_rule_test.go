@@ -75,7 +75,7 @@ func (m *machine) takesPart() bool {
 
 func (j *availabilityJudge) countParticipants() (n int) {
 	for _, m := range j.machines {
-		if m.takesPart() {
+		if m.takesPart() && m.role != state.ReplicaOnly {
 			n++
 		}
 	}

@@ -160,6 +160,9 @@ func (w *lastingWorld) disturb() {
 	if slices.ContainsFunc(st.Config.Groups, func(g state.GroupConfig) bool { return g.Resources[0].IsDisk() }) {
 		events = append(events, w.changeStacks, w.changeStacks, w.changeStacks)
 	}
+	if w.opt.SecondSite {
+		events = append(events, w.makeAsync, w.makeAsync, w.makeAsync, w.breakSecondSite, w.breakSecondSite)
+	}
 	events[w.rng.IntN(len(events))](m, gc)
 }
 

@@ -115,7 +115,7 @@ func (w *World) bootstrapLog() {
 	var conf []core.Server
 	for _, m := range w.machines {
 		if m.index == 0 || !w.opt.Grow {
-			conf = append(conf, core.Server{Name: m.name, Voter: true})
+			conf = append(conf, core.Server{Name: m.name, Voter: m.role != state.ReplicaOnly})
 		}
 	}
 	log := []entry{{servers: conf}}

@@ -131,6 +131,9 @@ func (w *World) addDatabaseToConfig(c *state.Config) {
 			ID: dataResource, Copies: state.Promoted, Monitor: time.Second, OCF: &state.OCFResource{Provider: "sim", Agent: "database"},
 		})
 	}
+	if w.opt.SecondSite {
+		c.Groups[0].Async = []state.AsyncNode{{Node: w.machines[len(w.machines)-1].name}}
+	}
 }
 
 // runDatabaseRound runs one round of replication and writes on every primary. Clients write wherever they find one.

@@ -131,7 +131,7 @@ func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 			continue
 		}
 		s := p.standby(n.Name)
-		failed := !n.Up || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||
+		failed := n.Async || !n.Up || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||
 			w.now-s.caughtUpAt > standbyTimeout || w.opt.Async && len(p.data)-s.received > maxAsyncLag
 		switch {
 		case failed && (n.Complete || s.awaited) && intact:

@@ -37,6 +37,16 @@ var replicaMutants = []mutant{
 		{"state/replicas.go", "max(standbys, 0) < r.MinStandbys", "standbys+1 < r.MinStandbys"}}, 300, caughtByAvailability},
 	{"durability: writes wait although there are enough standbys", []sourceEdit{
 		{"state/replicas.go", "max(standbys, 0) < r.MinStandbys", "r.MinStandbys > 0 && standbys <= r.MinStandbys"}}, 300, caughtByAvailability},
+	{"second site: a replica node gets a vote", []sourceEdit{
+		{"core/leader_members.go", "if n.Role == state.ReplicaOnly {", "if false {"}}, 20, caughtByAvailability},
+	{"second site: a replica node counts as one of a pair", []sourceEdit{
+		{"core/shared.go", "VotingPair(s.possibleVoters())", "VotingPair(s.servers)"}}, 20, caughtByAvailability},
+	{"second site: commits wait for an asynchronous node", []sourceEdit{
+		{"core/replica_view.go", "async != nil,", "false,"}}, 20, caughtByAvailability},
+	{"second site: an asynchronous node gets no replica", []sourceEdit{
+		{"core/replica_view.go", "gc.NodesFor(&c), self", "gc.Nodes, self"}}, 20, caughtByAvailability},
+	{"second site: a drain counts a replica node toward quorum", []sourceEdit{
+		{"state/drain.go", "total := c.s.CountPossibleVoters()", "total := len(c.s.Nodes)"}}, 20, caughtByAvailability},
 	{"replicas: a failed switchover does not cancel the move", []sourceEdit{
 		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 1000, caughtByReplicas},
 }

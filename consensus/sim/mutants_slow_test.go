@@ -127,6 +127,8 @@ func (m mutant) run(n int, program string) (string, error) {
 			test = "TestDurability"
 		} else if strings.HasPrefix(m.name, "stacks") {
 			test = "TestStackAvailability"
+		} else if strings.HasPrefix(m.name, "second site") {
+			test = "TestSecondSite"
 		}
 		tries = [][]string{{"-test.run", test, "-from", fmt.Sprint(max(1, seed)), "-availability-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByDeadline:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 )
 
@@ -86,7 +87,7 @@ func (p *process) sendHeartbeats() {
 			continue
 		}
 		i := to.nic
-		w.after(w.randomLatency(), func() {
+		w.after(w.randomLatency()+distance(p.m, o), func() {
 			if q := o.proc; q != nil && w.canSend(p.m, o, i) {
 				q.runOrQueue(func() {
 					if slices.Contains(o.noPathTo, b.From) {
@@ -116,7 +117,7 @@ func (w *World) sendTCP(from, to *machine, do func(q *process)) {
 // deliverTCP is like sendTCP with a fixed delay d. It draws no random number.
 func (w *World) deliverTCP(from, to *machine, d time.Duration, do func(q *process)) {
 	q := to.proc
-	w.after(d, func() {
+	w.after(d+distance(from, to), func() {
 		if q != nil && to.proc == q && w.canConnect(from, to) {
 			q.runOrQueue(func() { do(q) })
 		}
@@ -203,4 +204,12 @@ func (w *World) setBlocked(a, b ids.Node, blocked bool) {
 			delete(w.blocked, link{a, b, i})
 		}
 	}
+}
+
+// distance returns the additional one-way latency between two machines. That of the second site exceeds what any timing profile allows.
+func distance(a, b *machine) time.Duration {
+	if a.role == state.ReplicaOnly || b.role == state.ReplicaOnly {
+		return 150 * time.Millisecond
+	}
+	return 0
 }

@@ -107,6 +107,9 @@ type Options struct {
 	// Durability makes primaries record their stop position. In a lasting world, it also lets the operator restore snapshots and
 	// change min_standbys.
 	Durability bool
+	// SecondSite adds a distant node with the role replica, which is an asynchronous node of the database. In a lasting world, it also
+	// lets the operator make members asynchronous. Run does not support it.
+	SecondSite bool
 	// Detach gives the database's group 'proof: replication'. It requires Replicas and Expiry, and excludes Async.
 	Detach bool
 	// Operator adds an operator who follows the advice of status, and who also uses the dangerous commands.

@@ -132,6 +132,9 @@ func describeGroupChanges(old, g *GroupConfig, runs bool) []string {
 	if !slices.Equal(old.Beside, g.Beside) {
 		add("runs beside the clones of %s", cmp.Or(joinGroups(g.Beside), "no other group"))
 	}
+	if !slices.Equal(old.Async, g.Async) {
+		add("%s", describeAsyncNodes(g.Async))
+	}
 	if !reflect.DeepEqual(old.ReplicaOf, g.ReplicaOf) {
 		add("%s", g.ReplicaOf.describe())
 	}

@@ -32,6 +32,9 @@ func checkReplicationConfig(c *Config) error {
 				return fmt.Errorf("more than %d resources are replicated or cloned", MaxReplicas)
 			}
 		}
+		if err := checkAsyncNodes(g); err != nil {
+			return err
+		}
 		if problem, _ := c.CheckReplicaOf(g); problem != "" {
 			return errors.New(problem)
 		}

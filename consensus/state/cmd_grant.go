@@ -42,7 +42,7 @@ func (cmd Grant) apply(c applyContext) Result {
 	restriction := c.s.Restrictions(n, g).Forbidding(act).First()
 	switch {
 	case n.Role != Member:
-		return deny("a witness does not run groups")
+		return deny("a " + string(n.Role) + " does not run groups")
 	case !slices.Contains(gc.Nodes, cmd.To.Node):
 		return deny("it is not in the group's list of nodes")
 	case g.Stopped && c.s.Config.StartDisabledBy(g.Name) != "":

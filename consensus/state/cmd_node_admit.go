@@ -26,8 +26,12 @@ func (cmd NodeAdmit) apply(c applyContext) Result {
 	if err := ids.CheckName("node name", string(cmd.Name)); err != nil {
 		return refuse(reason.RefusedConfig, "why", err.Error())
 	}
-	if cmd.Role != Member && cmd.Role != Witness {
-		return refuse(reason.RefusedConfig, "why", "role must be member or witness")
+	if cmd.Role == ReplicaOnly {
+		if r := c.checkReplicaOnlyAdmission(cmd.Name); !r.OK() {
+			return r
+		}
+	} else if cmd.Role != Member && cmd.Role != Witness {
+		return refuse(reason.RefusedConfig, "why", "role must be member, witness or replica")
 	}
 	if b, err := hex.DecodeString(cmd.Key); err != nil || (len(b) != 0 && len(b) != 32) {
 		return refuse(reason.RefusedConfig, "why", "the hash of the node's key is not a hexadecimal SHA-256 hash")

@@ -19,7 +19,7 @@ func (cmd NodeRemove) apply(c applyContext) Result {
 	if n == nil {
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Name))
 	}
-	if len(c.s.Nodes) == 1 {
+	if c.s.CountPossibleVoters() == 1 && n.Role != ReplicaOnly {
 		return refuse(reason.RefusedOpen, "what", "the cluster's membership", "why", string(cmd.Name)+" is the last node")
 	}
 	if len(c.s.OwningBoots(cmd.Name)) > 0 {

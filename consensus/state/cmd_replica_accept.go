@@ -25,6 +25,10 @@ func (cmd ReplicaAccept) apply(c applyContext) Result {
 	if gc == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", clip(string(cmd.Group)))
 	}
+	if gc.AsyncNode(cmd.Node) != nil {
+		return refuse(reason.RefusedNotAllowed, "node", string(cmd.Node), "group", string(cmd.Group),
+			"why", "it is under 'async_nodes'; to promote it, see docs/how-to/postgresql-second-site.md")
+	}
 	if c.s.Node(cmd.Node) == nil || !slices.Contains(gc.Nodes, cmd.Node) {
 		return refuse(reason.RefusedNotAllowed, "node", clip(string(cmd.Node)), "group", string(cmd.Group), "why", "it is not in the group's list of nodes")
 	}

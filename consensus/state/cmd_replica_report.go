@@ -30,6 +30,9 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 	if report.Cause != "" && !c.has(RuleReplicaCauses) {
 		return Result{Refused: c.s.MissingRuleReason("the cause of a replica's state", RuleReplicaCauses)}
 	}
+	if report.Async != (AsyncProgress{}) && !c.has(RuleAsyncNodes) {
+		return Result{Refused: c.s.MissingRuleReason("async_nodes", RuleAsyncNodes)}
+	}
 	r := c.mutableReplica(cmd.Resource)
 	if r == nil {
 		return refuse(reason.RefusedUnknown, "what", "replicated resource", "name", clip(string(cmd.Resource)))

@@ -146,6 +146,8 @@ type GroupConfig struct {
 	ClientCheck *ClientCheck `json:"client_check,omitempty"`
 	// ReplicaOf, if set, places the group on a healthy replica of another group (format 9).
 	ReplicaOf *ReplicaOf `json:"replica_of,omitempty"`
+	// Async lists further nodes, which have replicas but never own the group (format 10).
+	Async []AsyncNode `json:"async,omitempty"`
 }
 
 // MaxConnectionDrain is the largest GroupConfig.ConnectionDrain.

@@ -83,7 +83,7 @@ func (s *State) StopObstacle(n ids.Node) reason.Reason {
 }
 
 // checkSurvivors refuses unless the log agrees that the cluster can do without the command's node. The Raft
-// configuration is not part of the state, so it requires half of the admitted nodes, rounded up. That is the quorum
+// configuration is not part of the state, so it requires half of the possible voters, rounded up. That is the quorum
 // of the largest set of voters that rule 23 allows, and in a two-node cluster it is the peer.
 func (c applyContext) checkSurvivors(cmd NodeDrain, allowDown []ids.Group) Result {
 	if why := c.s.StopObstacle(cmd.Node); !why.IsZero() {
@@ -98,11 +98,11 @@ func (c applyContext) checkSurvivors(cmd NodeDrain, allowDown []ids.Group) Resul
 		if !c.requireCurrent(inc).OK() || n.Leaving {
 			return refuse(reason.UnsafeUnconfirmed, "node", clip(string(inc.Node)), "why", "it has stopped or restarted in the meantime")
 		}
-		if inc.Node != cmd.Node && !slices.Contains(survivors, n) {
+		if inc.Node != cmd.Node && n.Role != ReplicaOnly && !slices.Contains(survivors, n) {
 			survivors = append(survivors, n)
 		}
 	}
-	if total := len(c.s.Nodes); total > 1 && 2*len(survivors) < total {
+	if total := c.s.CountPossibleVoters(); total > 1 && 2*len(survivors) < total {
 		return refuse(reason.UnsafeQuorum, "node", string(cmd.Node), "left", itoa(uint64(len(survivors))), "voters", itoa(uint64(total)),
 			"why", "too few nodes are online")
 	}

@@ -207,6 +207,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		if c.Groups[i].ClientCheck != nil {
 			needs(RuleClientCheck, "client_check")
 		}
+		if len(c.Groups[i].Async) > 0 {
+			needs(RuleAsyncNodes, "async_nodes")
+		}
 		if c.Groups[i].ReplicaOf != nil {
 			needs(RuleReadGroups, "replica_of")
 		}
@@ -267,6 +270,7 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 // hasNewerReplicaFields reports whether x has a field of a rule that is not enabled.
 func (s *State) hasNewerReplicaFields(x *Replica) bool {
 	return !s.Has(RuleRejoinedReplicas) && slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
+		!s.Has(RuleAsyncNodes) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Async != AsyncProgress{} }) ||
 		!s.Has(RuleStopPosition) && x.Stop.Known() ||
 		!s.Has(RuleReplicaCauses) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Cause != "" }) ||
 		!s.Has(RuleReplicaPosition) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() }) ||

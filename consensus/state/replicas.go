@@ -86,6 +86,7 @@ const (
 	CauseMissingSlots CopyCause = "missing-slots" // It has yet to copy some of the primary's replication slots.
 	CauseBehindStop   CopyCause = "behind-stop"   // Its data ends before Replica.Stop.
 	CauseSettings     CopyCause = "settings"      // It has not started since the cluster configuration changed its settings.
+	CauseAsync        CopyCause = "async"         // It claims no Origin, because it was an asynchronous replica of an earlier cluster.
 )
 
 // Copy is a node's latest report on its replica of a resource. It is valid only for the boot that made it.
@@ -110,6 +111,8 @@ type Copy struct {
 	Position Position `json:"position,omitzero"`
 	// Detached is the epoch of a deposed primary from which the replica will never again accept a write, or 0 (format 9).
 	Detached ids.Epoch `json:"detached,omitempty"`
+	// Async is set, while the group has no owner, if the replica was last updated asynchronously (format 10).
+	Async AsyncProgress `json:"async,omitzero"`
 }
 
 // Position is the end of a replica's data. Unlike a score, it can be compared between replicas outside the in-sync set.
@@ -254,7 +257,11 @@ func (b OutOfSyncNode) DescribeLoss() string {
 func (s *State) DataLoss(r ids.Resource, n ids.Node) (number uint64, cost string) {
 	x := s.Replica(r)
 	b := x.OutOfSyncRecord(n)
-	if c := s.LatestReplicaReport(r, n); c == nil || c.Is != CopyLost {
+	c := s.LatestReplicaReport(r, n)
+	if c != nil && c.Is != CopyLost && c.Async.CompleteAt > b.At {
+		return b.Since, c.Async.DescribeLoss(n)
+	}
+	if c == nil || c.Is != CopyLost {
 		return b.Since, b.DescribeLoss()
 	}
 	if s.Has(RuleDamageNumber) {

@@ -203,6 +203,8 @@ const (
 	RuleReplicaCauses Rule = 10
 	// RuleMinStandbys lets writes wait while there are too few in-sync standbys.
 	RuleMinStandbys Rule = 10
+	// RuleAsyncNodes lets a group have replicas for which no write waits, and a node join without ever voting.
+	RuleAsyncNodes Rule = 10
 	// RuleKeepWithoutQuorum lets a group keep running when its owner loses quorum.
 	RuleKeepWithoutQuorum Rule = 10
 	// RulePreferences lets a group prefer to run apart from other groups, or to recover beside one.

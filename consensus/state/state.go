@@ -91,10 +91,12 @@ type State struct {
 // Role determines whether a node may own groups.
 type Role string
 
-// The roles of a node. A member votes and may own groups. A witness votes but never owns a group.
+// The roles of a node. A member votes and may own groups. A witness votes but never owns a group. A node that is
+// ReplicaOnly does neither, so it may be far away (format 10).
 const (
-	Member  Role = "member"
-	Witness Role = "witness"
+	Member      Role = "member"
+	Witness     Role = "witness"
+	ReplicaOnly Role = "replica"
 )
 
 // LinkAddr is a network interface of a node and the node's IP address on it, without a port.

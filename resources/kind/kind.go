@@ -75,6 +75,8 @@ type Kind struct {
 	// Detaches is set if the kind supports "proof: replication". Its standbys must obey resources.View.Deposed, and unless
 	// it has a Caveat, its primary must wait for the whole in-sync set even without a daemon.
 	Detaches bool
+	// Async is set if the kind supports "async_nodes", by obeying resources.Peer.Async and Delay.
+	Async bool
 	// Asks is set if the timeouts from resources.TimeoutAdvisor are those that the author of the service
 	// requires, so that shorter timeouts cause a warning. Otherwise they are only typical values, and no
 	// warning is given.

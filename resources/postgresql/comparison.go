@@ -36,7 +36,7 @@ func (d Difference) String() string {
 }
 
 // nodeSpecific matches the parameters that depend on a server's role, its machine or its directory layout.
-var nodeSpecific = regexp.MustCompile(`_(file|dir|directory|directories)$|^(primary_|recovery_target|transaction_(read_only|isolation|deferrable)$)|` +
+var nodeSpecific = regexp.MustCompile(`_(file|dir|directory|directories)$|^(primary_|recovery_target|recovery_min_apply_delay$|transaction_(read_only|isolation|deferrable)$)|` +
 	`^(cluster_name|listen_addresses|hot_standby|synchronous_standby_names|synchronized_standby_slots|sync_replication_slots|restore_command|wal_recycle|max_stack_depth)$`)
 
 // sizedFromSharedBuffers matches the parameters whose default depends on shared_buffers.
@@ -47,7 +47,9 @@ func Compare(reports []ServerReport) Comparison {
 	c := Comparison{Servers: slices.Clone(reports), Differences: []Difference{}, awaitsPrimary: map[ids.Node][]string{}}
 	wanted := make([]limits, len(reports))
 	for i, r := range reports {
-		if r.Details != nil {
+		if r.Async {
+			wanted[i] = limits{} // The others do not keep a limit for its sake.
+		} else if r.Details != nil {
 			wanted[i] = r.Details.Wanted
 		}
 	}
@@ -58,7 +60,7 @@ func Compare(reports []ServerReport) Comparison {
 			continue
 		}
 		pending := slices.Clone(r.PendingRestart)
-		for name, final := range lowerLimits(r.Details.Next, wanted, r.Details.Declared) {
+		for name, final := range lowerLimits(r.Details.Next, append(slices.Clip(wanted), r.Details.Wanted), r.Details.Declared) {
 			if parseInt(r.Details.Values[name]) != final {
 				if pending = append(pending, name); final < r.Details.Next[name] {
 					c.awaitsPrimary[r.Node] = append(c.awaitsPrimary[r.Node], name)
@@ -90,7 +92,7 @@ func Compare(reports []ServerReport) Comparison {
 func valuesByNode(reports []ServerReport, name string) map[ids.Node]string {
 	values := map[ids.Node]string{}
 	for _, r := range reports {
-		if r.Details == nil {
+		if r.Details == nil || r.Async && name == "hot_standby_feedback" {
 			continue
 		}
 		if value, known := r.Details.Values[name]; known || !parameterName.MatchString(name) {

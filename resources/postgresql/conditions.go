@@ -65,7 +65,7 @@ func (d *Database) configurationConditions(v resources.View, st serverStatus) (o
 		if c.own.Primary {
 			ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 			defer cancel()
-			c.all = Compare(append([]ServerReport{c.own}, askOtherNodes[ServerReport](ctx, d.cluster, v, RequestReport)...))
+			c.all = Compare(append([]ServerReport{c.own}, askOtherNodes[ServerReport](ctx, d.cluster, withoutAsyncNodes(v), RequestReport)...))
 		}
 		for _, x := range c.all.Differences {
 			if slices.ContainsFunc(previous.all.Differences, func(o Difference) bool { return o.Name == x.Name }) {
@@ -97,7 +97,7 @@ func (d *Database) configurationConditions(v resources.View, st serverStatus) (o
 		add(reason.DatabaseRestartPending, pending)
 	}
 	add(reason.DatabaseSettingRaised, check.own.Raised)
-	if len(v.Nodes) > 1 {
+	if len(withoutAsyncNodes(v).Nodes) > 1 {
 		add(reason.DatabaseStatementTimeout, check.own.StatementTimeouts)
 	}
 	add(reason.DatabaseNodesDiffer, check.lasting)

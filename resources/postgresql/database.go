@@ -136,6 +136,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
 	c.Conditions = slices.Concat(d.pollConditions(v, st), d.slots.tendSlots(ctx, v, st, slotsObserved), d.subscriptionConditions(ctx, v, st))
 	d.warnings = d.warnings.update(st, d.volumes())
+	d.warnings.replayBacklog = d.warnings.replayBacklog && v.Node(v.Self).Delay == 0
 	d.warnings.missingLocales, d.warnings.lacksSlots = d.monitors.configuration.result.own.MissingLocales, d.slots.lacksCopies
 	if c.Is == state.CopyReady {
 		c.Why = d.warnings.String()
@@ -144,6 +145,9 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 		}
 	}
 	c.Conditions = append(c.Conditions, d.capacityConditions(ctx, v, st, time.Now())...)
+	if err := d.standby.trackAsyncProgress(v, st, &c, time.Now()); err != nil {
+		d.node.Log.Warn("failed to record the progress of an asynchronous replica", "code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
+	}
 	return c
 }
 
@@ -158,14 +162,22 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 		}
 	}
 	c := readyStatus()
-	switch isBusy := func(p resources.Peer) bool { return p.Copy.Is == state.CopyBusy }; {
+	async, wasAsync := d.readAsyncRecord()
+	// An asynchronous node that is absent must not hold up the first start.
+	hasNoData := func(p resources.Peer) bool {
+		return p.Copy.Is == state.CopyBusy || p.Async && p.Copy.Is != state.CopyReady
+	}
+	switch {
 	case d.awaitsRecovery():
 		return d.restoredStatus(v, d.restoreEvidence())
 	case d.hasUnfinishedResync():
 		return busyStatus(d.dataLossReason())
+	case wasAsync && d.control.system != "" && !d.isRunningPrimary(): // Without an origin, it is promoted only after accept-loss.
+		c.Cause, c.Async, c.Position, c.RefusesClients = state.CauseAsync, async.AsyncProgress, async.Received, true
+		return c
 	case d.control.system != "" && !d.hasNoUserData():
 		c.Primary = d.isRunningPrimary()
-	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(otherNodes(v), isBusy)) > 0:
+	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(otherNodes(v), hasNoData)) > 0:
 		return busyStatus("the replica has no data yet")
 	case d.lacksCluster() && !v.Passive:
 		if err := d.createPostgresCluster(ctx, "5432"); err != nil {

@@ -70,7 +70,7 @@ func (d *dbServer) addLogicalSettings(set settings, v resources.View, r roleConf
 	}
 	// Only the worker can drop a copy, so it keeps running until the last one is gone.
 	ledger, hasCopies := d.readLedger(v), slices.ContainsFunc(d.userSlots, func(s userSlot) bool { return s.synced && s.failover })
-	if len(ledger.failoverSlots()) == 0 && !hasCopies || d.slotSyncObstacle() != "" {
+	if len(ledger.failoverSlots()) == 0 && !hasCopies || d.slotSyncObstacle() != "" || isAsync(v.Node(v.Self)) {
 		return
 	}
 	set["hot_standby_feedback"] = cmp.Or(d.localSettings["hot_standby_feedback"], "on")
@@ -147,13 +147,18 @@ func (k *slotKeeper) dismissConsumers(ctx context.Context) *task[struct{}] {
 			pids = append(pids, s.pid)
 		}
 	}
+	return k.dismissSenders(consumerGrace, pids)
+}
+
+// dismissSenders terminates WAL senders after a grace period, unless the returned task is stopped first.
+func (d *dbServer) dismissSenders(grace time.Duration, pids []int) *task[struct{}] {
 	if len(pids) == 0 {
 		return nil
 	}
-	disk := k.diskState
-	return startTask(k.cluster, func(ctx context.Context) (struct{}, error) {
+	disk := d.diskState
+	return startTask(d.cluster, func(ctx context.Context) (struct{}, error) {
 		// A sender whose socket is full blocks while it reports the first signal to its client, and exits at the second.
-		for delay := consumerGrace; ; delay = consumerGrace / 5 {
+		for delay := grace; ; delay = grace / 5 {
 			select {
 			case <-ctx.Done():
 				return struct{}{}, nil

@@ -47,6 +47,7 @@ var Kind = kind.Kind{
 	Programs: true,
 	Adjusts:  true,
 	Detaches: true,
+	Async:    true,
 	Caveat:   maxLossCaveat,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		p, err := newInstanceConfig(c, on)

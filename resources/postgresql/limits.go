@@ -130,7 +130,7 @@ func (d *dbServer) loweredLimits(ctx context.Context, v resources.View) limits {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limitsTimeout)
 	defer cancel()
-	wanted = append(wanted, askOtherNodes[limits](ctx, d.cluster, v, requestLimits)...)
+	wanted = append(wanted, askOtherNodes[limits](ctx, d.cluster, withoutAsyncNodes(v), requestLimits)...)
 	if l := lowerLimits(current, wanted, d.applied.Parameters.names()); !maps.Equal(l, current) {
 		return l
 	}

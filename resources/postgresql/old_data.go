@@ -83,7 +83,8 @@ func (m *resyncJob) hasOtherDatabase() bool {
 // predatesRecovery reports whether the primary has adopted restored data since this replica last followed it. The replica
 // may then have the only copy of the discarded writes.
 func (m *resyncJob) predatesRecovery() bool {
-	return m.isManaged() && !m.hasUnfinishedResync() && !m.request.Discard && m.rec.Epoch != 0 &&
+	isFromEarlierCluster := m.rec.Epoch == 0 && m.rec.Made == nil // It has followed no primary since actAdopt.
+	return m.isManaged() && !m.hasUnfinishedResync() && !m.request.Discard && (m.rec.Epoch != 0 || isFromEarlierCluster) &&
 		m.view.Accepted > uint64(m.rec.Epoch) && m.primary.Made[1] > m.rec.Epoch
 }
 

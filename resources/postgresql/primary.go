@@ -224,6 +224,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 		return nil
 	}
 	replayed := d.inSync.replayedByStandbys(d.cluster.View())
+	asyncSenders := d.inSync.snapshot.Load().asyncSenders(d.cluster.View())
 	d.stoppedAt = state.Position{}
 	d.resetPrimaryState()
 	end, _ := ctx.Deadline()
@@ -251,6 +252,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 		// The flag matters only if the daemon exits during the stop.
 		_ = d.updateRecord(func(r *replicaRecord) { r.HandingOver = true })
 	}
+	defer d.dismissAsyncSenders(asyncSenders).stop()
 	if err := d.stopServerWith(ctx, shutdownMode(d.rec, v, handover)); err != nil {
 		return err
 	}

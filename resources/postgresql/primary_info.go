@@ -24,6 +24,7 @@ type primarySnapshot struct {
 	diskState
 	epoch   ids.Epoch
 	senders map[ids.Node]walSender
+	end     walMark
 }
 
 // primaryInfo is what a primary tells a standby that wants to follow it. Timeline and Ends are the results of
@@ -45,6 +46,9 @@ type primaryInfo struct {
 	NextPort string `json:"next_port,omitempty"`
 	// Tablespaces lists the locations of the primary's tablespaces.
 	Tablespaces []string `json:"tablespaces,omitempty"`
+	// End is the end of the primary's WAL, and AsyncFlushed is how far each asynchronous replica has received it.
+	End          walMark            `json:"end,omitzero"`
+	AsyncFlushed map[ids.Node]int64 `json:"async_flushed,omitempty"`
 
 	// host is the first address at which the standby reached the primary. If it reached none, unreachableReason
 	// holds the cause. The standby fills in both.
@@ -80,7 +84,10 @@ func (d *Database) answerReplicationRequest(ctx context.Context, from ids.Node, 
 	}
 	o := primaryInfo{
 		Epoch: s.epoch, System: s.rec.System, Made: s.rec.Made, Tablespaces: s.tablespaceLocations(),
-		Connected: s.senders[from].connected, Rules: map[string][]string{},
+		Connected: s.senders[from].connected, Rules: map[string][]string{}, End: s.end, AsyncFlushed: map[ids.Node]int64{},
+	}
+	for n, sender := range s.asyncSenders(v) {
+		o.AsyncFlushed[n] = sender.flushed
 	}
 	o.Timeline, o.Ends = s.readTimelineHistory()
 	var err error

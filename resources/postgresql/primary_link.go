@@ -37,6 +37,9 @@ func (l *primaryLink) poll(d *dbServer, v resources.View, streaming bool) (fresh
 	}
 	if streaming && l.info != nil {
 		every = primaryInfoInterval
+		if v.Node(v.Self).Async {
+			every = asyncInfoInterval
+		}
 	}
 	if l.request == nil && v.Owner != v.Self && owner.Up && owner.Copy.Primary && time.Since(l.requestedAt) >= every*4/5 {
 		l.requestedAt = time.Now()

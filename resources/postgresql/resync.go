@@ -31,6 +31,7 @@ type runningResync struct {
 func (sb *standby) launchResync(v resources.View, o *primaryInfo, p resyncPlan) {
 	sb.monitors.stop()
 	sb.disconnect()
+	sb.async = asyncTracker{}
 	sb.resync = &runningResync{plan: p, epoch: v.Epoch}
 	m := &resyncJob{
 		diskState: sb.diskState, cluster: sb.cluster, view: v, primary: o,
@@ -172,6 +173,11 @@ func (m *resyncJob) guardDataOverwrite(ctx context.Context, change func() error)
 	if _, included := m.files.positions[filepath.Dir(filepath.Join(m.picketDir, unfinishedFile))]; !included {
 		// The server reads only confFile, which is written again after the resync.
 		if _, err := writeFileIn(m.picketDir, confFile, unfinishedText, 0o640); err != nil {
+			return err
+		}
+	}
+	if _, isMarked := m.readAsyncRecord(); isMarked || m.view.Node(m.view.Self).Async {
+		if err := m.writeAsyncRecord(asyncRecord{System: m.primary.System}); err != nil {
 			return err
 		}
 	}

@@ -30,6 +30,8 @@ type ServerReport struct {
 	BinDir    string `json:"bin_dir,omitempty"`
 	// Restored is the reason why the data directory seems to have been restored from a backup.
 	Restored string `json:"restored,omitempty"`
+	// Async is set on an asynchronous replica.
+	Async bool `json:"async,omitempty"`
 	// Streaming is set on a standby that is receiving WAL.
 	Streaming bool `json:"streaming"`
 	// Applying is set while the node has not yet processed a change of the cluster configuration.
@@ -110,7 +112,7 @@ func (s diskState) inspectServer(ctx context.Context, v resources.View) ServerRe
 	s.readSettings()
 	managed, _ := readFileIn(s.picketDir, confFile) // Tend reports an error.
 	r := ServerReport{
-		Node: v.Self, DataDir: s.dataDir, ConfigDir: s.configDir, BinDir: s.binDir,
+		Node: v.Self, DataDir: s.dataDir, ConfigDir: s.configDir, BinDir: s.binDir, Async: isAsync(v.Node(v.Self)),
 		Overrides: s.findOverrides(settings{}.addFromText(managed)),
 		Raised:    s.raisedLimits(), Untried: s.untriedSettings(v), StartFailed: s.startFailed,
 		Applying: v.Config.Other != nil && !v.Passive && string(v.Config.Other.Settings) != s.rejected.settings,

@@ -24,12 +24,12 @@ type serverStatus struct {
 	server  serverState
 	primary bool
 	// The following fields describe a standby. drained is set if it has replayed all the WAL that it has, and
-	// streaming if it is receiving WAL. hasSlots is set if it has replication slots left from its time as a
-	// primary, and paused if someone has paused its replay. received and replayed are WAL positions.
+	// streaming if it is receiving WAL. hasSlots is set if it has any of picket's replication slots,
+	// and paused if someone has paused its replay. received and replayed are WAL positions.
 	drained, streaming, hasSlots, paused bool
 	received, replayed                   int64
-	// blocked is set while replay waits for a query.
-	blocked bool
+	// blocked is set while replay waits for a query, and delayed while it waits for recovery_min_apply_delay.
+	blocked, delayed bool
 	// refusal is set if an unresponsive server refuses every session for a reason that waiting does not remove.
 	refusal error
 	// connectionsFull is set if an unresponsive server has no free connection slot, not even a reserved one.
@@ -51,7 +51,8 @@ func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
 		exists (select from pg_replication_slots where `+ownSlotsCondition+`),
 		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end,
 		exists (select from pg_stat_activity where backend_type = 'startup'
-			and (wait_event_type in ('Lock', 'BufferPin') or wait_event like 'RecoveryConflict%'))`)
+			and (wait_event_type in ('Lock', 'BufferPin') or wait_event like 'RecoveryConflict%')),
+		exists (select from pg_stat_activity where backend_type = 'startup' and wait_event = 'RecoveryApplyDelay')`)
 	if err != nil {
 		server := serverDown
 		if postmasterPID(d.processes()) != 0 {
@@ -63,7 +64,7 @@ func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
 	return serverStatus{
 		server: serverResponsive, primary: f[0] == "f",
 		drained: f[1] == "t", streaming: f[4] == "t", hasSlots: f[5] == "t", paused: f[6] == "t", blocked: f[7] == "t",
-		received: max(parseInt(f[2]), parseInt(f[3])), replayed: parseInt(f[3]),
+		received: max(parseInt(f[2]), parseInt(f[3])), replayed: parseInt(f[3]), delayed: f[8] == "t",
 	}
 }
 

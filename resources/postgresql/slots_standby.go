@@ -38,7 +38,7 @@ func (k *slotKeeper) tendStandbySlots(ctx context.Context, v resources.View, st 
 	}
 	wanted := ledger.failoverSlots()
 	// If the cluster configuration disables the synchronization, the primary reports the slots as being at risk.
-	if len(wanted) == 0 || k.rec.PrimaryEpoch == k.rec.Epoch || slotSyncDisabledBy(k.applied.Parameters) != "" {
+	if len(wanted) == 0 || isAsync(v.Node(v.Self)) || k.rec.PrimaryEpoch == k.rec.Epoch || slotSyncDisabledBy(k.applied.Parameters) != "" {
 		k.lacksCopies, k.workerSeenAt = false, time.Time{}
 		return found
 	}

@@ -28,6 +28,7 @@ type standby struct {
 	link     primaryLink
 	history  *historyCheck
 	resync   *runningResync
+	async    asyncTracker
 
 	hadInvalidConfig bool
 	// refusedSettings holds the last inherited settings that this node's PostgreSQL has rejected.
@@ -115,6 +116,9 @@ func (sb *standby) perform(ctx context.Context, next decision, f *standbyFacts) 
 		return sb.applyPrimaryInfo(v, o)
 	case actAdopt:
 		return sb.updateRecord(func(r *replicaRecord) { r.System = o.System })
+	case actTrimWAL:
+		defer sb.cluster.Wake()
+		return sb.trimWAL(ctx, f.timeline, o.Ends[f.timeline])
 	case actResync:
 		sb.launchResync(v, o, next.resync)
 	}
@@ -149,10 +153,8 @@ func (sb *standby) tendStandby(ctx context.Context, v resources.View, st serverS
 	if err := sb.configureStandby(v, o); err != nil {
 		return failedStatus(err)
 	}
-	if st.hasSlots && v.Owner != v.Self {
-		_, _ = sb.reconcileSlots(ctx, nil) // Slots left from a time as the primary are unused, and would retain WAL.
-	}
-	if o != nil && sb.rec.Epoch != v.Epoch {
+	sb.retainWALForAsyncNodes(ctx, v, st, fresh)
+	if o != nil && sb.rec.Epoch != v.Epoch && !isAsync(v.Node(v.Self)) {
 		sb.endReplayConflicts(ctx, st)
 	}
 	f := sb.facts(v)
@@ -214,11 +216,11 @@ func (sb *standby) applyPrimaryInfo(v resources.View, o *primaryInfo) error {
 	}))
 }
 
-// configureStandby writes the configuration of a standby. It makes commits wait for all other nodes, so that no
+// configureStandby writes the configuration of a standby. It makes commits wait for all synchronous nodes, so that no
 // commit is acknowledged without them just after a promotion.
 func (sb *standby) configureStandby(v resources.View, o *primaryInfo) error {
 	var r roleConfig
-	for _, p := range otherNodes(v) {
+	for _, p := range otherNodes(withoutAsyncNodes(v)) {
 		r.syncStandbys = append(r.syncStandbys, p.Name)
 	}
 	if sb.rec.Promoted { // The server may be a primary that is shutting down.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -19,6 +20,8 @@ const (
 	// noWALTimeout is how long a standby may receive nothing from a reachable primary before it is
 	// reinitialized.
 	noWALTimeout = 15 * time.Second
+	// hungServerTimeout is how long a standby outside the in-sync set may have ceased to respond before it is restarted.
+	hungServerTimeout = time.Minute
 )
 
 // standbyPhase says what a standby is doing. It normally passes from phaseStarting to phaseStreaming in the order below. A new
@@ -53,6 +56,10 @@ type standbyMachine struct {
 	starvedSince time.Time
 	replayed     int64
 	repairs      repairHistory
+	// respondedAt is when the server last responded, or zero if it has not done so since it was started.
+	respondedAt time.Time
+	// trimmedIn is the epoch of the latest actTrimWAL.
+	trimmedIn ids.Epoch
 }
 
 type startAttempt struct {
@@ -110,10 +117,25 @@ func (f standbyFacts) isInSync() bool       { return f.view.Node(f.view.Self).Co
 func (f standbyFacts) isAttached() bool     { return f.record.Epoch == f.view.Epoch }
 func (f standbyFacts) reachesPrimary() bool { return f.primary != nil && f.primary.host != "" }
 
+// awaitsDelay reports whether a delayed standby still has WAL to replay. PostgreSQL connects to no primary before it needs more.
+func (f standbyFacts) awaitsDelay() bool {
+	return f.view.Node(f.view.Self).Delay > 0 && f.server.isResponsive() && !f.server.drained && !f.server.paused
+}
+
+// mayHaveSurplusWAL reports whether the standby has yet to replay up to where the primary has left its timeline, and may have
+// received more. A restarted server does not know how much it has received.
+func (f standbyFacts) mayHaveSurplusWAL() bool {
+	end, isAncestor := f.primary.Ends[f.timeline]
+	cause, _ := f.primary.divergence(f.record, f.timeline, f.server.replayed)
+	return isAncestor && cause == causeNone && (f.server.received > end || f.server.received == f.server.replayed)
+}
+
 // notStreamingStatus returns the status of a replica that works, but is not receiving WAL.
 func (f standbyFacts) notStreamingStatus() resources.ReplicaStatus {
 	switch {
 	case f.isInSync(): // The standby has every write, and must stay promotable because its primary may be dead.
+		return readyStatus()
+	case f.awaitsDelay():
 		return readyStatus()
 	case f.primary != nil:
 		return busyStatus(cmp.Or(f.primary.unreachableReason, "the standby is connecting to the primary"))
@@ -134,7 +156,8 @@ const (
 	actCreateCluster               // Create an empty PostgreSQL cluster, for its configuration files.
 	actInherit                     // Save the primary's password and settings.
 	actAdopt                       // Record an existing standby as this node's replica.
-	actResync                      // Overwrite the data. No other action destroys anything.
+	actTrimWAL                     // Discard unreplayed WAL that the primary does not have.
+	actResync                      // Overwrite the data.
 )
 
 // decision is the next phase, and the action that leads to it.
@@ -177,7 +200,8 @@ func (m *standbyMachine) decideServer(f standbyFacts, now time.Time) decision {
 	isRetry, sinceStart := !m.lastStart.at.IsZero(), now.Sub(m.lastStart.at)
 	// A running server does not notice that a missing locale has been installed.
 	needsStart := !f.server.isRunning() || f.needsRestart || f.server.refusal != nil && sinceStart > 2*startRetryDelay
-	if needsStart && f.started == nil {
+	isHung := !m.respondedAt.IsZero() && now.Sub(m.respondedAt) > hungServerTimeout && !f.isRecoveryBusy && !f.isInSync() && f.reachesPrimary()
+	if (needsStart || isHung) && f.started == nil {
 		if isRetry {
 			m.lastStart.err = cmp.Or(m.lastStart.err, f.exitErr)
 		}
@@ -204,8 +228,11 @@ func (m *standbyMachine) decideServer(f standbyFacts, now time.Time) decision {
 
 func (m *standbyMachine) noteServer(f standbyFacts, now time.Time) {
 	if f.started != nil {
-		m.busyAt = now
+		m.busyAt, m.respondedAt = now, time.Time{}
 		m.lastStart.startOutcome = startOutcome{err: cmp.Or(f.started.err, m.lastStart.err), lacksWAL: f.started.lacksWAL}
+	}
+	if f.server.isResponsive() || f.server.connectionsFull {
+		m.respondedAt = now
 	}
 	if f.server.isResponsive() {
 		m.lastStart, m.repairs.replacedWAL = startAttempt{}, false
@@ -231,8 +258,10 @@ func (m *standbyMachine) decidePosition(f standbyFacts, now time.Time) decision 
 // decideReplication lets a running server stream from the owner.
 func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decision {
 	v, st := f.view, f.server
+	// A server that has accepted connections does not lack WAL for its recovery, so its silence is no reason to overwrite its data.
+	hasFallenSilent := !st.isResponsive() && !m.respondedAt.IsZero()
 	// A standby does not reconnect while its replay waits, or while it cannot load its configuration.
-	isHindered := st.paused || st.blocked || f.hasInvalidConfig
+	isHindered := st.paused || st.blocked || st.delayed || f.hasInvalidConfig || hasFallenSilent
 	isConnected := f.primary != nil && f.primary.Connected
 	isStarved := f.isAttached() && f.reachesPrimary() && !isHindered && !isConnected && st.replayed == m.replayed
 	if !isStarved || m.starvedSince.IsZero() {
@@ -241,6 +270,8 @@ func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decisi
 	switch {
 	case v.Owner == "" || v.Owner == v.Self:
 		return decision{phase: phaseIdle, status: readyStatus()}
+	case !f.isAttached() && hasFallenSilent:
+		return decision{phase: phaseReplaying, status: f.notStreamingStatus()}
 	case !f.isAttached():
 		return m.decideAttachment(f, now)
 	case st.streaming:
@@ -263,6 +294,11 @@ func (m *standbyMachine) decideAttachment(f standbyFacts, now time.Time) decisio
 		return m.decideResync(f, resyncPlan{cause: causeAhead}, now)
 	case f.server.paused && !f.isInSync():
 		return decision{phase: phaseReplaying, status: busyStatus(warnReplayPaused)}
+	case f.awaitsDelay() && m.trimmedIn != f.view.Epoch && f.mayHaveSurplusWAL():
+		m.trimmedIn = f.view.Epoch
+		return decision{phase: phaseStarting, action: actTrimWAL, status: busyStatus("the standby is replaying WAL")}
+	case f.awaitsDelay():
+		return decision{phase: phaseReplaying, status: f.notStreamingStatus()}
 	case !f.server.drained:
 		return decision{phase: phaseReplaying, action: actPollSoon, status: f.notStreamingStatus()}
 	}

@@ -67,6 +67,15 @@ func whenStarved(c *standbyCase) {
 	c.record.Epoch, c.m.replayed, c.m.starvedSince = 20, c.server.replayed, c.now.Add(-noWALTimeout-1)
 }
 
+func whenSilent(c *standbyCase) { whenStalled(c); c.m.respondedAt = c.m.busyAt }
+
+func whenDelayed(c *standbyCase) {
+	c.view.Nodes[1].Async, c.view.Nodes[1].Delay = true, time.Hour
+	c.server = serverStatus{server: serverResponsive, delayed: true, replayed: 50, received: 100}
+}
+
+func whenReceivedMore(c *standbyCase) { c.server.received = 101 }
+
 func given(list ...circumstance) []circumstance { return list }
 
 // TestDecisionsThatOverwriteData lists every way to actResync, and checks that each of the vetoes prevents each of them.
@@ -131,6 +140,18 @@ func TestDecisionsThatKeepData(t *testing.T) {
 		"same history":        {given(func(c *c) { c.comparison = walMatches }), phaseConnecting, actAttach},
 		"still replaying":     {given(whenAhead, func(c *c) { c.server.drained = false }), phaseReplaying, actPollSoon},
 		"owner":               {given(whenAhead, func(c *c) { c.view.Owner = "b" }), phaseIdle, actNone},
+		"one failed query":    {given(whenSilent), phaseReplaying, actNone},
+		"failed queries":      {given(whenSilent, whenStarved), phaseConnecting, actNone},
+		"no free connection":  {given(whenStalled, func(c *c) { c.server.connectionsFull = true }), phaseReplaying, actNone},
+		"hung":                {given(whenSilent, func(c *c) { c.now = c.now.Add(hungServerTimeout) }), phaseStarting, actStart},
+		"delayed":             {given(whenDelayed), phaseReplaying, actNone},
+		"delayed, no WAL":     {given(whenDelayed, whenStarved), phaseConnecting, actNone},
+		"delayed, surplus":    {given(whenDelayed, whenReceivedMore), phaseStarting, actTrimWAL},
+		"delayed, restarted":  {given(whenDelayed, func(c *c) { c.server.received = 50 }), phaseStarting, actTrimWAL},
+		"delayed, trimmed":    {given(whenDelayed, whenReceivedMore, func(c *c) { c.m.trimmedIn = 20 }), phaseReplaying, actNone},
+		"delayed, paused":     {given(whenDelayed, whenReceivedMore, func(c *c) { c.server.paused = true }), phaseReplaying, actNone},
+		"delayed, passive":    {given(whenDelayed, whenReceivedMore, whenPassive), phasePassive, actNone},
+		"delayed, diverged":   {given(whenDelayed, whenReceivedMore, func(c *c) { c.primary.Made[1] = 20 }), phaseReplaying, actNone},
 		"long recovery":       {given(whenStalled, func(c *c) { c.isRecoveryBusy = true }), phaseStarting, actNone},
 		"just started":        {given(whenStalled, func(c *c) { c.started = &startOutcome{} }), phaseStarting, actNone},
 		"missing locale":      {given(whenStalled, func(c *c) { c.server.refusal, c.m.lastStart.at = errTest, c.now }), phaseStartFailed, actNone},

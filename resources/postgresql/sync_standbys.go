@@ -47,6 +47,7 @@ func (k *inSyncKeeper) reset() {
 type walSender struct {
 	connected, streaming bool
 	flushed, replayed    int64
+	pid                  int
 }
 
 // standbyTracker tracks the progress of one standby across calls of Tend.
@@ -65,6 +66,8 @@ type standbyTracker struct {
 // unavailableReason explains why a node cannot be expected to acknowledge WAL soon. It returns "" if it can.
 func unavailableReason(p resources.Peer) string {
 	switch {
+	case p.Async:
+		return "it is an asynchronous node"
 	case !p.Up:
 		return "the node is not sending heartbeats"
 	case p.Copy.Is == state.CopyStopped:
@@ -112,6 +115,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	if err != nil {
 		return failedStatus(fmt.Errorf("cannot maintain the replication slots: %w", err))
 	}
+	askedAt := time.Now()
 	active, position, err := k.querySyncStandbys(ctx)
 	if err != nil {
 		return failedStatus(err)
@@ -120,8 +124,8 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	if err != nil {
 		return failedStatus(err)
 	}
-	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders})
-	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && reportsResync(p.Copy) }) {
+	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders, walMark{position, askedAt.UnixMilli()}})
+	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && !p.Async && reportsResync(p.Copy) }) {
 		_, _ = k.query(ctx, freeConnectionsForRewind) // The next call tries again.
 	}
 	c := readyStatus()
@@ -274,7 +278,7 @@ func (d *dbServer) reconcileSlots(ctx context.Context, peers []resources.Peer) (
 			then least(flush_lsn, replay_lsn) else flush_lsn end`
 	}
 	rows, err := d.query(ctx, `select slot_name, active, wal_status = 'lost' or restart_lsn is null, application_name, state,
-		coalesce(`+confirmed+`, restart_lsn) - '0/0', flush_lsn is not null, replay_lsn - '0/0'
+		coalesce(`+confirmed+`, restart_lsn) - '0/0', flush_lsn is not null, replay_lsn - '0/0', active_pid
 		from pg_replication_slots left join pg_stat_replication on pid = active_pid where `+ownSlotsCondition)
 	if err != nil {
 		return nil, err
@@ -287,7 +291,7 @@ func (d *dbServer) reconcileSlots(ctx context.Context, peers []resources.Peer) (
 			_, err = d.query(ctx, "select pg_drop_replication_slot('"+r[0]+"')")
 		case i >= 0:
 			connected := r[3] == string(peers[i].Name) && r[6] == "t"
-			senders[peers[i].Name] = walSender{connected, connected && r[4] == "streaming", parseInt(r[5]), parseInt(r[7])}
+			senders[peers[i].Name] = walSender{connected, connected && r[4] == "streaming", parseInt(r[5]), parseInt(r[7]), int(parseInt(r[8]))}
 		}
 	}
 	for _, p := range peers {

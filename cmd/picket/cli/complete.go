@@ -42,7 +42,7 @@ var completers = map[string]func(r *runner, cmd *cobra.Command, args []string) [
 	"TIME":     fixedWordCompleter("10m", "30m", "1h", "2h", "8h", "24h"),
 	"EVERY":    fixedWordCompleter("500ms", "1s", "2s", "5s", "10s"),
 	"LEVEL":    fixedWordCompleter("debug", "info", "warn", "error"),
-	"ROLE":     fixedWordCompleter("member", "witness"),
+	"ROLE":     fixedWordCompleter("member", "witness", "replica"),
 	"COLOR":    fixedWordCompleter(colorModes...),
 	"WATCHDOG": func(*runner, *cobra.Command, []string) []completion {
 		found, _ := filepath.Glob("/dev/watchdog*")

@@ -58,8 +58,8 @@ func renderDevices(nodes []control.NodeStatus) string {
 		}
 		if name != "" {
 			what := "no fence device or watchdog: failover from this node needs manual confirmation"
-			if n.Role == "witness" {
-				what = "not needed: a witness runs no groups"
+			if n.Role == "witness" || n.IsReplicaOnly() {
+				what = "not needed: a " + sanitizeLine(n.Role) + " runs no groups"
 			}
 			rows = append(rows, []string{name, "-", "-", what})
 		}

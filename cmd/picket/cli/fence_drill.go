@@ -251,7 +251,7 @@ func (r *runner) waitForRejoin(ctx context.Context, node string) error {
 		s, err := r.client().Status(reqCtx)
 		cancel()
 		if err == nil && slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool {
-			return n.Name == node && n.Is(state.NodeOnline) && n.Voter
+			return n.Name == node && n.Is(state.NodeOnline) && (n.Voter || n.IsReplicaOnly())
 		}) {
 			return nil
 		}

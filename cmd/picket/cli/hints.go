@@ -96,7 +96,7 @@ func (r *runner) hintAfterStatus(ctx context.Context, s control.Status) string {
 	switch {
 	case s.Shadow || s.LacksLeaderOrQuorum():
 		return ""
-	case s.Revision == 0 && !toleratesNodeFailure(len(s.Nodes), s):
+	case s.Revision == 0 && !toleratesNodeFailure(len(s.PossibleVoters()), s):
 		return "\n" + addNodeHint()
 	case s.Revision == 0:
 		return "\n" + createConfigHint()

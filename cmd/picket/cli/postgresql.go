@@ -85,7 +85,7 @@ func (r *runner) compareServers(ctx context.Context, db database) (postgresql.Co
 	for i, c := range db.replicas {
 		wg.Go(func() {
 			if errs[i] = r.askDatabase(ctx, db, c.Node, &reports[i], postgresql.RequestReport); errs[i] != nil {
-				reports[i] = postgresql.ServerReport{Node: ids.Node(c.Node), Error: errs[i].Error()}
+				reports[i] = postgresql.ServerReport{Node: ids.Node(c.Node), Async: c.Async, Error: errs[i].Error()}
 			}
 		})
 	}
@@ -142,6 +142,8 @@ func renderDatabase(db database, c postgresql.Comparison) string {
 		}
 		if replica.Complete {
 			inSync = "yes"
+		} else if replica.Async {
+			inSync = "async"
 		}
 		if replica.LagBytes != nil {
 			lag = state.FormatBytes(*replica.LagBytes + replica.UnappliedBytes)

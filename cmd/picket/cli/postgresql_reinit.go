@@ -67,7 +67,7 @@ func (x *replicaOrder) reinitialize(ctx context.Context, o postgresql.ReinitOpti
 		return err
 	}
 	if err := x.await(ctx, func() (string, bool) {
-		if c := x.replica(); !c.Complete || c.State != "ready" {
+		if c := x.replica(); !c.Complete && !c.Async || c.State != "ready" {
 			return x.node + " is not in sync: " + c.Text, c.State != "ready" && c.State != "busy" || !x.db.group.Is(state.GroupRunning)
 		}
 		return "", false
@@ -77,5 +77,9 @@ func (x *replicaOrder) reinitialize(ctx context.Context, o postgresql.ReinitOpti
 	if kept != "" {
 		kept = "; its old data is kept in " + kept
 	}
-	return x.printChange(true, fmt.Sprintf("the standby on %s has been rebuilt and is in sync%s", x.node, kept))
+	outcome := "is in sync"
+	if x.replica().Async {
+		outcome = "is running"
+	}
+	return x.printChange(true, fmt.Sprintf("the standby on %s has been rebuilt and %s%s", x.node, outcome, kept))
 }

@@ -83,6 +83,7 @@ func (x *rollingRestart) run(ctx context.Context) (result restartResult, err err
 	order := strings.Join(ids.Strings(result.Order), ", then ")
 	switch result.Changed = len(result.Order) > 0; {
 	case !result.Changed:
+		x.warnOfPendingRestarts()
 		result.Text = "no restart is pending"
 		return result, nil
 	case x.dryRun:
@@ -94,13 +95,18 @@ func (x *rollingRestart) run(ctx context.Context) (result restartResult, err err
 			return result, err
 		}
 	}
-	for _, s := range x.servers.Servers {
-		if len(s.PendingRestart) > 0 {
-			x.notef("warning: a restart is still pending on %s for %s", s.Node, sanitizeLine(strings.Join(s.PendingRestart, ", ")))
-		}
-	}
+	x.warnOfPendingRestarts()
 	result.Text = fmt.Sprintf("restarted %s; the primary is %s", order, x.db.group.Owner)
 	return result, nil
+}
+
+func (x *rollingRestart) warnOfPendingRestarts() {
+	for _, s := range x.servers.Servers {
+		if len(s.PendingRestart) > 0 {
+			x.notef("warning: a restart is still pending on %s for %s; to restart that server, use --node", s.Node,
+				sanitizeLine(strings.Join(s.PendingRestart, ", ")))
+		}
+	}
 }
 
 // plan checks that the servers can be restarted, and returns the order.
@@ -123,8 +129,9 @@ func (x *rollingRestart) plan(ctx context.Context) ([]ids.Node, error) {
 		return nil, err
 	}
 	order := append([]ids.Node{}, x.servers.RestartOrder(x.pendingOnly)...)
+	order = slices.DeleteFunc(order, func(n ids.Node) bool { return !x.involves(n) })
 	if x.node != "" {
-		order = slices.Compact(slices.DeleteFunc(order, func(n ids.Node) bool { return string(n) != x.node }))
+		order = slices.Compact(order)
 	}
 	if x.switchover && x.servers.AwaitsPrimary(ids.Node(g.Owner)) {
 		return nil, control.Refused("", "a switchover cannot lower max_connections or a similar limit", "omit --switchover")
@@ -132,8 +139,12 @@ func (x *rollingRestart) plan(ctx context.Context) ([]ids.Node, error) {
 	return order, x.refuseProblems()
 }
 
-// involves reports whether the command depends on a node's server.
-func (x *rollingRestart) involves(n ids.Node) bool { return x.node == "" || x.node == string(n) }
+// involves reports whether the command depends on a node's server. An asynchronous one must be named, so that its loss
+// does not hold up the others.
+func (x *rollingRestart) involves(n ids.Node) bool {
+	isAsync := slices.ContainsFunc(x.db.replicas, func(c control.CopyStatus) bool { return c.Node == string(n) && c.Async })
+	return x.node == "" && !isAsync || x.node == string(n)
+}
 
 func (x *rollingRestart) refuseProblems() error {
 	var problems []string
@@ -264,6 +275,7 @@ func (x *rollingRestart) refresh(ctx context.Context) string {
 			return fmt.Sprintf("%s: %s", s.Node, s.Error)
 		case s.Applying:
 			return fmt.Sprintf("%s is applying the cluster configuration", s.Node)
+		case replica.Async && replica.State == "ready":
 		case !replica.Complete || replica.State != "ready" || !s.Primary && !s.Streaming || s.Primary != (replica.Node == db.group.Owner):
 			return fmt.Sprintf("%s is not in sync", s.Node)
 		}

@@ -249,7 +249,8 @@ If the join is refused, the command reports the reason and leaves no files behin
 revokes the token, unless the error tells you to try again.
 
 A witness node (--role witness) votes but never runs a group. A cluster of two nodes and a
-witness tolerates the failure of any one of the three.
+witness tolerates the failure of any one of the three. A replica node (--role replica) never
+votes and only holds asynchronous replicas, so it can be at a distant site.
 
 On a machine that is already this node of this cluster, the command succeeds even if the token
 is used or expired. It changes nothing, except that it starts the daemon if necessary. If the
@@ -265,8 +266,8 @@ arguments contradict the node's settings, the command fails and lists the differ
 			if err != nil {
 				return control.Usage("%s", err)
 			}
-			if role != config.RoleMember && role != config.RoleWitness {
-				return control.Usage("unknown role '%s': use member or witness", role)
+			if role != config.RoleMember && role != config.RoleWitness && role != config.RoleReplica {
+				return control.Usage("unknown role '%s': use member, witness or replica", role)
 			}
 			if token, err = r.readToken(token, tokenFile); err != nil {
 				return err
@@ -296,7 +297,7 @@ arguments contradict the node's settings, the command fails and lists the differ
 	n.register(c)
 	c.Flags().StringVar(&token, "token", "", "the join `TOKEN` (other users of this machine can see it in the output of ps)")
 	c.Flags().StringVar(&tokenFile, "token-file", "", "read the token from `FILE` ('-' for stdin)")
-	c.Flags().StringVar(&role, "role", config.RoleMember, "member (votes and can run groups) or witness (only votes)")
+	c.Flags().StringVar(&role, "role", config.RoleMember, "member (votes and can run groups), witness (only votes) or replica (neither)")
 	return c
 }
 
@@ -326,7 +327,7 @@ func renderJoin(node, role string, res config.JoinResult) string {
 		b.WriteString(shadowNotice)
 	}
 	fmt.Fprintf(&b, "\ncluster id      %s\n", sanitize(res.ClusterID))
-	if !res.Voter {
+	if !res.Voter && role != config.RoleReplica {
 		b.WriteString("vote            pending until the daemon is running and has caught up\n")
 	}
 	writeNotes(&b, res.Notes)

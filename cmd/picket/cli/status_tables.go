@@ -80,7 +80,7 @@ func linkCell(n control.NodeStatus) string {
 // deviceCells returns a table cell for each fence device of a node, with its state and the age of its last
 // check, and one for the watchdog. The details of a fault are reported separately, as a condition.
 func deviceCells(n control.NodeStatus, hasLeader bool) []string {
-	if n.Role == "witness" && len(n.Fence) == 0 {
+	if (n.Role == "witness" || n.IsReplicaOnly()) && len(n.Fence) == 0 {
 		return []string{"not needed"}
 	}
 	if len(n.Fence) == 0 && n.Watchdog == nil {

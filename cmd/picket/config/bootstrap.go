@@ -28,7 +28,7 @@ type Bootstrap struct {
 	// Configuration is the absolute path of the first cluster configuration, or "" if there is none.
 	Configuration string
 	Name          string         // "" selects the host name
-	Role          string         // RoleMember (the default) or RoleWitness
+	Role          string         // RoleMember (the default), RoleWitness or RoleReplica
 	Links         []Link         // if empty, the interface that has the seed address is used
 	Port          int            // defaults to DefaultPort
 	Watchdog      string         // as in Node; defaults to WatchdogAuto

@@ -24,7 +24,7 @@ const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
 		"parallel", "restarts", "on_stop_fail", "on_quorum_loss", "connection_drain", "proof", "deadline_covers", "start",
-		"beside", "checks", "client_check", "replica_of", "prefer_apart", "recover_with"},
+		"beside", "checks", "client_check", "replica_of", "prefer_apart", "recover_with", "async_nodes", "replay_delay"},
 	planned: []string{"failure_limit", "managed"},
 	hints: map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint,
 		"max_lag": replicaOfHint, "spread": replicaOfHint},
@@ -64,7 +64,7 @@ func (r *clusterReader) readGroup(f field) {
 	subject := "group " + f.name
 	g := state.GroupConfig{Name: ids.Group(f.name), StartTimeout: DefaultStartTimeout, StopTimeout: DefaultStopTimeout}
 	seen := map[string]bool{}
-	var checks field
+	var checks, asyncNodes, delays field
 	errsBefore := len(r.errs) + r.omittedErrs
 	for _, k := range r.readMapping(f.val, subject, "a mapping with the keys 'nodes' and 'resources'") {
 		if value, _ := scalarText(k.val); k.name == "fallback" && (value == "primary" || value == "none") { // Not a misspelled "failback".
@@ -112,6 +112,10 @@ func (r *clusterReader) readGroup(f field) {
 			checks = k
 		case "client_check":
 			g.ClientCheck, r.astNodes["client_check/"+f.name] = r.readClientCheck(subject, k), k.key
+		case "async_nodes":
+			asyncNodes = k
+		case "replay_delay":
+			delays = k
 		case "replica_of":
 			g.ReplicaOf = r.readReplicaOf(f.name, k)
 		case "with", "apart", "after", "beside", "prefer_apart", "recover_with":
@@ -126,6 +130,7 @@ func (r *clusterReader) readGroup(f field) {
 			r.fail(f.key, "add its resources, for example 'resources: [{ip: 192.168.60.200/24, interface: eth0}]'", "%s has no key 'resources'", subject)
 		}
 	}
+	r.readAsyncNodes(&g, asyncNodes, delays)
 	if seen["checks"] {
 		r.readChecks(&g, checks, len(r.errs)+r.omittedErrs == errsBefore)
 	}

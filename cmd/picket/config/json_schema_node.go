@@ -43,7 +43,8 @@ func machineJSONProperties() jsonProperties {
 		"address":   jsonAddress("This node's address on that interface. Quote an IPv6 address."),
 	}, "interface", "address").named("link")
 	return jsonProperties{
-		"role": jsonEnum("A member votes and can run resource groups. A witness only votes.", RoleMember, RoleWitness).withDefault(RoleMember),
+		"role": jsonEnum("A member votes and can run resource groups. A witness only votes. A replica only holds asynchronous replicas.",
+			RoleMember, RoleWitness, RoleReplica).withDefault(RoleMember),
 		"links": jsonEntries("The links for heartbeats and other cluster traffic, one for each network interface.",
 			link, 1, MaxLinks),
 		"port":   jsonInt("The UDP and TCP port for cluster traffic. It must be the same on all nodes.", 1, 65535).withDefault(DefaultPort),

@@ -29,7 +29,7 @@ type Node struct {
 	// with hyphens.
 	ClusterID string
 	Name      string
-	Role      string // RoleMember or RoleWitness
+	Role      string // RoleMember, RoleWitness or RoleReplica
 	Links     []Link
 	Port      int    // UDP and TCP port, 1 to 65535; defaults to DefaultPort
 	Group     string // Unix group that may open the control socket; defaults to DefaultGroup
@@ -88,7 +88,7 @@ var nodeFileKeys = keySet{
 // nodeFileExamples holds, for each key, the advice on what to write if its value is missing or is not text.
 var nodeFileExamples = map[string]string{
 	"cluster": "the cluster's name, such as prod", "cluster_id": "the cluster ID that the other nodes have",
-	"name": "this node's name, such as node1", "role": "member or witness", "group": "a Unix group, such as " + DefaultGroup,
+	"name": "this node's name, such as node1", "role": "member, witness or replica", "group": "a Unix group, such as " + DefaultGroup,
 	"operators": "a Unix group, such as " + DefaultOperators, "log_level": joinWithOr(logLevels), "realtime": "auto or off",
 	"watchdog": "auto, off or a device such as /dev/watchdog0", "metrics": "an address and a port, such as 127.0.0.1:6941",
 	"web": "an address of this node, such as 192.168.60.11", "interface": "the name of a network interface, such as eth0",
@@ -228,8 +228,8 @@ func checkNodeValue(key, s string) error {
 			return fmt.Errorf("invalid cluster_id '%s': expected 8 to 64 lowercase hexadecimal digits", clip(s))
 		}
 	case "role":
-		if s != RoleMember && s != RoleWitness {
-			return fmt.Errorf("invalid role '%s': use member or witness", clip(s))
+		if s != RoleMember && s != RoleWitness && s != RoleReplica {
+			return fmt.Errorf("invalid role '%s': use member, witness or replica", clip(s))
 		}
 	case "group", "operators":
 		if !unixGroupPattern.MatchString(s) {

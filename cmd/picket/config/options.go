@@ -29,6 +29,7 @@ const (
 const (
 	RoleMember  = "member"  // votes and can run groups
 	RoleWitness = "witness" // votes but never runs groups
+	RoleReplica = "replica" // only holds asynchronous replicas
 )
 
 // Paths holds the three file system locations that every command accepts.
@@ -100,7 +101,7 @@ type JoinOptions struct {
 	Addrs []netip.AddrPort
 	Token string
 	Name  string
-	Role  string // RoleMember or RoleWitness
+	Role  string // RoleMember, RoleWitness or RoleReplica
 	Links []Link // if empty, the machine's addresses that lead to Addrs are used
 	// Confirmed lists the addresses in Links that the user has confirmed with --allow-missing. They are accepted even
 	// if no interface has them yet.

@@ -83,6 +83,7 @@ func (r *clusterReader) checkReplicatedResources() {
 		r.checkPoolsLast(g)
 		r.checkBesideConstraints(g)
 		r.checkReplicaOf(g)
+		r.checkAsyncNodes(g)
 		extendMonitorTimeoutsForDRBD(g)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // The values of [Status.State], from least to most severe.
@@ -254,7 +255,8 @@ type Condition struct {
 type NodeStatus struct {
 	// Name is the name of the node.
 	Name string `json:"name"`
-	// Role is "member" for a node that votes and may run groups, or "witness" for a node that only votes.
+	// Role is "member" for a node that votes and may run groups, "witness" for a node that only votes, or "replica"
+	// for a node that does neither.
 	Role string `json:"role"`
 	// State is "online", "joining", "lost" (unreachable), "fencing", "fenced" or "left".
 	State string `json:"state"`
@@ -510,6 +512,9 @@ type CopyStatus struct {
 	// Complete is true if the replica is in sync, which means that the Raft log records it as having every
 	// acknowledged write.
 	Complete bool `json:"complete,omitempty"`
+	// Async is true if the node is among the group's async_nodes. ReplayDelayS is its replay delay in seconds.
+	Async        bool    `json:"async,omitempty"`
+	ReplayDelayS float64 `json:"replay_delay_s,omitempty"`
 	// Caveat describes the writes that the replica may lack even though Complete is true.
 	Caveat string `json:"caveat,omitempty"`
 	// BehindSince is when the replica ceased to be in sync. It is the zero time if the replica has never been
@@ -697,4 +702,12 @@ type PromiseNode struct {
 	// BoundS is the number of seconds after the node's last lease renewal at which its watchdog would confirm
 	// it down. It is set only if no fence device would do so earlier.
 	BoundS float64 `json:"bound_s,omitempty"`
+}
+
+// IsReplicaOnly reports whether the node has the role "replica", and so never votes.
+func (n NodeStatus) IsReplicaOnly() bool { return n.Role == string(state.ReplicaOnly) }
+
+// PossibleVoters returns the nodes that vote or may get a vote.
+func (s Status) PossibleVoters() []NodeStatus {
+	return slices.DeleteFunc(slices.Clone(s.Nodes), NodeStatus.IsReplicaOnly)
 }

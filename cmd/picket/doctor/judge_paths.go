@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -36,6 +37,14 @@ func recommendProfile(roundTrip time.Duration) (t state.Timing, suitable bool) {
 	return t, false
 }
 
+// endsAtReplicaNode reports whether either end of a path has the role replica, so that no election or lease depends on the path.
+func (j *checker) endsAtReplicaNode(p TCPFacts) bool {
+	s := j.facts.Status
+	return s != nil && slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool {
+		return n.IsReplicaOnly() && (n.Name == p.Peer || n.Name == s.Node)
+	})
+}
+
 // checkRoundTrip reports the round-trip time of every path, and whether the cluster's timing is suitable for the
 // slowest one.
 func (j *checker) checkRoundTrip() {
@@ -43,8 +52,13 @@ func (j *checker) checkRoundTrip() {
 	if len(paths) == 0 {
 		return
 	}
-	slowest := slices.MaxFunc(paths, func(a, b TCPFacts) int { return cmp.Compare(a.RoundTrip, b.RoundTrip) })
 	times := "round-trip times: " + describePaths(paths, func(p TCPFacts) string { return formatMilliseconds(p.RoundTrip) })
+	paths = slices.DeleteFunc(slices.Clone(paths), j.endsAtReplicaNode)
+	if len(paths) == 0 {
+		j.reportOK(times + "; a replica node does not limit the timing profile")
+		return
+	}
+	slowest := slices.MaxFunc(paths, func(a, b TCPFacts) int { return cmp.Compare(a.RoundTrip, b.RoundTrip) })
 	profile, suitable := recommendProfile(slowest.RoundTrip)
 	current := j.facts.Timing
 	switch {

@@ -148,7 +148,7 @@ func (d *FenceDevices) RunHealthChecks(ctx context.Context) error {
 		intervalFor := d.checkIntervals(&s.Config)
 		for _, nc := range s.Config.Nodes {
 			for _, x := range nc.Fence {
-				if nc.Name == d.opts.Self || s.Node(nc.Name) == nil ||
+				if nc.Name == d.opts.Self || s.Node(nc.Name) == nil || s.IsReplicaOnly(d.opts.Self) ||
 					!d.beginCheckIfDue(nc.Name, x.ID, checkInputsOf(s, nc.Name, x), intervalFor(x)) {
 					continue
 				}

@@ -95,9 +95,12 @@ func isLikelyLeader(s state.State, self, lateNode, leader ids.Node) bool {
 	if leader != lateNode && leader != "" {
 		return leader == self
 	}
+	if s.IsReplicaOnly(self) {
+		return false
+	}
 	before := 0
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Name != lateNode && n.Name < self && !n.Left && !n.Up.IsZero() {
+		if n := &s.Nodes[i]; n.Name != lateNode && n.Name < self && !n.Left && !n.Up.IsZero() && n.Role != state.ReplicaOnly {
 			before++
 		}
 	}

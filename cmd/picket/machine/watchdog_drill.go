@@ -146,7 +146,7 @@ func (d *WatchdogDrills) isReachableVoter(v core.View, name ids.Node) bool {
 // checkDrillAllowed returns an error if the named node has no watchdog, or if anything depends on the node.
 func checkDrillAllowed(s state.State, name ids.Node) error {
 	x := s.Node(name)
-	if x != nil && x.Role != state.Witness && !x.Up.IsZero() && !x.Left && !s.IsMarkedForFencing(name, x.Up.Boot) &&
+	if x != nil && x.Role == state.Member && !x.Up.IsZero() && !x.Left && !s.IsMarkedForFencing(name, x.Up.Boot) &&
 		x.Watchdog == nil {
 		return control.Refused(string(reason.WatchdogMissing),
 			fmt.Sprintf("%s has no watchdog to test", name),

@@ -47,17 +47,20 @@ func (a *CAManager) distributeCA(ctx context.Context, s state.State, ca pki.CA) 
 	replies = append(replies, cluster.Reply{From: a.Self(), Err: a.saveOfferedCA(ca)})
 	stored, failures := 0, ""
 	for _, r := range replies {
+		if s.IsReplicaOnly(r.From) {
+			continue
+		}
 		if r.Err == nil {
 			stored++
 		} else {
 			failures += fmt.Sprintf("; %s: %v", r.From, r.Err)
 		}
 	}
-	if 2*stored > len(s.Nodes) {
+	if 2*stored > s.CountPossibleVoters() {
 		return nil
 	}
 	return control.Refused(string(reason.RefusedOpen),
-		fmt.Sprintf("the CA was not rotated, because only %d of %d nodes could store the new one%s", stored, len(s.Nodes), failures),
+		fmt.Sprintf("the CA was not rotated, because only %d of %d nodes could store the new one%s", stored, s.CountPossibleVoters(), failures),
 		"fix the errors, and start or remove the nodes that are down; then rerun the command")
 }
 

@@ -79,7 +79,7 @@ func (n *Node) openVoteStores(nameCache *names.Cache) {
 			// elect one.
 			s := n.lastKnown.State()
 			u := stores.Options{Self: n.self, Witness: witnessOpts, State: s, Patience: core.IsolatedClaimDelay(n.timing(s)), Log: n.log}
-			u.Pair = core.VotingPair(n.raftLog().Servers())
+			u.Pair = core.VotingPair(core.PossibleVoters(&s, n.raftLog().Servers()))
 			return u
 		},
 	}

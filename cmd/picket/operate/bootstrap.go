@@ -126,7 +126,7 @@ func findIncompleteNodes(s state.State, v core.View, self ids.Node, seeds []stri
 	for _, n := range v.Plan.Nodes {
 		if slices.Contains(v.Servers, core.Server{Name: n.Name, Voter: true}) {
 			voters = append(voters, n.Name)
-		} else if n.Is(state.NodeOnline) {
+		} else if n.Is(state.NodeOnline) && !s.IsReplicaOnly(n.Name) {
 			waiting = append(waiting, n.Name)
 		}
 	}
@@ -138,7 +138,7 @@ func findIncompleteNodes(s state.State, v core.View, self ids.Node, seeds []stri
 		switch {
 		case !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.Name == name && n.Is(state.NodeOnline) }):
 			out = append(out, fmt.Sprintf("%s has joined the cluster, but is not online; see: picket why %[1]s", name))
-		case !slices.Contains(voters, name) && !isSpare:
+		case !slices.Contains(voters, name) && !isSpare && !s.IsReplicaOnly(name):
 			out = append(out, fmt.Sprintf("%s does not vote yet; see: picket status", name))
 		}
 	}

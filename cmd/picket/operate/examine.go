@@ -102,7 +102,7 @@ func buildExamineRequests(c, old state.Config, nodes []state.Node, all bool) map
 		for _, r := range g.Resources {
 			needsCheck := func(n ids.Node) bool { return all || !hadResource(oldConf, n, r) }
 			checkIdentity := needsDistinctIdentity(r) && slices.ContainsFunc(g.Nodes, needsCheck)
-			for _, name := range g.Nodes {
+			for _, name := range g.NodesFor(&r) {
 				q := out[name]
 				switch {
 				case len(q.Resources) >= maxExaminedResources:
@@ -126,7 +126,7 @@ func buildExamineRequests(c, old state.Config, nodes []state.Node, all bool) map
 				continue
 			}
 			for _, executor := range nodes {
-				if executor.Name != x.Name {
+				if executor.Name != x.Name && executor.Role != state.ReplicaOnly {
 					q := out[executor.Name]
 					q.Fence = append(q.Fence, nodeFenceDevice{x.Name, d})
 					out[executor.Name] = q
@@ -135,7 +135,7 @@ func buildExamineRequests(c, old state.Config, nodes []state.Node, all bool) map
 		}
 	}
 	for _, x := range nodes { // a witness runs no resources
-		if q, ok := out[x.Name]; ok && x.Role != state.Member {
+		if q, ok := out[x.Name]; ok && x.Role == state.Witness {
 			q.Resources, q.Twins, q.Times = nil, nil, nil
 			out[x.Name] = q
 		}
@@ -155,7 +155,7 @@ func enabledGroup(c state.Config, g ids.Group) *state.GroupConfig {
 // hadResource reports whether the previous group configuration g, which may be nil, already included node n and
 // exactly the resource r.
 func hadResource(g *state.GroupConfig, n ids.Node, r state.ResourceConfig) bool {
-	return g != nil && slices.Contains(g.Nodes, n) &&
+	return g != nil && slices.Contains(g.NodesFor(&r), n) &&
 		slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) && o.Settings() == r.Settings() })
 }
 

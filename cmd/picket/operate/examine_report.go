@@ -100,7 +100,7 @@ type finding struct {
 func (e examineResults) resourceFindings(c *state.Config, g state.GroupConfig, i int) []finding {
 	var out []finding
 	r, numOK := g.Resources[i], 0
-	for _, n := range g.Nodes {
+	for _, n := range g.NodesFor(&r) {
 		a, ok := e.responses[n]
 		o, bad := a.Resources[r.ID]
 		if ok && !bad {

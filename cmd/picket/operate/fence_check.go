@@ -125,7 +125,9 @@ func (r *Operations) checkDevicesFromAllNodes(ctx context.Context, name ids.Node
 	out := make([]deviceCheckResult, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() { out[0] = r.checkDevicesLocally(name) })
-	answers := cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(r.State(), r.Self(), name), r.CallIdempotent, callCheckFence, []byte(name))
+	current := r.State()
+	executors := slices.DeleteFunc(cluster.AnnouncedNodesExcept(current, r.Self(), name), current.IsReplicaOnly)
+	answers := cluster.CallAll(ctx, executors, r.CallIdempotent, callCheckFence, []byte(name))
 	wg.Wait()
 	for _, a := range answers {
 		var c deviceCheckResult

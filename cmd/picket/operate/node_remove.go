@@ -45,7 +45,7 @@ func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (co
 		return unchanged, nil
 	}
 	for _, g := range r.State().Config.Groups {
-		if slices.Contains(g.Nodes, ids.Node(op.Node)) {
+		if g.Lists(ids.Node(op.Node)) {
 			return control.Answer{}, control.Refused(string(reason.RefusedOpen),
 				fmt.Sprintf("group %s still lists %s in the cluster configuration", g.Name, op.Node),
 				"remove the node from the file and run picket apply FILE first; to replace a node, do not remove it, but join the new machine under the same name (docs/how-to/nodes.md, Replace a node)")

@@ -69,7 +69,7 @@ func describeReplicaChanges(s *state.State, c *state.Config) (out []string) {
 		}
 	}
 	for _, x := range s.Replicas {
-		if removed := subtractNodes(oldNodes[x.Resource], newNodes[x.Resource]); len(removed) > 0 {
+		if removed := subtractNodes(nodesWithReplica(&s.Config, x.Resource), nodesWithReplica(c, x.Resource)); len(removed) > 0 {
 			out = append(out, fmt.Sprintf("%s will be stopped on %s; its data remains there but is no longer updated", x.Resource, state.JoinNodes(removed)))
 		}
 	}
@@ -145,6 +145,16 @@ func promotableResourceNodes(c *state.Config) map[ids.Resource][]ids.Node {
 		}
 	}
 	return out
+}
+
+// nodesWithReplica returns the nodes on which c has a replica of a promotable resource, including the asynchronous ones.
+func nodesWithReplica(c *state.Config, id ids.Resource) []ids.Node {
+	for _, g := range c.Groups {
+		if r := g.Resource(id); r != nil && r.Copies == state.Promoted {
+			return g.NodesFor(r)
+		}
+	}
+	return nil
 }
 
 // subtractNodes returns the nodes in list that are not in exclude.

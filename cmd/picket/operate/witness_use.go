@@ -97,7 +97,8 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 		return control.Answer{}, cluster.RefusalError(v.State.MissingRuleReason("an external witness", state.RuleWitnessStore))
 	}
 	pair := core.VotingPair(v.Servers)
-	if address == "" && v.Vote.IsInRaftConfig() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return !n.Is(state.NodeOnline) }) {
+	isMissing := func(n plan.NodeView) bool { return !n.Is(state.NodeOnline) && !v.State.IsReplicaOnly(n.Name) }
+	if address == "" && v.Vote.IsInRaftConfig() && slices.ContainsFunc(v.Plan.Nodes, isMissing) {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen), "the witness cannot be removed because this node needs its vote while the other node is down",
 			"choose another witness, bring the other node back first, or remove that node with: picket node remove NODE")
 	}
@@ -126,7 +127,7 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 	outcome := "The witness is removed."
 	switch {
 	case address == "":
-	case len(v.State.Nodes) < 2:
+	case v.State.CountPossibleVoters() < 2:
 		outcome = "The witness will be used once the second node has joined."
 	case pair == nil:
 		outcome = "The witness will be used once only two nodes are left (picket node remove NODE)."
@@ -161,7 +162,8 @@ func (r *Operations) checkWitnessStoreOnAllNodes(ctx context.Context, v core.Vie
 		return describeFailure(string(r.Self()), err.Error())
 	}
 	for _, x := range v.Peers {
-		if n := v.State.Node(x.Peer); !x.Ever || x.Silent || n == nil || n.Role == state.Witness && len(v.State.Nodes) > 2 {
+		n := v.State.Node(x.Peer)
+		if !x.Ever || x.Silent || n == nil || n.Role == state.ReplicaOnly || n.Role == state.Witness && v.State.CountPossibleVoters() > 2 {
 			continue
 		}
 		if why, err := r.CallIdempotent(ctx, x.Peer, callCheckWitnessStore, []byte(p)); err != nil {

@@ -300,7 +300,7 @@ func collectReplicaMetrics(s metricSink, st control.Status) {
 		for _, c := range g.Copies {
 			labels := []string{g.Name, c.Resource, c.Node}
 			s.putEnumSamples(metricReplicaState, replicaStates, c.State, labels...)
-			if c.Kind == string(state.Promoted) {
+			if c.Kind == string(state.Promoted) && !c.Async {
 				s.put(metricReplicaInSync, boolToFloat(c.Complete), labels...)
 			}
 			if !c.BehindSince.IsZero() {

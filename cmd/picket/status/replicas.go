@@ -3,6 +3,7 @@ package status
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
@@ -25,8 +26,9 @@ func renderReplicas(v core.View, g *state.GroupConfig) (out []control.CopyStatus
 	}
 	for _, r := range g.Resources {
 		if x := v.State.Replica(r.ID); x != nil && r.Copies != "" {
-			unlisted := slices.DeleteFunc(slices.Clone(x.Complete), func(n ids.Node) bool { return slices.Contains(g.Nodes, n) })
-			for _, n := range slices.Concat(g.Nodes, unlisted) {
+			listed := g.NodesFor(&r)
+			unlisted := slices.DeleteFunc(slices.Clone(x.Complete), func(n ids.Node) bool { return slices.Contains(listed, n) })
+			for _, n := range slices.Concat(listed, unlisted) {
 				out = append(out, renderReplica(v, r, x, n))
 			}
 		}
@@ -47,6 +49,9 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 		out.State, detail = string(c.Is), c.Why
 		out.Primary = c.Primary || r.Copies == state.Followed && c.Is == state.CopyReady
 	}
+	if a := v.State.Config.Group(v.State.GroupOf(r.ID)).AsyncNode(n); a != nil {
+		out.Async, out.ReplayDelayS = true, a.Delay.Seconds()
+	}
 	_, cost := v.State.DataLoss(r.ID, n)
 	switch b := x.OutOfSyncRecord(n); {
 	case r.Copies != state.Promoted:
@@ -58,6 +63,14 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 			out.Caveat = k.Caveat(r)
 		}
 		out.Complete, out.Text = true, strings.TrimSpace("has every acknowledged write "+out.Caveat)
+	case out.Async:
+		out.Text = "is an asynchronous replica"
+		if out.ReplayDelayS > 0 {
+			out.Text += " with a replay delay of " + (time.Duration(out.ReplayDelayS) * time.Second).String()
+		}
+		if c := v.State.LatestReplicaReport(r.ID, n); c != nil && c.Async.CompleteAt != 0 {
+			out.Cost, out.Text = cost, out.Text+"; promoting it would lose "+cost
+		}
 	case b.At == 0:
 		out.Cost, out.Text = cost, "has not completed its initial synchronization"
 	default:

@@ -56,7 +56,7 @@ func watchdogConditions(s state.State) []plan.Condition {
 	}
 	for _, nc := range s.Config.Nodes {
 		x, name := s.Node(nc.Name), string(nc.Name)
-		if nc.Watchdog == nil || x == nil || x.Up.IsZero() || x.Left || x.Role == state.Witness ||
+		if nc.Watchdog == nil || x == nil || x.Up.IsZero() || x.Left || x.Role != state.Member ||
 			s.IsMarkedForFencing(nc.Name, x.Up.Boot) {
 			continue
 		}

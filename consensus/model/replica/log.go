@@ -49,6 +49,7 @@ type logKey struct {
 	// stop is the stop position, as a number of writes, and behindStop holds the nodes that report that they have fewer.
 	stop       int
 	behindStop nodeSet
+	async      nodeSet
 }
 
 // A requestKey describes an Include or Exclude that is in flight.
@@ -105,6 +106,7 @@ const (
 	opReportDetached
 	opRecordStop // the argument is the position
 	opReportBehindStop
+	opSwitchAsync
 	numOps
 )
 
@@ -149,6 +151,9 @@ func (g *logGraph) intern(e *logEditor) *logState {
 		}
 		if c := s.LatestReplicaReport(Resource, name); c != nil && c.Primary && c.After == group.LastEpoch {
 			key.stray = key.stray.with(i)
+		}
+		if s.Config.Group(Group).AsyncNode(name) != nil {
+			key.async = key.async.with(i)
 		}
 		if s.ResourceBehindStop(s.Config.Group(Group), name) != "" {
 			key.behindStop = key.behindStop.with(i)
@@ -275,6 +280,8 @@ func (e *logEditor) applyOp(o op, i, arg int) {
 		}
 	case opReportBehindStop:
 		e.report(i, resources.ReplicaStatus{Is: state.CopyLost, Cause: state.CauseBehindStop})
+	case opSwitchAsync:
+		e.switchAsync(i)
 	case opReportDetached:
 		e.report(i, resources.ReplicaStatus{Is: state.CopyReady, Detached: true})
 	}

@@ -49,6 +49,9 @@ const (
 	BlockWithExclude   Rule = "the owner blocks its writes in the step in which it stops waiting for a required standby"
 )
 
+// ExcludeBeforeAsync is the further rule for asynchronous nodes.
+const ExcludeBeforeAsync Rule = "the owner waits for a node that has become asynchronous until an Exclude is committed"
+
 // SeparateStorage is the condition on which a fence may omit the drain time (rule 11).
 const SeparateStorage Rule = "a node writes only to its own disk"
 
@@ -65,6 +68,7 @@ const (
 	DeposedWrite
 	NeedlessRefusal
 	UnprotectedWrite
+	AsyncNodeTrusted
 )
 
 // String describes the violation.
@@ -78,6 +82,7 @@ func (v Violation) String() string {
 		DeposedWrite:     "a former primary acknowledges a write that it accepted after its ownership had ended",
 		NeedlessRefusal:  "an in-sync replica is behind the stop position although it was not restored",
 		UnprotectedWrite: "a write is acknowledged with too few standbys",
+		AsyncNodeTrusted: "an asynchronous node joins the set or receives the group",
 	}[v]
 }
 
@@ -113,6 +118,8 @@ type Config struct {
 	MinStandbys int
 	// NoDrain lets the writes and acknowledgements of a fenced primary arrive at any time after the confirmation.
 	NoDrain bool
+	// AsyncNode lets the configuration move the last node to async_nodes and back at any time. It excludes StrayPrimary.
+	AsyncNode bool
 
 	Without Rule      // a rule to remove, if any
 	Apply   ApplyFunc // nil for state.Apply

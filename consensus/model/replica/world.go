@@ -64,6 +64,9 @@ func (m *model) applyOp(w *world, o op, node, arg int) bool {
 	if l.inSync == 0 && w.log.inSync != 0 && o != opRejoin {
 		w.violation = EmptySet
 	}
+	if w.log.trustsAsyncNode(l) {
+		w.violation = AsyncNodeTrusted
+	}
 	w.log = l
 	if o == opExclude || o == opRejoin {
 		w.pendingExcludes = w.pendingExcludes.without(node)
@@ -97,6 +100,9 @@ func (m *model) allSteps(w world) {
 		if m.Faults&StrayPrimary != 0 {
 			m.strayPrimarySteps(w, i)
 		}
+	}
+	if m.AsyncNode {
+		m.asyncSteps(w)
 	}
 	m.deliverySteps(w)
 }

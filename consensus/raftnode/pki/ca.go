@@ -39,6 +39,7 @@ const (
 const (
 	RoleMember  = "member"
 	RoleWitness = "witness"
+	RoleReplica = "replica"
 )
 
 // Fingerprint is the SHA-256 of the DER encoding of a CA certificate. A join token pins it.
@@ -220,8 +221,8 @@ func (c CA) SignNode(csrPEM []byte, name ids.Node, role string, now time.Time, l
 	if err := ids.CheckName("node name", string(name)); err != nil {
 		return nil, err
 	}
-	if role != RoleMember && role != RoleWitness {
-		return nil, fmt.Errorf("unknown role %q: use %s or %s", role, RoleMember, RoleWitness)
+	if role != RoleMember && role != RoleWitness && role != RoleReplica {
+		return nil, fmt.Errorf("unknown role %q: use %s, %s or %s", role, RoleMember, RoleWitness, RoleReplica)
 	}
 	csr, err := parseCSR(csrPEM)
 	if err != nil {

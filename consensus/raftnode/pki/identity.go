@@ -191,8 +191,10 @@ func verifyLeaf(leaf, ca *x509.Certificate, roots *x509.CertPool) (ids.Node, err
 }
 
 func roleOf(leaf *x509.Certificate) string {
-	if slices.Contains(leaf.Subject.OrganizationalUnit, RoleWitness) {
-		return RoleWitness
+	for _, role := range []string{RoleWitness, RoleReplica} {
+		if slices.Contains(leaf.Subject.OrganizationalUnit, role) {
+			return role
+		}
 	}
 	return RoleMember
 }

@@ -98,7 +98,7 @@ func (c *Cluster) HealthProblems(s Status) string {
 	}
 	add(s.State == "ok", "state %s", s.State)
 	add(s.Leader == s.Node, "no answer from the leader")
-	voters := len(c.Nodes)
+	voters := len(c.votingNodes())
 	if voters == 2 && s.Witness.Address != "" {
 		voters++
 	}

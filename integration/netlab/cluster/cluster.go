@@ -34,6 +34,8 @@ type Options struct {
 	// WitnessStore is the address of the witness store of a two-node cluster, as passed to
 	// "picket init --witness".
 	WitnessStore string
+	// ReplicaNodes lists the nodes that join with the role replica. They must be the last ones of the lab.
+	ReplicaNodes []string
 	// Lab configures the lab. Its nodes default to node1, node2 and node3. The node Lab.Witness joins as a
 	// witness node.
 	Lab netlab.Options
@@ -61,12 +63,13 @@ type Cluster struct {
 	Nodes   []string
 	Witness string
 
-	opt        netlab.Options
-	address    func(i int, link string) netip.Addr
-	vips       []netip.Addr
-	onCommand  func(node string, argv []string, out netlab.Output)
-	lastLeader string
-	seenEvents map[string]Event // every event that any daemon has reported so far
+	opt          netlab.Options
+	replicaNodes []string
+	address      func(i int, link string) netip.Addr
+	vips         []netip.Addr
+	onCommand    func(node string, argv []string, out netlab.Output)
+	lastLeader   string
+	seenEvents   map[string]Event // every event that any daemon has reported so far
 }
 
 // ConfigText returns a cluster configuration for the lab's nodes. It has the fast timing profile, a BMC in
@@ -110,8 +113,9 @@ func Form(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.replicaNodes = o.ReplicaNodes
 	if o.File == "" {
-		o.File = WithTiming(ConfigText(c.Nodes, c.Witness, ""), o.Timing)
+		o.File = WithTiming(ConfigText(c.votingNodes(), c.Witness, ""), o.Timing)
 	}
 	c.onCommand = o.OnCommand
 	if err := c.form(ctx, o); err != nil {
@@ -122,6 +126,20 @@ func Form(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+func (c *Cluster) votingNodes() []string { return c.Nodes[:len(c.Nodes)-len(c.replicaNodes)] }
+
+// AddSecondSite gives a three-node cluster the replica node node4, behind a router and with the given round-trip time.
+func (o *Options) AddSecondSite(roundTrip time.Duration) {
+	nodes := []string{"node1", "node2", "node3", "node4"}
+	o.Lab.Nodes, o.Lab.SharedSubnet, o.ReplicaNodes = nodes, nodes[:3], nodes[3:]
+	o.Lab.Routed, o.Lab.Delay = true, roundTrip/2
+}
+
+// WithNode adds a node without a fence device to a configuration from ConfigText.
+func WithNode(file, node string) string {
+	return strings.Replace(file, "\ngroups:", "\n  "+node+": {}\ngroups:", 1)
 }
 
 var tokenPattern = regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+`)
@@ -163,6 +181,8 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 		args := []string{"join", c.address(0, netlab.LinkPublic).String() + "," + c.address(0, netlab.LinkHeartbeat).String(), "--token", t, "--name", n}
 		if n == c.Witness {
 			args = append(args, "--role", "witness")
+		} else if slices.Contains(c.replicaNodes, n) {
+			args = append(args, "--role", "replica")
 		}
 		if _, err := c.PicketChecked(ctx, n, append(args, links(i+1)...)...); err != nil {
 			return err
@@ -175,7 +195,7 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 		if o.WitnessStore != "" { // a witness store on the BMCs cannot vote until the configuration names them
 			return describeIfFalse(s.NodeNamed(c.Nodes[1]).State == "online", "both are online")
 		}
-		return describeIfFalse(s.Quorum.Voters == len(c.Nodes) && s.Quorum.Reachable == len(c.Nodes), "every node votes")
+		return describeIfFalse(s.Quorum.Voters == len(c.votingNodes()) && s.Quorum.Reachable == s.Quorum.Voters, "every node votes")
 	}
 	if _, err := c.Await(ctx, formTimeout, allJoined); err != nil {
 		return err

@@ -42,7 +42,7 @@ func (r *run) newBlank() (*blank, error) {
 	b := &blank{run: r, machine: decide.Machine{
 		Terms:     decide.Terms{Cluster: r.Cluster, Seeds: r.Seeds},
 		Name:      r.Name,
-		IsWitness: r.Role == config.RoleWitness,
+		IsWitness: r.Role == config.RoleWitness || r.Role == config.RoleReplica, // Neither can found the cluster.
 	}}
 	if r.Witness != "" {
 		b.machine.Terms.Witness = fmt.Sprintf("%x", sha256.Sum256([]byte(r.Witness)))

@@ -256,7 +256,7 @@ func whyKeyNotRotated(o Observation) []Finding {
 // been removed. A cluster that does not have exactly two nodes has no vote to wait for.
 func (c Command) WitnessInUse() Condition {
 	return Condition{Description: "the witness setting is in effect", Check: func(o Observation) Result {
-		if len(o.Nodes) != 2 {
+		if len(o.PossibleVoters()) != 2 {
 			return metUnless(nil)
 		}
 		return metUnless(append(findConditions(o.Status, "", reason.WitnessFails), whyWitnessUnavailable(o.Status)...))

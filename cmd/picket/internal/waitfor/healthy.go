@@ -45,7 +45,7 @@ func Healthy(ignore []string) Condition {
 // cluster with more than two nodes does not use the store.
 func whyWitnessUnavailable(s control.Status) []Finding {
 	w := s.Witness
-	if w == nil || len(s.Nodes) > 2 {
+	if w == nil || len(s.PossibleVoters()) > 2 {
 		return nil
 	}
 	if known := findConditions(s, "", reason.VoteSpent); len(known) > 0 {
@@ -87,7 +87,7 @@ func whyReplicasNotReady(s control.Status, g control.GroupStatus) (out []Finding
 		switch {
 		case n == nil || !n.Is(state.NodeOnline): // The node itself is reported as missing.
 		case c.Kind == "followed", c.Kind == "cloned" && n.Restriction().Forbids(state.ActRunClones|state.ActManage):
-		case c.State != "ready" || c.Kind == "promoted" && !c.Complete:
+		case c.State != "ready" || c.Kind == "promoted" && !c.Complete && !c.Async:
 			why := "its state is " + c.State
 			if c.State == "ready" {
 				why = "it is running, but is not in sync yet"

@@ -39,7 +39,7 @@ func whyNotSafeToStop(o Observation, n control.NodeStatus) (out []Finding) {
 		return []Finding{f}
 	}
 	// The leader's verdict counts on the nodes that it considers online, one of which may have just failed.
-	for _, other := range o.Nodes {
+	for _, other := range o.PossibleVoters() {
 		if other.Name != n.Name && other.Is(state.NodeOnline) {
 			out = append(out, whyAbsent(o, other)...)
 		}
@@ -77,7 +77,7 @@ func whyNotOnline(o Observation, n control.NodeStatus) []Finding {
 		return absent
 	}
 	switch {
-	case !n.Voter && !isSpareVoter(o.Status, n):
+	case !n.Voter && !n.IsReplicaOnly() && !isSpareVoter(o.Status, n):
 		f := newFinding(n.Name, reason.NodeRejoining, "node", n.Name)
 		f.Text = n.Name + " does not vote yet"
 		return []Finding{f}
@@ -90,8 +90,9 @@ func whyNotOnline(o Observation, n control.NodeStatus) []Finding {
 // isSpareVoter reports whether non-voter n is to remain one. The cluster adds voters only in such a way that their
 // number becomes odd, so the second of two nodes without a witness, or the fourth of four, gets no vote.
 func isSpareVoter(s control.Status, n control.NodeStatus) bool {
-	hasPartner := slices.ContainsFunc(s.Nodes, func(x control.NodeStatus) bool { return x.Name != n.Name && !x.Voter && x.Is(state.NodeOnline) })
-	return countVotingNodes(s)%2 == 1 && !hasPartner && (s.Witness == nil || len(s.Nodes) > 2)
+	nodes := s.PossibleVoters()
+	hasPartner := slices.ContainsFunc(nodes, func(x control.NodeStatus) bool { return x.Name != n.Name && !x.Voter && x.Is(state.NodeOnline) })
+	return countVotingNodes(s)%2 == 1 && !hasPartner && (s.Witness == nil || len(nodes) > 2)
 }
 
 func countVotingNodes(s control.Status) (voters int) {

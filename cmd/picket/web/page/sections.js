@@ -49,7 +49,7 @@ const deviceState = (f) => Object.hasOwn(deviceStates, f.state) ? deviceStates[f
 function fencingMethods(n) {
   const list = n.fence.map((f) => f.device + " " + deviceState(f));
   if (n.watchdog) list.push(n.watchdog.admissible ? "watchdog ready" : "watchdog not usable for fencing");
-  return list.join(", ") || (n.role === "witness" ? "not needed" : "not configured");
+  return list.join(", ") || (n.role === "witness" || n.role === "replica" ? "not needed" : "not configured");
 }
 
 const ago = (ms) => ms < 0 ? "never" : formatDuration(ms) + " ago";

@@ -50,7 +50,7 @@ const transport = {
 };
 
 function nodeOperations(n) {
-  if (n.role === "witness") return [];
+  if (n.role === "witness" || n.role === "replica") return [];
   if (n.mode !== "active") {
     return [{ name: "Bring online", op: { kind: "node-online", node: n.name }, question: "Bring " + n.name + " online?",
       effect: "The node can run resource groups again, and groups that prefer it may move to it." }];

@@ -178,6 +178,18 @@ func (r *Runner) CancelStarts(now time.Duration) []Request {
 	return r.step()
 }
 
+// RepeatStop cancels the pending stop of a resource, if it has one, and requests that stop again.
+func (r *Runner) RepeatStop(now time.Duration, id ids.Resource) []Request {
+	r.advanceClock(now)
+	for _, e := range r.entries {
+		if e.spec.ID == id && e.hasPending(OpStop) && r.phase == PhaseStopping {
+			r.abandonOp(e)
+			return r.step()
+		}
+	}
+	return nil
+}
+
 // abandonOp gives up the pending start or stop of e, which the next stop then cancels.
 func (r *Runner) abandonOp(e *entry) {
 	f := e.op

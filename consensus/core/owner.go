@@ -397,6 +397,9 @@ func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 			}
 			r.Right = l.right
 			r.Handover = r.Op == resources.OpStop && o.isHandover(l, conf)
+			if r.Handover {
+				l.pausing = conf.ID
+			}
 			if r.Op == resources.OpStart {
 				l.plannedInterruption = false // If the start fails, the stop that follows is not planned.
 			}

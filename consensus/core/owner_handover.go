@@ -17,7 +17,7 @@ func (o *owner) noteInterruption(l *localGroup, planned bool) {
 func (o *owner) isPlannedStop(l *localGroup, why reason.Reason) bool {
 	g := o.groupInLog(l)
 	ordered := g != nil && g.Phase == state.PhaseRevoked && g.Why.Code == why.Code
-	return why.Code == reason.CleanStop || ordered && !plan.LeavesForClients(why) && why.Code != reason.AfterGone
+	return why.Code == reason.CleanStop || ordered && plan.AllowsPause(why)
 }
 
 // isHandover reports whether the stop of resource r may take the time to pause clients. That is worthwhile only if the
@@ -34,4 +34,13 @@ func (o *owner) isHandover(l *localGroup, r state.ResourceConfig) bool {
 	startsAgain := next != nil && state.SameParameters(*next, r)
 	hasTime := g.Epoch == l.epoch && g.LapseAt == 0 && !o.reachedOrWakeAt(o.latestStopStartTime(l))
 	return startsAgain && hasTime
+}
+
+// cancelPause ends the wait for a pool's transactions, because the stop has become urgent.
+func (o *owner) cancelPause(l *localGroup) {
+	if id := l.pausing; id != "" {
+		l.pausing, l.plannedInterruption = "", false
+		l.markChanged()
+		o.emitRuns(l, l.runner.RepeatStop(o.now, id))
+	}
 }

@@ -54,6 +54,8 @@ type localGroup struct {
 	retries        map[ids.Resource]startRetry // start attempts of added resources
 	// plannedInterruption is true while a healthy group is being stopped on purpose; see noteInterruption.
 	plannedInterruption bool
+	// pausing is the resource whose stop may still be pausing clients, or "".
+	pausing ids.Resource
 	// wasUnmanaged is true if recent health check failures were not reported because the group was unmanaged.
 	wasUnmanaged bool
 	// pendingFailures holds the failed health checks that have not been reported yet, at most one per resource.

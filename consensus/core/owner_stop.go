@@ -75,6 +75,7 @@ func (o *owner) expediteStop(l *localGroup) {
 	if l.state == localStray || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {
 		return
 	}
+	o.cancelPause(l)
 	if !o.watchdog.mayFire() || !o.isAwaitedBeyondLease(l) {
 		if l.runner.IsStarting() {
 			l.markChanged()

@@ -249,7 +249,7 @@ func (r constraints) releaseReason(s state.State, placements []placement, i int,
 	for _, j := range edgesOf(r.after, i) {
 		switch o := &placements[j]; {
 		case !o.releaseReason.IsZero():
-			return reason.New(reason.AfterStops, "group", string(o.group.Name), "why", o.releaseReason.Text())
+			return o.dependentReleaseReason()
 		case !s.IsRunning(o.group):
 			return reason.New(reason.AfterGone, "group", string(o.group.Name))
 		}

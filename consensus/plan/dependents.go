@@ -86,6 +86,21 @@ func (p *placement) isPinned() bool { return p.unstoppable || p.pinnedBy != "" }
 // LeavesForClients reports whether a group that is released for this reason is already of no use to its clients.
 func LeavesForClients(why reason.Reason) bool { return why.Code.Has(reason.ServiceFailure) }
 
+// AllowsPause reports whether a group that is released for this reason may take the time to pause its clients.
+func AllowsPause(why reason.Reason) bool {
+	return !LeavesForClients(why) && why.Code != reason.AfterGone && why.Get("pause") != "no"
+}
+
+// dependentReleaseReason returns the reason to release a group that must stop before this one. A pause would delay the failover of a
+// group that has failed, and would be in vain for one that stays stopped.
+func (p *placement) dependentReleaseReason() reason.Reason {
+	why := reason.New(reason.AfterStops, "group", string(p.group.Name), "why", p.releaseReason.Text())
+	if p.group.Stopped || !AllowsPause(p.releaseReason) {
+		return why.With("pause", "no")
+	}
+	return why
+}
+
 // postponeBlockedRelease withdraws a release that would wait indefinitely for one dependent, so that the other dependents are not
 // stopped in vain. A release remains if the group cannot go on serving anyway.
 func (c *situation) postponeBlockedRelease() {

@@ -104,6 +104,9 @@ func (p *process) runOp(a core.Run) {
 			mode = "hang"
 		}
 	}
+	if a.Request.Handover && w.pool.busy {
+		mode = "slow"
+	}
 	op := p.beginOp(a, mode)
 	answer := func(d time.Duration, err string) { p.after(d, func() { op.finish(err) }) }
 	if m.consumeTimeoutFault(mode, a.Request.Group) {

@@ -9,6 +9,8 @@ import (
 type connectionPool struct {
 	paused bool
 	pauses int
+	// busy makes a pause wait for a long transaction.
+	busy bool
 	// interrupted is set once a running resource has been stopped while clients could reach it.
 	interrupted bool
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -47,21 +48,30 @@ func loseOtherMachines(w *World) {
 func TestPoolPausesOnlyForHandovers(t *testing.T) {
 	submit := func(cmd state.Command) func(*World) { return func(w *World) { w.submitOperatorCommand(cmd) } }
 	change := func(f func(*state.GroupConfig)) func(*World) { return func(w *World) { w.changeConfig(f) } }
+	afterWeb := func(cmd state.Command) func(*World) {
+		return func(w *World) {
+			w.changeConfig(func(g *state.GroupConfig) { g.After = []ids.Group{"web"} })
+			w.run(time.Second)
+			w.submitOperatorCommand(cmd)
+		}
+	}
 	for name, tt := range map[string]struct {
 		begin  func(*World)
 		drain  time.Duration
 		pauses int
 	}{
-		"move":           {movePooledGroup, 0, 1},
-		"drained move":   {movePooledGroup, time.Second, 1},
-		"standby":        {submit(state.NodeMode{Node: "node1", Standby: true, Operator: "root"}), 0, 1},
-		"restart":        {submit(state.GroupRestart{Group: "db", Operator: "root"}), 0, 1},
-		"shutdown":       {func(w *World) { w.machines[0].proc.step(core.Shutdown{}) }, 0, 1},
-		"new parameters": {change(func(g *state.GroupConfig) { g.Resources[0].IP.Interface = "eth1" }), 0, 1},
-		"stop":           {submit(state.GroupMode{Group: "db", Stopped: true, Operator: "root"}), 0, 0},
-		"pool removed":   {change(func(g *state.GroupConfig) { g.Resources = g.Resources[:2] }), 0, 0},
-		"failure":        {func(w *World) { w.machines[0].opFaults["monitor db"] = "fail" }, 0, 0},
-		"lost quorum":    {loseOtherMachines, 0, 0},
+		"move":                 {movePooledGroup, 0, 1},
+		"drained move":         {movePooledGroup, time.Second, 1},
+		"standby":              {submit(state.NodeMode{Node: "node1", Standby: true, Operator: "root"}), 0, 1},
+		"restart":              {submit(state.GroupRestart{Group: "db", Operator: "root"}), 0, 1},
+		"shutdown":             {func(w *World) { w.machines[0].proc.step(core.Shutdown{}) }, 0, 1},
+		"new parameters":       {change(func(g *state.GroupConfig) { g.Resources[0].IP.Interface = "eth1" }), 0, 1},
+		"stop":                 {submit(state.GroupMode{Group: "db", Stopped: true, Operator: "root"}), 0, 0},
+		"prerequisite moved":   {afterWeb(state.Move{Group: "web", To: "node3", Operator: "root"}), 0, 1},
+		"prerequisite stopped": {afterWeb(state.GroupMode{Group: "web", Stopped: true, Operator: "root"}), 0, 0},
+		"pool removed":         {change(func(g *state.GroupConfig) { g.Resources = g.Resources[:2] }), 0, 0},
+		"failure":              {func(w *World) { w.machines[0].opFaults["monitor db"] = "fail" }, 0, 0},
+		"lost quorum":          {loseOtherMachines, 0, 0},
 		"lost quorum during a move": {func(w *World) {
 			movePooledGroup(w)
 			w.run(time.Second)
@@ -78,6 +88,20 @@ func TestPoolPausesOnlyForHandovers(t *testing.T) {
 			w.reportViolations(t, 2)
 		})
 	}
+}
+
+// TestPoolPauseEndsWithTheLease checks that a long transaction does not keep a group running on a node that has been cut off.
+func TestPoolPauseEndsWithTheLease(t *testing.T) {
+	w := newPoolWorld(t, Options{Groups: 1, Stop: time.Minute})
+	w.pool.busy = true
+	movePooledGroup(w)
+	w.run(time.Second)
+	loseOtherMachines(w)
+	w.run(w.timing().Lease)
+	if len(w.machines[0].running) > 0 {
+		w.violationf("the group is still running")
+	}
+	w.reportViolations(t, 2)
 }
 
 // TestPoolIsNeverLeftPaused interrupts a switchover as soon as the pool is paused.
@@ -112,5 +136,6 @@ var poolMutants = []mutant{
 	{"pool: a removed pool is paused", []sourceEdit{{"core/owner_handover.go", "next != nil && ", "next == nil || "}}, 1, caughtByPool},
 	{"pool: a pause begins when the lease ends", []sourceEdit{
 		{"core/owner_handover.go", " && !o.reachedOrWakeAt(o.latestStopStartTime(l))", ""}}, 1, caughtByPool},
+	{"pool: a pause outlasts the lease", []sourceEdit{{"core/owner_stop.go", "o.cancelPause(l)", ""}}, 1, caughtByPool},
 	{"pool: only a start ends a pause", []sourceEdit{{"../resources/pause.go", "return now-t.since >= limit", "return false"}}, 1, caughtByPool},
 }

@@ -223,14 +223,18 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.Gr
 	if len(nodes)+len(unreported) == 0 {
 		return state.GroupHeld, reason.New(reason.DataUnknown, append(args, "why", p.describeUnknownData(s, resource)+caution)...)
 	}
+	var misconfigured ids.Node
 	for _, n := range nodes {
 		x, c := views.get(n), s.LatestReplicaReport(resource, n)
 		if x == nil || !x.present || x.lost || x.isMarkedForFencing() {
 			continue
 		}
+		if c != nil && c.Cause == state.CauseSettings && slices.Contains(p.conf.Nodes, n) {
+			misconfigured = n
+		}
 		// This node is up and has all the data, so no loss needs to be accepted. The real cause is whatever
 		// excludes the node.
-		if HasUsableReplicas(s, p.conf, n) || c != nil && c.Cause == state.CauseSettings {
+		if HasUsableReplicas(s, p.conf, n) {
 			if slices.Contains(p.conf.Nodes, n) {
 				return "", reason.Reason{}
 			}
@@ -252,7 +256,13 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.Gr
 		}
 	}
 	why := cmp.Or(describeExclusions(dataHolders), "the group's list of nodes does not include it") + caution
-	return state.GroupHeld, reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unreported)), "why", why)...)
+	waits := reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unreported)), "why", why)...)
+	if misconfigured != "" { // New settings are only the likely cause of a failed start, so the last resort is still named.
+		remedy := waits.Remedy()
+		remedy[0].Text = "first undo the new settings, which loses nothing if " + string(misconfigured) + " then starts"
+		waits = waits.WithRemedy(remedy...)
+	}
+	return state.GroupHeld, waits
 }
 
 // HasUsableReplicas reports whether node n has every acknowledged write of the group and has not reported any

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
@@ -15,6 +16,7 @@ const primaryInfoInterval = 5 * time.Second
 type primaryLink struct {
 	request     *task[*primaryInfo]
 	requestedAt time.Time
+	epoch       ids.Epoch    // of the latest poll
 	info        *primaryInfo // the current primary's latest response, or nil
 	err         error        // why the latest request failed
 }
@@ -22,6 +24,12 @@ type primaryLink struct {
 // poll reports whether a response has arrived since the last call. It sends requests in the background and never blocks,
 // because the owner may be dead.
 func (l *primaryLink) poll(d *dbServer, v resources.View, streaming bool) (fresh bool) {
+	if l.epoch != v.Epoch { // Commits may be waiting, so neither a request to the former owner nor the interval may delay the next one.
+		if l.request != nil {
+			l.request.cancel()
+		}
+		*l = primaryLink{epoch: v.Epoch}
+	}
 	if l.request != nil && l.request.isDone() {
 		if err := l.request.err; err != nil && l.err == nil {
 			d.node.Log.Warn("the standby failed to query the primary", "code", reason.ReplicaActionFailed, "resource", d.id, "err", err)

@@ -133,7 +133,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	case v.Owner == v.Self && d.rec.Epoch == v.Epoch && !d.node.Shadow:
 		c = d.inSync.tendPrimary(ctx, v)
 	}
-	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
+	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive() || st.hidden, st.received-st.replayed
 	c.Conditions = slices.Concat(d.pollConditions(v, st), d.slots.tendSlots(ctx, v, st, slotsObserved), d.subscriptionConditions(ctx, v, st))
 	d.warnings = d.warnings.update(st, d.volumes())
 	d.warnings.replayBacklog = d.warnings.replayBacklog && v.Node(v.Self).Delay == 0

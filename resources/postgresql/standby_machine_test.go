@@ -76,6 +76,10 @@ func whenDelayed(c *standbyCase) {
 
 func whenReceivedMore(c *standbyCase) { c.server.received = 101 }
 
+func whenHidden(c *standbyCase) {
+	c.record.PrimaryEpoch, c.record.Epoch, c.server.hidden, c.server.streaming, c.primary.End.Position = 10, 20, true, true, 200
+}
+
 func given(list ...circumstance) []circumstance { return list }
 
 // TestDecisionsThatOverwriteData lists every way to actResync, and checks that each of the vetoes prevents each of them.
@@ -152,6 +156,9 @@ func TestDecisionsThatKeepData(t *testing.T) {
 		"delayed, paused":     {given(whenDelayed, whenReceivedMore, func(c *c) { c.server.paused = true }), phaseReplaying, actNone},
 		"delayed, passive":    {given(whenDelayed, whenReceivedMore, whenPassive), phasePassive, actNone},
 		"delayed, diverged":   {given(whenDelayed, whenReceivedMore, func(c *c) { c.primary.Made[1] = 20 }), phaseReplaying, actNone},
+		"hidden, behind":      {given(whenHidden), phaseStreaming, actNone},
+		"hidden, caught up":   {given(whenHidden, func(c *c) { c.m.revealAt = 100 }), phaseStarting, actStart},
+		"hidden, in sync":     {given(whenHidden, whenInSync), phaseStarting, actStart},
 		"long recovery":       {given(whenStalled, func(c *c) { c.isRecoveryBusy = true }), phaseStarting, actNone},
 		"just started":        {given(whenStalled, func(c *c) { c.started = &startOutcome{} }), phaseStarting, actNone},
 		"missing locale":      {given(whenStalled, func(c *c) { c.server.refusal, c.m.lastStart.at = errTest, c.now }), phaseStartFailed, actNone},

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -107,5 +108,14 @@ func TestPathsWithoutDaemon(t *testing.T) {
 	}}
 	if got, want := f.peerAddrs(dir), []peerAddr{{"node2", "lo", "127.0.1.2"}, {"node2", "wg7", "10.2.2.1"}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestReplicaNodeDoesNotLimitTheProfile(t *testing.T) {
+	f := healthyFacts()
+	f.TCP[2].RoundTrip = 200 * time.Millisecond
+	f.Status.Nodes = append(f.Status.Nodes, control.NodeStatus{Name: f.TCP[2].Peer, Role: "replica"})
+	if got := findingsOf(f, "round-trip"); len(got) != 1 || got[0].Level != OK {
+		t.Errorf("got %+v", got)
 	}
 }

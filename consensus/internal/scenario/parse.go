@@ -197,7 +197,7 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 //	node NAME [DEVICE[@LEVEL]]... [trusted] [watchdog | watchdog=D] [max=N]
 //	group NAME NODE,NODE RESOURCE,RESOURCE [stopped] [failback] [noping] [start=D] [stop=D] [with=G,G] [apart=G,G] [after=G,G]
 //	      [restarts=N/D] [onfail=WORD[,WORD]...] [onstopfail=WORD] [beside=G,G] [clientcheck=ADDRESS] [fall=N]
-//	      [replicaof=G [maxlag=NUMBER] [fallback] [spread]] [preferapart=G,G] [recoverwith=G]
+//	      [replicaof=G [maxlag=NUMBER] [fallback] [spread]] [preferapart=G,G] [recoverwith=G] [async=NODE]
 //	timing PROFILE [drain=D] [lease=D] [tw=D]
 //	quarantine [fences=N in=D]
 //	single
@@ -225,6 +225,9 @@ func ParseConfig(text string) (state.Config, error) {
 			}
 			g.With, g.Apart, g.After = parseGroupList(l, "with"), parseGroupList(l, "apart"), parseGroupList(l, "after")
 			g.PreferApart, g.RecoverWith = parseGroupList(l, "preferapart"), ids.Group(l.Args["recoverwith"])
+			if n := l.Args["async"]; n != "" {
+				g.Async = []state.AsyncNode{{Node: ids.Node(n)}}
+			}
 			g.Beside = parseGroupList(l, "beside")
 			if source := l.Args["replicaof"]; source != "" {
 				g.ReplicaOf = &state.ReplicaOf{Group: ids.Group(source), MaxLag: int64(l.Uint("maxlag", 16<<20)),

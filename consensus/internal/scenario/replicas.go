@@ -15,7 +15,7 @@ var replicationModes = map[string]state.ReplicationMode{"data": state.Promoted, 
 // parseReplicaCommand parses the commands for replicated resources, and returns nil for any other line. R is a
 // resource such as data1. An attribute command without a value deletes the attribute.
 //
-//	copy R N STATE [primary] [origin=X] [score=NUMBER] [offset=NUMBER] [after=EPOCH] [cause=TEXT] [kind=CAUSE] [boot=B]
+//	copy R N STATE [primary] [origin=X] [score=NUMBER] [offset=NUMBER] [after=EPOCH] [cause=TEXT] [kind=CAUSE] [boot=B] [complete=MS] [lacks=BYTES]
 //	stopped-at R offset=NUMBER [e=EPOCH]
 //	include R N [v=VERSION] [by=INC] [e=EPOCH]
 //	exclude R N [bytes=NUMBER] [cause=TEXT] [by=INC] [e=EPOCH]
@@ -37,6 +37,7 @@ func parseReplicaCommand(s state.State, l *Line) state.Command {
 			Origin:   l.Args["origin"],
 			Detached: ids.Epoch(l.Uint("detached", 0)),
 			After:    ids.Epoch(l.Uint("after", uint64(g.LastEpoch-g.Epoch))),
+			Async:    state.AsyncProgress{CompleteAt: int64(l.Uint("complete", 0)), Lacks: int64(l.Uint("lacks", 0))},
 			Score:    int64(l.Uint("score", 0)),
 			Position: state.Position{Epoch: ids.Epoch(l.Uint("written", 0)), Offset: int64(l.Uint("offset", 0))},
 		}}

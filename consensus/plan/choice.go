@@ -267,6 +267,9 @@ func (p *placement) grantWaitReason(s state.State, f Facts, v nodeViews, order [
 			return reason.New(reason.WaitsForCleanup, "node", string(v[i].node.Name))
 		}
 	}
+	if why := p.asyncReportWaitReason(&s, v); !why.IsZero() {
+		return why
+	}
 	if why := reservationWaitReason(&s, p.conf, reserved); !why.IsZero() {
 		return why
 	}

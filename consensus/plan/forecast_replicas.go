@@ -69,7 +69,7 @@ func (w *world) reportReplicas() (progressed bool) {
 				continue
 			}
 			fresh := len(w.s.Replica(r.ID).Copies) == 0
-			for _, n := range gc.Nodes {
+			for _, n := range gc.NodesFor(&r) {
 				if w.isAlive(n) && w.s.Node(n) != nil {
 					progressed = w.reportReplica(gc, r, n) || progressed
 				}

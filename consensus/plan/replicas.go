@@ -178,6 +178,21 @@ func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 	return reason.Reason{}
 }
 
+// asyncReportWaitReason makes the first grant wait briefly for the asynchronous nodes that are present, because one may have the primary.
+func (p *placement) asyncReportWaitReason(s *state.State, v nodeViews) reason.Reason {
+	for _, a := range p.conf.Async {
+		if x := v.get(a.Node); x == nil || !x.present || p.reportsOverdue {
+			continue
+		}
+		for r := range s.Config.RequiredReplicas(p.conf) {
+			if r.Copies == state.Promoted && s.Replica(r.ID).Version == 0 && s.LatestReplicaReport(r.ID, a.Node) == nil {
+				return reason.New(reason.CopyUnheard, "node", string(a.Node), "resource", string(r.ID))
+			}
+		}
+	}
+	return reason.Reason{}
+}
+
 // replicaWaitStatus returns the state and reason of a group that has no eligible node because of its replicas.
 // It returns an empty state if replicas are not the cause.
 func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.GroupState, reason.Reason) {
@@ -310,6 +325,11 @@ func (p *placement) chosenByScore(s *state.State) bool {
 func (p *placement) describeUnknownData(s *state.State, r ids.Resource) string {
 	if s.Replica(r).Version != 0 {
 		return "the last node with an in-sync replica was removed"
+	}
+	for _, a := range p.conf.Async {
+		if c := s.LatestReplicaReport(r, a.Node); c != nil && c.Origin != "" {
+			return "the asynchronous node " + string(a.Node) + " may have newer data; to keep that, list it under 'nodes'"
+		}
 	}
 	var claimants, async []ids.Node
 	for _, n := range p.conf.Nodes {

@@ -21,7 +21,8 @@ const (
 var databaseCatalogue = []definition{
 	{DatabaseAsyncStalled, Warning, NeedsRepair,
 		"the asynchronous replica of {resource} on {node} is not receiving WAL; promoting it would lose {cost}",
-		Remedy{Do("check the network between {node} and the primary"), Do("if the main site is lost, see docs/how-to/postgresql-second-site.md")}},
+		Remedy{Run("to see the cause, or the progress of its base backup, run", "picket why {group}"),
+			Do("if the main site is lost, see docs/how-to/postgresql-second-site.md")}},
 	{DatabaseConfigInvalid, Warning, NeedsRepair,
 		"{resource} may fail to reload, restart or take over on {node}, because its configuration is invalid: {what}",
 		Remedy{Do("correct it on {node}")}},

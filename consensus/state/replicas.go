@@ -190,6 +190,11 @@ func (s *State) PromotionCandidates(g *GroupConfig, r ids.Resource) (nodes, unre
 			claims = append(claims, c)
 		}
 	}
+	for _, a := range g.Async { // Such a node is no candidate, but its data can rule the others out.
+		if c := s.LatestReplicaReport(r, a.Node); c != nil && c.Origin != "" {
+			claims = append(claims, c)
+		}
+	}
 	if slices.ContainsFunc(claims, func(c *Copy) bool { return c.Primary }) {
 		claims = slices.DeleteFunc(claims, func(c *Copy) bool { return !c.Primary })
 	}
@@ -197,7 +202,9 @@ func (s *State) PromotionCandidates(g *GroupConfig, r ids.Resource) (nodes, unre
 		return nil, unreported
 	}
 	for _, c := range claims {
-		nodes = append(nodes, c.Node)
+		if g.AsyncNode(c.Node) == nil {
+			nodes = append(nodes, c.Node)
+		}
 	}
 	slices.Sort(nodes)
 	return nodes, nil

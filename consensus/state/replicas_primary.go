@@ -24,7 +24,7 @@ func (s *State) IsPrimaryUnmanaged(p Primary) bool {
 	return s.Restrictions(s.Node(p.Node), s.Group(p.Group)).Forbids(ActManage)
 }
 
-// UnexpectedPrimaries lists the result of UnexpectedPrimary for every resource and node.
+// UnexpectedPrimaries lists the result of UnexpectedPrimary for every resource and node, including asynchronous nodes.
 func (s *State) UnexpectedPrimaries() (out []Primary) {
 	for i := range s.Replicas {
 		x := &s.Replicas[i]
@@ -45,11 +45,11 @@ func (s *State) UnexpectedPrimaries() (out []Primary) {
 // A node marks such a report by setting After to the group's latest epoch. The last report of a former owner
 // also has Primary set until it is replaced, but has an older After. A report counts until its boot is
 // confirmed down, whether or not the node is reachable. The report of a [FormerOwner] does not count, because that
-// primary can acknowledge no write.
+// primary can acknowledge no write. Nor does that of an asynchronous node, whose loss would block the group for good.
 func (s *State) UnexpectedPrimary(g *Group, r ids.Resource, except ids.Node) *Copy {
 	x := s.Replica(r)
 	for i := 0; x != nil && i < len(x.Copies); i++ {
-		if c := &x.Copies[i]; c.Node != except && s.isUnexpectedPrimary(g, x, c) {
+		if c := &x.Copies[i]; c.Node != except && s.isUnexpectedPrimary(g, x, c) && s.Config.Group(g.Name).AsyncNode(c.Node) == nil {
 			return c
 		}
 	}
@@ -66,7 +66,7 @@ func (s *State) isUnexpectedPrimary(g *Group, x *Replica, c *Copy) bool {
 	if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {
 		return false
 	}
-	if gc := s.Config.Group(g.Name); gc == nil || !slices.Contains(gc.Nodes, c.Node) {
+	if gc := s.Config.Group(g.Name); gc == nil || !gc.Lists(c.Node) {
 		return false // A node that the group no longer lists does not report again.
 	}
 	return !s.IsMarkedForFencing(c.Node, c.Boot) || s.OpenFence(c.Node, c.Boot) != nil

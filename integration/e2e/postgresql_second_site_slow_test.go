@@ -91,7 +91,7 @@ func TestPostgreSQLSecondSite(t *testing.T) {
 		s.applySecondSite("", fmt.Sprintf("nodes: [%s], async_nodes: [%s, node4], replay_delay: {%[2]s: 1h}", s.primary, s.standby))
 		s.awaitQueryResult("select current_setting('synchronous_standby_names') = ''", "t")
 		s.awaitTrueOn(s.standby, waitsForDelay)
-		s.applySecondSite(", parameters: {wal_keep_size: 0}", secondSiteNodes)
+		s.applySecondSite(", parameters: {wal_keep_size: 0, hot_standby_feedback: on}", secondSiteNodes)
 		s.awaitReplayOn(s.standby)
 	})
 	db.runDBScenario("switchover-while-cut-off", func(s *dbScenario) {
@@ -104,6 +104,9 @@ func TestPostgreSQLSecondSite(t *testing.T) {
 			s.awaitOutput("node3", "status", "is not receiving WAL")
 			heal()
 		})
+		for _, n := range s.db.dbNodes {
+			s.awaitTrueOn(n, "select xmin is null from pg_replication_slots where slot_name = 'picket_node4'")
+		}
 	})
 	db.runDBScenario("delayed-and-ahead", func(s *dbScenario) {
 		s.assertDataKept(func() {

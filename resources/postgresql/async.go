@@ -53,6 +53,10 @@ func (sb *standby) retainWALForAsyncNodes(ctx context.Context, v resources.View,
 	if !st.isResponsive() || v.Owner == v.Self || !st.hasSlots && len(peers) == 0 {
 		return
 	}
+	if fresh { // Feedback from a node's time as a synchronous standby never advances here, and would reach the primary's VACUUM.
+		_, _ = sb.query(ctx, "select pg_drop_replication_slot(slot_name) from pg_replication_slots where "+ownSlotsCondition+
+			" and coalesce(xmin, catalog_xmin) is not null")
+	}
 	slots, _ := sb.reconcileSlots(ctx, peers)
 	if !fresh || sb.rec.Epoch != v.Epoch {
 		return

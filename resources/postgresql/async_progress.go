@@ -44,7 +44,7 @@ type asyncTracker struct {
 	epoch          ids.Epoch
 	oldest, newest walMark
 
-	savedAt, healthyAt time.Time
+	savedAt time.Time
 }
 
 // update returns the tracker after a poll of a replica that is attached to the primary of epoch. o may be nil.
@@ -87,6 +87,17 @@ func (s *diskState) writeAsyncRecord(r asyncRecord) error {
 	return err
 }
 
+// asyncConditions reports an asynchronous replica that receives no WAL, including one that has no data yet.
+func (sb *standby) asyncConditions(v resources.View, now time.Time) []reason.Reason {
+	if !v.Founded || !isAsync(v.Node(v.Self)) || sb.node.Shadow || sb.receivingAt.IsZero() {
+		sb.receivingAt = now
+	}
+	if now.Sub(sb.receivingAt) <= asyncStallDelay {
+		return nil
+	}
+	return []reason.Reason{sb.newReason(v, reason.DatabaseAsyncStalled, "cost", sb.async.record.DescribeLoss(v.Self))}
+}
+
 // trackAsyncProgress maintains the asyncRecord, and adds what follows from it to c.
 func (sb *standby) trackAsyncProgress(v resources.View, st serverStatus, c *resources.ReplicaStatus, now time.Time) error {
 	self, t := v.Node(v.Self), &sb.async
@@ -102,18 +113,15 @@ func (sb *standby) trackAsyncProgress(v resources.View, st serverStatus, c *reso
 		return nil
 	}
 	if t.record.System != saved.System {
-		*t = asyncTracker{record: saved, healthyAt: now}
+		*t = asyncTracker{record: saved}
 	}
 	if st.isResponsive() && !st.primary {
 		*t = t.update(sb.rec.Epoch, sb.positionAt(st.received), sb.link.info)
 	}
 	c.Async = t.record.AsyncProgress
 	// A delayed server reconnects only when it has replayed its WAL, which is no fault while the primary is there.
-	if st.streaming || st.delayed && sb.link.info != nil && v.Node(v.Owner).Up {
-		t.healthyAt = now
-	}
-	if self.Async && now.Sub(t.healthyAt) > asyncStallDelay {
-		c.Conditions = append(c.Conditions, sb.newReason(v, reason.DatabaseAsyncStalled, "cost", c.Async.DescribeLoss(v.Self)))
+	if st.streaming || st.delayed && sb.facts(v).reachesPrimary() && v.Node(v.Owner).Up {
+		sb.receivingAt = now
 	}
 	isUrgent := !isMarked || saved.CompleteAt != t.record.CompleteAt && (saved.CompleteAt == 0 || !st.streaming || !v.Node(v.Owner).Up)
 	if !isUrgent && now.Sub(t.savedAt) < asyncSaveInterval {

@@ -2,6 +2,7 @@ package postgresql
 
 import (
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -27,6 +28,16 @@ func TestAsyncProgress(t *testing.T) {
 		tracker = tracker.update(step.attached, state.Position{Offset: step.received}, &primaryInfo{Epoch: step.primary, End: step.end})
 		if got := tracker.record; got.CompleteAt != step.completeAt || got.Lacks != step.lacks {
 			t.Errorf("%s: got %+v", step.name, got)
+		}
+	}
+}
+
+func TestAsyncReplicaWithoutDataIsReported(t *testing.T) {
+	sb, c := standby{dbServer: &dbServer{}}, newStandbyCase(whenDelayed)
+	c.view.Founded = true
+	for want, after := range []time.Duration{0, asyncStallDelay + 1} {
+		if got := sb.asyncConditions(c.view, c.now.Add(after)); len(got) != want {
+			t.Errorf("after %v: got %v", after, got)
 		}
 	}
 }

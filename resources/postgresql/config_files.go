@@ -48,9 +48,9 @@ func (d *dbServer) managedSettings(v resources.View, r roleConfig) settings {
 	set := settings{}
 	maps.Copy(set, d.applied.Parameters)
 	maps.Copy(set, requiredSettings(d.localSettings, d.rec.Settings, d.MaxLoss, d.walVolume().retentionLimit()))
-	if delay := v.Node(v.Self).Delay; delay > 0 && r.recovery == nil {
-		// Feedback would keep the primary from removing dead rows for the length of the delay.
-		set["recovery_min_apply_delay"], set["hot_standby_feedback"] = fmt.Sprintf("%dms", delay.Milliseconds()), "off"
+	if self := v.Node(v.Self); isAsync(self) && r.recovery == nil {
+		// Feedback would keep the primary from removing dead rows while the replica is delayed or unreachable.
+		set["recovery_min_apply_delay"], set["hot_standby_feedback"] = fmt.Sprintf("%dms", self.Delay.Milliseconds()), "off"
 	}
 	maps.Copy(set, r.recovery)
 	if exists(d.linkedWALDir()) {

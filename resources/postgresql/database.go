@@ -80,6 +80,12 @@ func failedStatus(err error) resources.ReplicaStatus {
 
 // Tend maintains the in-sync set on the primary, and keeps a standby running on the other nodes.
 func (d *Database) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
+	c := d.tendServer(ctx, v)
+	c.Conditions = append(c.Conditions, d.standby.asyncConditions(v, time.Now())...)
+	return c
+}
+
+func (d *Database) tendServer(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	defer d.publishSnapshot()
 	d.recovery.halted.Store(false)
 	if c, working := d.recovery.poll(v); working {

@@ -29,6 +29,8 @@ type standby struct {
 	history  *historyCheck
 	resync   *runningResync
 	async    asyncTracker
+	// receivingAt is when an asynchronous replica was last found to be supplied with WAL.
+	receivingAt time.Time
 
 	hadInvalidConfig bool
 	// refusedSettings holds the last inherited settings that this node's PostgreSQL has rejected.
@@ -55,6 +57,7 @@ func (sb *standby) reset() {
 		sb.history.stop()
 	}
 	sb.machine, sb.link, sb.history, sb.resync = standbyMachine{}, primaryLink{}, nil, nil
+	sb.receivingAt = time.Time{}
 	sb.hadInvalidConfig, sb.refusedSettings, sb.primaryExitErr, sb.startFailed = false, rejection{}, nil, false
 }
 
@@ -87,7 +90,7 @@ func (sb *standby) perform(ctx context.Context, next decision, f *standbyFacts) 
 			sb.primaryExitErr = cmp.Or(sb.primaryExitErr, sb.notRunningError())
 		}
 		lacksWAL := next.isRetry && sb.lacksCheckpointWAL(ctx)
-		st, err := sb.restart(ctx, f.mustHide())
+		st, err := sb.restart(ctx, next.hidden)
 		sb.observeServer(f, st)
 		if errors.Is(ctx.Err(), context.Canceled) {
 			// A demotion has interrupted the start, which does not count as an attempt.
@@ -187,6 +190,7 @@ func (s *diskState) positionAt(offset int64) state.Position {
 // tendLostReplica is the part of Tend that handles a data directory that does not contain the expected replica,
 // for the reason why. It reinitializes the replica when that is safe.
 func (sb *standby) tendLostReplica(ctx context.Context, v resources.View, why string) resources.ReplicaStatus {
+	sb.async = asyncTracker{}
 	lost := &lostData{why: why, dir: sb.dataDir, system: sb.control.system, isUnfinished: sb.hasUnfinishedResync()}
 	if evidence := sb.restoreEvidence(); evidence != "" {
 		lost.restored = new(sb.restoredStatus(v, evidence))
@@ -252,7 +256,7 @@ func (sb *standby) restart(ctx context.Context, hidden bool) (serverStatus, erro
 	if err := sb.startServerWith(ctx, options); err != nil {
 		return serverStatus{}, err
 	}
-	_ = sb.updateRecord(func(r *replicaRecord) { r.Promoted = false }) // If this fails, a standby is at worst stopped once more.
+	_ = sb.updateRecord(func(r *replicaRecord) { r.Promoted, r.Hidden = false, hidden }) // If this fails, a standby is at worst stopped once more.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	st, err := sb.awaitStatus(ctx, serverStatus.isResponsive)

@@ -11,6 +11,9 @@ func (f standbyFacts) mustHide() bool {
 	return wasPrimary && (!f.isInSync() || v.Owner == v.Self && (v.Deposed || isCutOff(v)))
 }
 
+// startsHidden is like mustHide, but also covers a restart between the attachment to the new primary and the end of the catch-up.
+func (f standbyFacts) startsHidden() bool { return f.mustHide() || f.record.Hidden && !f.isInSync() }
+
 // mayReveal reports whether a hidden server should be restarted with TCP. The position that it must reach stays fixed, so that it
 // also gets there under load.
 func (m *standbyMachine) mayReveal(f standbyFacts) bool {

@@ -169,6 +169,7 @@ type decision struct {
 	// status is the result of Tend. It is empty if another decision must follow the action.
 	status  resources.ReplicaStatus
 	isRetry bool       // for actStart
+	hidden  bool       // for actStart
 	resync  resyncPlan // for actResync
 }
 
@@ -210,7 +211,7 @@ func (m *standbyMachine) decideServer(f standbyFacts, now time.Time) decision {
 		}
 		if sinceStart >= startRetryDelay {
 			m.lastStart.at = now
-			return decision{phase: phaseStarting, action: actStart, isRetry: isRetry}
+			return decision{phase: phaseStarting, action: actStart, isRetry: isRetry, hidden: f.startsHidden() && !hasCaughtUp}
 		}
 		f.server = serverStatus{} // Whatever still runs is not the server that was to be started.
 	}
@@ -262,9 +263,11 @@ func (m *standbyMachine) decidePosition(f standbyFacts, now time.Time) decision 
 func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decision {
 	v, st := f.view, f.server
 	// A server that has accepted connections does not lack WAL for its recovery, so its silence is no reason to overwrite its data.
-	hasFallenSilent := !st.isResponsive() && !m.respondedAt.IsZero()
+	isSilenceHarmless := !st.isResponsive() && !m.respondedAt.IsZero()
+	// A delay can begin before the server accepts connections, if a transaction had many subtransactions (recoveryApplyDelay).
+	isSilenceHarmless = isSilenceHarmless || !st.isResponsive() && now.Sub(m.busyAt) < v.Node(v.Self).Delay+stalledRecoveryAfter
 	// A standby does not reconnect while its replay waits, or while it cannot load its configuration.
-	isHindered := st.paused || st.blocked || st.delayed || f.hasInvalidConfig || hasFallenSilent
+	isHindered := st.paused || st.blocked || st.delayed || f.hasInvalidConfig || isSilenceHarmless
 	isConnected := f.primary != nil && f.primary.Connected
 	isStarved := f.isAttached() && f.reachesPrimary() && !isHindered && !isConnected && st.replayed == m.replayed
 	if !isStarved || m.starvedSince.IsZero() {
@@ -273,7 +276,7 @@ func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decisi
 	switch {
 	case v.Owner == "" || v.Owner == v.Self:
 		return decision{phase: phaseIdle, status: readyStatus()}
-	case !f.isAttached() && hasFallenSilent:
+	case !f.isAttached() && isSilenceHarmless:
 		return decision{phase: phaseReplaying, status: f.notStreamingStatus()}
 	case !f.isAttached():
 		return m.decideAttachment(f, now)

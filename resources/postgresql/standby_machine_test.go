@@ -159,6 +159,8 @@ func TestDecisionsThatKeepData(t *testing.T) {
 		"hidden, behind":      {given(whenHidden), phaseStreaming, actNone},
 		"hidden, caught up":   {given(whenHidden, func(c *c) { c.m.revealAt = 100 }), phaseStarting, actStart},
 		"hidden, in sync":     {given(whenHidden, whenInSync), phaseStarting, actStart},
+		"delayed, not open":   {given(whenDelayed, whenStalled), phaseReplaying, actNone},
+		"delayed, both":       {given(whenDelayed, whenStalled, whenStarved), phaseConnecting, actNone},
 		"long recovery":       {given(whenStalled, func(c *c) { c.isRecoveryBusy = true }), phaseStarting, actNone},
 		"just started":        {given(whenStalled, func(c *c) { c.started = &startOutcome{} }), phaseStarting, actNone},
 		"missing locale":      {given(whenStalled, func(c *c) { c.server.refusal, c.m.lastStart.at = errTest, c.now }), phaseStartFailed, actNone},
@@ -285,5 +287,12 @@ func TestWhatBecomesOfOldData(t *testing.T) {
 		if rewind, keep := m.canRewind(), m.mustKeepOldData() || m.predatesRecovery(); rewind != tt.rewind || keep != tt.keep {
 			t.Errorf("%s: rewind = %t, keep = %t", name, rewind, keep)
 		}
+	}
+}
+
+func TestFormerPrimaryStaysHiddenAcrossRestarts(t *testing.T) {
+	c := newStandbyCase(whenHidden, func(c *standbyCase) { c.record.Hidden, c.server = true, serverStatus{} })
+	if got := c.decide(); got.action != actStart || !got.hidden {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -53,6 +53,10 @@ func leaderlessItems(s *state.State, st *control.Status) (items []state.AlertIte
 		i = outageItem(st, st.Troubles[0]) // The first trouble is the most severe.
 	}
 	i.Kind, i.Severity, i.Subject, i.Parts.Act = state.AlertDown, reason.Critical, "", control.ActNow
+	if s.IsReplicaOnly(ids.Node(st.Node)) {
+		i.Parts.Why = slices.Insert(i.Parts.Why, 0, st.Node+" has lost contact with the main site, which may still be serving, "+
+			"so check that before you promote a replica")
+	}
 	for n := range s.Groups {
 		g := &s.Groups[n]
 		if !g.Stopped && !slices.Contains(i.Groups, g.Name) {

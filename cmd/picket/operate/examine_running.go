@@ -38,7 +38,7 @@ func resourcesNotStartedByCluster(c state.Config, s state.State) map[ids.Group][
 // among a group's nodes.
 func addRunningChecks(requests map[ids.Node]examineRequest, unstarted map[ids.Group][]state.ResourceConfig, nodes []state.Node) {
 	for _, x := range nodes {
-		if x.Role != state.Member {
+		if x.Role == state.Witness {
 			continue
 		}
 		q := requests[x.Name]

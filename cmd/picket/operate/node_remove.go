@@ -52,7 +52,7 @@ func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (co
 		}
 	}
 	s := r.State()
-	if p := s.Confirmation; p != nil && slices.ContainsFunc(p.Previous.Groups, func(g state.GroupConfig) bool { return slices.Contains(g.Nodes, ids.Node(op.Node)) }) {
+	if p := s.Confirmation; p != nil && slices.ContainsFunc(p.Previous.Groups, func(g state.GroupConfig) bool { return g.Lists(ids.Node(op.Node)) }) {
 		return control.Answer{}, control.Refused(string(reason.RefusedUnconfirmed),
 			fmt.Sprintf("configuration revision %d is not confirmed, and its rollback would restore a group that lists %s", p.Revision, op.Node),
 			fmt.Sprintf("confirm the revision first: picket config confirm %d", p.Revision))

@@ -79,7 +79,7 @@ func TestPoolPausesOnlyForHandovers(t *testing.T) {
 		}, testDrain, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newPoolWorld(t, Options{ConnectionDrain: tt.drain})
+			w := newPoolWorld(t, Options{Groups: 2, ConnectionDrain: tt.drain})
 			tt.begin(w)
 			w.run(testMaxPause - time.Second)
 			if p := w.pool; p.pauses != tt.pauses || p.paused || p.pauses > 0 && p.interrupted {

@@ -72,7 +72,7 @@ func TestSecondSiteDisturbsNothing(t *testing.T) {
 				}
 			}
 			w.start()
-			w.run(time.Minute)
+			w.run(90 * time.Second) // By then, the owner has passed the leadership on.
 			list := voters(w.leader().raft.conf)
 			require(len(list) == len(w.machines)-1 && !slices.Contains(list, far.name), "exactly the main site votes")
 

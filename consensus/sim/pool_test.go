@@ -50,6 +50,9 @@ func TestPoolPausesOnlyForHandovers(t *testing.T) {
 	change := func(f func(*state.GroupConfig)) func(*World) { return func(w *World) { w.changeConfig(f) } }
 	afterWeb := func(cmd state.Command) func(*World) {
 		return func(w *World) {
+			w.opt.Groups = 2
+			w.applyConfig(w.baseConfig())
+			w.run(time.Second)
 			w.changeConfig(func(g *state.GroupConfig) { g.After = []ids.Group{"web"} })
 			w.run(time.Second)
 			w.submitOperatorCommand(cmd)
@@ -79,7 +82,7 @@ func TestPoolPausesOnlyForHandovers(t *testing.T) {
 		}, testDrain, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newPoolWorld(t, Options{Groups: 2, ConnectionDrain: tt.drain})
+			w := newPoolWorld(t, Options{ConnectionDrain: tt.drain})
 			tt.begin(w)
 			w.run(testMaxPause - time.Second)
 			if p := w.pool; p.pauses != tt.pauses || p.paused || p.pauses > 0 && p.interrupted {

@@ -130,6 +130,9 @@ func (c applyContext) checkReplicaOnlyAdmission(n ids.Node) Result {
 	return checkNotAmongNodes(groups, func(o ids.Node) bool { return o == n })
 }
 
+// CheckRoles refuses a configuration in which a node with the role ReplicaOnly could own a group.
+func (s *State) CheckRoles(c *Config) Result { return checkNotAmongNodes(c.Groups, s.IsReplicaOnly) }
+
 func checkNotAmongNodes(groups []GroupConfig, isReplicaOnly func(ids.Node) bool) Result {
 	for i := range groups {
 		g := &groups[i]

@@ -41,7 +41,7 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 	if err := CheckConfig(&cmd.Config); err != nil {
 		return refuse(reason.RefusedConfig, "why", clip(err.Error()))
 	}
-	if r := checkNotAmongNodes(cmd.Config.Groups, c.s.IsReplicaOnly); !r.OK() {
+	if r := c.s.CheckRoles(&cmd.Config); !r.OK() {
 		return r
 	}
 	if r := cmd.updateConfirmation(c); !r.OK() {

@@ -296,6 +296,9 @@ func (r *Operations) checkAgainstCluster(c state.Config, s state.State) error {
 			fmt.Sprintf("the file is for cluster %q, but this is cluster %q", c.Cluster, r.Name),
 			"correct 'cluster:' in the file, or apply the file to the right cluster")
 	}
+	if roles := s.CheckRoles(&c); !roles.OK() { // Otherwise the node's missing requirements would be reported instead.
+		return cluster.RefusalError(roles.Refused)
+	}
 	if err := status.CheckWatchdogTimeouts(c, s); err != nil {
 		return control.Refused(string(reason.RefusedConfig), err.Error(), "set another timeout for that node (watchdog: {timeout: ...}) or change the timing; for details, run picket doctor on the node")
 	}

@@ -60,7 +60,7 @@ func TestComplete(t *testing.T) {
 		{"import keepalived a.conf |", ":0"},
 		{"debug profile |", "cpu heap :4"},
 		{"explain FENCE_UNP|", "FENCE_UNPROVEN :4"},
-		{"join 192.168.60.11 --role |", "member witness :4"},
+		{"join 192.168.60.11 --role |", "member witness replica :4"},
 		{"status --color |", "auto always never :4"},
 		{"token create --t|", "--ttl :4"},
 		{"wait group web --on |", "node1 node2 node3 :4"},

@@ -74,7 +74,7 @@ func TestBootstrapMistakes(t *testing.T) {
 		{"/etc/picket/cluster.yaml", "cluster.yaml", "b.yaml:4:", "absolute"},
 		{"name: node1", "log_level: info", "b.yaml:5:", DefaultConfigPath},
 		{"name: node1", "groups: {}", "b.yaml:5:", "cluster configuration"},
-		{"role: witness", "role: arbiter", "b.yaml:6:", "member or witness"},
+		{"role: witness", "role: arbiter", "b.yaml:6:", "member, witness or replica"},
 		{"witness: bmc", "witness: picket:canary", "b.yaml:11:", "unknown witness"},
 	} {
 		_, err := ParseBootstrap("b.yaml", []byte(strings.Replace(fullBootstrap, c.old, c.new, 1)), acceptOnlyBMC)

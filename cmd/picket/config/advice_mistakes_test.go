@@ -83,6 +83,8 @@ func specimens() []specimen {
 		clusterSpecimen(specimenNodes+"groups:\n  db: {nodes: [node1, node2], resources: [{postgresql: 17/main}]}\n"+
 			"  reads:\n    nodes: [node1, node2]\n    resources: [{systemd: pool}]\n", 4,
 			"replica_of:", "  group: db", "  max_lag: 16MB", "  fallback: primary", "  spread: true"),
+		clusterSpecimen("cluster: prod\nnodes: [node1, node2, node3]\ngroups:\n  db:\n    nodes: [node1, node3]\n    resources: [{postgresql: 15/main}]\n", 4,
+			"async_nodes: [node2]", "replay_delay: {node2: 1h}"),
 		groupSpecimen("nodes: [node2]", "apart: [db]"),
 		groupSpecimen("nodes: [node1, node2]", "prefer_apart: [db]", "recover_with: dns"),
 		groupSpecimen("nodes: [node1, node2]", "on_quorum_loss: keep"),

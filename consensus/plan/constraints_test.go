@@ -134,3 +134,17 @@ func TestStandbyStopsGroupAtMostOnce(t *testing.T) {
 		t.Errorf("only %d configurations were tested, want at least 500", tried)
 	}
 }
+
+// TestDependentInCompanionsSlotSettles checks that a failback is not begun and withdrawn forever because a group that it stops has the
+// slot that a companion needs.
+func TestDependentInCompanionsSlotSettles(t *testing.T) {
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1 max=2\nnode n3 ipmi-1\n" +
+		"group a n2,n3 ip1 after=b\ngroup b n1,n2 ip2 failback\ngroup c n2 ip3 with=b\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := mustApply(t, threeNodes(t), state.ConfigSet{Config: conf})
+	if stops := runUntilStable(t, &s); len(stops) > 0 {
+		t.Errorf("groups were stopped: %v", stops)
+	}
+}

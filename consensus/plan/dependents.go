@@ -182,6 +182,8 @@ func (c *situation) findStrandedCompanions() {
 		count := x.groupCount - c.countDisplaced(n)
 		if c.group.Owner.Node != n {
 			count++
+		} else if x.maxGroups > 0 {
+			count -= c.countLocalFollowers(companions)
 		}
 		for _, i := range companions {
 			g := c.all[i].group
@@ -193,6 +195,18 @@ func (c *situation) findStrandedCompanions() {
 			}
 		}
 	}
+}
+
+// countLocalFollowers counts the groups on this group's node, other than its companions, that would stop for its move. If their slots
+// counted against that node, stopping them would remove the reason for the move, and starting them would restore it.
+func (c *situation) countLocalFollowers(companions []int) (count int) {
+	for i := range c.all {
+		o := &c.all[i]
+		if o.conf != nil && o.group.Owner.Node == c.group.Owner.Node && !slices.Contains(companions, i) && c.stopsForMove(o) {
+			count++
+		}
+	}
+	return count
 }
 
 // wantedCompanions returns the groups that should run, and must do so with this group or with another of its companions.

@@ -97,6 +97,7 @@ const (
 	MonitorFailed       Code = "MONITOR_FAILED"
 	LeaseLost           Code = "LEASE_LOST"
 	AddressesExpired    Code = "ADDRESSES_EXPIRED"
+	FilterInaccessible  Code = "FILTER_INACCESSIBLE"
 	StopTooLong         Code = "STOP_TOO_LONG"
 	WokeLate            Code = "WOKE_LATE"
 	WatchdogFailed      Code = "WATCHDOG_FAILED"

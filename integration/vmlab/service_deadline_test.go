@@ -3,6 +3,7 @@
 package vmlab
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -26,25 +27,50 @@ func TestServiceDeadline(t *testing.T) {
 	}
 }
 
-func (s *scenario) testServiceDeadline() {
-	const script, port, unmanagedPort = "/etc/picket/scripts/web", 8001, 8002
-	m := s.node("node1")
-	mustExec(s, s.ctx, m, "mkdir", "-p", "/etc/picket/scripts")
-	writeGuestFile(s, s.ctx, m, script, overlap.Script("/bin/server", port), 0o755)
-	mustExec(s, s.ctx, m, "sh", "-c", overlap.Script("/bin/server", unmanagedPort), "-", "start")
-	formClusterWith(s.T, s.ctx, s.l, "single_node: accepted\n"+expiryConfig("{profile: cautious}", "node1")+
-		"      - script: "+script+"\n    deadline_covers: services\n")
-	s.awaitStatus("the deadline covers the service", formTimeout, func(st cluster.Status) bool { return st.Group("web").Deadline.Covers == "services" })
+const (
+	observedScript  = "/etc/picket/scripts/web"
+	observedService = "      - script: " + observedScript + "\n    deadline_covers: services\n"
+	observerAddress = "192.168.60.240"
 
-	host, err := s.l.network.addHost("reader", bridgeName(Public), "192.168.60.240")
+	observedPort, unmanagedPort = 8001, 8002
+)
+
+// installObservedServers installs the group's service, and starts a second server that picket does not manage.
+func (s *scenario) installObservedServers(m *Machine) {
+	mustExec(s, s.ctx, m, "mkdir", "-p", "/etc/picket/scripts")
+	writeGuestFile(s, s.ctx, m, observedScript, overlap.Script("/bin/server", observedPort), 0o755)
+	mustExec(s, s.ctx, m, "sh", "-c", overlap.Script("/bin/server", unmanagedPort), "-", "start")
+}
+
+func (s *scenario) awaitServicesCovered() {
+	s.awaitStatus("the deadline covers the service", formTimeout, func(st cluster.Status) bool { return st.Group("web").Deadline.Covers == "services" })
+}
+
+func (s *scenario) addObservingClient() overlap.Client {
+	host, err := s.l.network.addHost("reader", bridgeName(Public), observerAddress)
 	s.must(err)
-	client, own := overlap.Client{Name: "client", Enter: host.runInNamespace}, Addr(m.Index, Public).String()
-	web, unmanaged := overlap.New(s), overlap.New(s)
-	web.Watch(client, vip, port, overlap.Stream, overlap.NewStreams)
-	web.Watch(client, own, port, overlap.Stream, overlap.NewStreams, overlap.Datagrams)
+	return overlap.Client{Name: "client", Enter: host.runInNamespace}
+}
+
+// watchObservedServers connects to both servers on the owner m, and waits for their answers.
+func (s *scenario) watchObservedServers(client overlap.Client, m *Machine) (web, unmanaged *overlap.Observer) {
+	own := Addr(m.Index, Public).String()
+	web, unmanaged = overlap.New(s), overlap.New(s)
+	web.Watch(client, vip, observedPort, overlap.Stream, overlap.NewStreams)
+	web.Watch(client, own, observedPort, overlap.Stream, overlap.NewStreams, overlap.Datagrams)
 	unmanaged.Watch(client, own, unmanagedPort, overlap.Stream, overlap.NewStreams)
 	web.AwaitServed(m.Name)
 	unmanaged.AwaitServed(m.Name)
+	return web, unmanaged
+}
+
+func (s *scenario) testServiceDeadline() {
+	m := s.node("node1")
+	s.installObservedServers(m)
+	formClusterWith(s.T, s.ctx, s.l, "single_node: accepted\n"+expiryConfig("{profile: cautious}", "node1")+observedService)
+	s.awaitServicesCovered()
+	client := s.addObservingClient()
+	web, unmanaged := s.watchObservedServers(client, m)
 
 	mustExec(s, s.ctx, m, "sh", "-c", "touch /run/no-picket; killall -STOP picket")
 	// The other server shows that the machine was not merely slow.
@@ -57,7 +83,7 @@ func (s *scenario) testServiceDeadline() {
 	wait.Until(s, commandTimeout, "the service is silent", func() bool { return len(heardSince(time.Now())) == 0 })
 	silenced := time.Now()
 	mustExec(s, s.ctx, m, "sh", "-c", "killall -KILL picket || true") // The kernel kills a daemon that froze while it extended an address.
-	mustExec(s, s.ctx, m, script, "status")                           // The silence of a stopped service would prove nothing.
+	mustExec(s, s.ctx, m, observedScript, "status")                   // The silence of a stopped service would prove nothing.
 	for path := range heardSince(silenced) {
 		s.Errorf("%s: the service answers again without a daemon", path)
 	}
@@ -65,7 +91,58 @@ func (s *scenario) testServiceDeadline() {
 	web.Stop()
 	mustExec(s, s.ctx, m, "rm", "/run/no-picket")
 	again := overlap.New(s)
-	again.Watch(client, vip, port, overlap.NewStreams)
-	again.Watch(client, own, port, overlap.NewStreams)
+	again.Watch(client, vip, observedPort, overlap.NewStreams)
+	again.Watch(client, Addr(m.Index, Public).String(), observedPort, overlap.NewStreams)
 	again.AwaitServed(m.Name)
+}
+
+// TestServiceDeadlineFailover checks that no client hears a former owner after the takeover: by virtual IP, by node address, or
+// through a port that is forwarded to a server outside the group.
+func TestServiceDeadlineFailover(t *testing.T) {
+	const forwardedPort = 8003
+	s := startDeadlineLab(t, suiteWithTCX, func(o *Options, distro Distro) {
+		files, err := distro.ProgramFiles("usr/sbin/nft")
+		if err != nil {
+			t.Fatal(err)
+		}
+		files["bin/server"] = overlap.BuildServer(t, t.TempDir())
+		o.Files, o.Modules = files, []string{"nf_tables", "nft_chain_nat", "nft_nat", "nft_fib_ipv4", "nf_conntrack_netlink"}
+	})
+	defer s.logOnFailure()
+	for _, m := range s.l.Machines {
+		s.installObservedServers(m)
+		mustExec(s, s.ctx, m, "/usr/sbin/nft", fmt.Sprintf(`add table ip ports; add chain ip ports in { type nat hook prerouting priority -100; }
+			add rule ip ports in fib daddr type local tcp dport %d dnat to %v:%d`, forwardedPort, Addr(m.Index, Public), unmanagedPort))
+	}
+	formClusterWith(t, s.ctx, s.l, expiryConfig("{profile: cautious}", "node1", "node2", "node3")+observedService)
+	client := s.addObservingClient()
+	const partition = `/usr/sbin/nft 'add table ip cut; add chain ip cut in { type filter hook input priority 0; }
+		add chain ip cut out { type filter hook output priority 0; }
+		add rule ip cut in iif != lo ip saddr != ` + observerAddress + ` drop; add rule ip cut out oif != lo ip daddr != ` + observerAddress + ` drop'`
+	for _, fault := range []struct{ inject, repair string }{
+		{"touch /run/no-picket; killall -STOP picket", "killall -CONT picket; rm /run/no-picket"},
+		{"touch /run/no-picket; killall -KILL picket", "rm /run/no-picket"},
+		{partition, "/usr/sbin/nft delete table ip cut"},
+	} {
+		t.Log(fault.inject)
+		old := s.node(s.awaitArmed())
+		s.awaitServicesCovered()
+		web, unmanaged := s.watchObservedServers(client, old)
+		web.Watch(client, vip, forwardedPort, overlap.Stream, overlap.NewStreams)
+		web.AwaitServed(old.Name)
+		for _, m := range s.l.Machines {
+			if m != old {
+				web.WatchSuccessor(client, Addr(m.Index, Public).String(), observedPort, overlap.NewStreams)
+			}
+		}
+		mustExec(s, s.ctx, old, "sh", "-c", fault.inject)
+		web.AwaitTakeover(old.Name)
+		wait.Until(s, commandTimeout, "the address has expired", func() bool { return !s.listsVIP(old.Name) })
+		unmanaged.AwaitServed(old.Name)
+		mustExec(s, s.ctx, old, "sh", "-c", fault.repair)
+		s.awaitArmed()
+		web.AssertNoOverlap(old.Name)
+		web.Stop()
+		unmanaged.Stop()
+	}
 }

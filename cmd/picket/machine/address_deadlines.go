@@ -38,6 +38,7 @@ type AddressDeadlines struct {
 	boot    ids.Boot
 	request atomic.Uint64 // the ID of the newest core.EnableAddressFilter
 	wake    chan struct{}
+	created time.Time
 
 	mu        sync.Mutex
 	inherited bool                // an earlier process has left a filter that this one has not opened yet
@@ -52,6 +53,7 @@ type AddressDeadlines struct {
 // of the service.
 func NewAddressDeadlines(dir string, boot ids.Boot, log *slog.Logger, report func(core.Event)) *AddressDeadlines {
 	d := &AddressDeadlines{log: log, report: report, marker: filepath.Join(dir, "address-filter"), boot: boot, wake: make(chan struct{}, 1)}
+	d.created = time.Now()
 	installedIn, err := os.ReadFile(d.marker)
 	d.inherited = err == nil && ids.Boot(installedIn) == boot
 	return d
@@ -205,6 +207,16 @@ func (d *AddressDeadlines) mayUseInterface(addr netip.Addr, ifindex int) bool {
 	defer d.mu.Unlock()
 	d.covered[ifindex] = err == nil
 	return err == nil
+}
+
+// adoptionError returns why this process cannot control an inherited filter, or nil.
+func (d *AddressDeadlines) adoptionError() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.inherited {
+		return nil
+	}
+	return d.openErr
 }
 
 // awaitAdoption waits until this process controls an inherited filter, which could otherwise block an address that it starts.

@@ -22,11 +22,14 @@ const (
 	// coverageInterval is the least time between two searches for processes that escape a deadline, and coverageTimeout limits one.
 	coverageInterval = 5 * time.Second
 	coverageTimeout  = 200 * time.Millisecond
+	// maxFailedSearches is how many searches in a row may fail before a service ceases to count as covered.
+	maxFailedSearches = 3
 )
 
 // ServiceDeadlines operates the packet filters on the cgroups of services for the core.
 type ServiceDeadlines struct {
-	record *cgroupRecord
+	record   *cgroupRecord
+	unopened map[ids.Resource]string // the cgroups whose filters Run still has to adopt
 
 	mu   sync.Mutex // the event loop takes it, so it is not held while a filter is attached or queried
 	byID map[ids.Resource]*guardedService
@@ -41,15 +44,17 @@ type guardedService struct {
 	unfiltered, unadopted error
 	resumedAt             time.Duration // when the latest silence ended
 	checkedAt             time.Time
+	failedSearches        int
 }
 
 // NewServiceDeadlines adopts the filters that an earlier process of this boot has left. The directory must survive a stop of the service.
 func NewServiceDeadlines(dir string, boot ids.Boot) *ServiceDeadlines {
-	d := &ServiceDeadlines{record: readCgroupRecord(dir, boot), byID: map[ids.Resource]*guardedService{}}
+	d := &ServiceDeadlines{record: readCgroupRecord(dir, boot), unopened: map[ids.Resource]string{}, byID: map[ids.Resource]*guardedService{}}
 	for id, cgroup := range d.record.cgroups {
 		switch f, err := addrfilter.AdoptCgroupFilter(cgroup); {
 		case err != nil:
 			d.byID[id] = &guardedService{unadopted: err}
+			d.unopened[id] = cgroup
 		case f == nil:
 		case f.Deadline() == addrfilter.Never:
 			_ = f.Close()
@@ -62,6 +67,49 @@ func NewServiceDeadlines(dir string, boot ids.Boot) *ServiceDeadlines {
 
 // Inherited returns the resources that have a deadline. It must be called before Set.
 func (d *ServiceDeadlines) Inherited() []ids.Resource { return slices.Sorted(maps.Keys(d.byID)) }
+
+// Run repeats the adoptions that have failed, because no start would do so in maintenance mode. d may be nil.
+func (d *ServiceDeadlines) Run(ctx context.Context) error {
+	for d != nil && len(d.unopened) > 0 {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(adoptionPatience):
+			maps.DeleteFunc(d.unopened, d.adoptLate)
+		}
+	}
+	return nil
+}
+
+// adoptLate tries to open an inherited filter, and applies what Set has asked for in the meantime.
+func (d *ServiceDeadlines) adoptLate(id ids.Resource, cgroup string) (done bool) {
+	f, err := addrfilter.AdoptCgroupFilter(cgroup)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.byID[id]
+	switch {
+	case s == nil || s.unadopted == nil: // A stop or a start has dealt with it.
+		if f != nil {
+			_ = f.Close()
+		}
+		return true
+	case f != nil:
+		s.filter, s.at = f, cmp.Or(s.at, f.Deadline())
+		f.SetDeadline(s.at)
+	}
+	s.unadopted = err
+	return err == nil
+}
+
+// adoptionError returns why this process cannot control the inherited filter of a resource, or nil.
+func (d *ServiceDeadlines) adoptionError(id ids.Resource) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if s := d.byID[id]; s != nil {
+		return s.unadopted
+	}
+	return nil
+}
 
 // Set moves or lifts a deadline.
 func (d *ServiceDeadlines) Set(a core.SetServiceDeadline) {
@@ -173,7 +221,25 @@ func (d *ServiceDeadlines) checkCoverage(ctx context.Context, c state.ResourceCo
 	ctx, cancel := context.WithTimeout(ctx, coverageTimeout)
 	defer cancel()
 	gap, err := s.findGap(ctx, r)
+	if d.countFailedSearches(c.ID, err) >= maxFailedSearches {
+		return resources.Coverage{Checked: true, Gap: "its processes cannot be checked: " + flattenError(err).Error()}
+	}
 	return resources.Coverage{Checked: err == nil, Gap: gap}
+}
+
+// countFailedSearches notes the result of a search, and returns how many in a row have failed.
+func (d *ServiceDeadlines) countFailedSearches(id ids.Resource, err error) int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.byID[id]
+	if s == nil {
+		return 0
+	}
+	s.failedSearches++
+	if err == nil {
+		s.failedSearches = 0
+	}
+	return s.failedSearches
 }
 
 // beginCheck returns a copy of a service that this process has started, if its next check is due.

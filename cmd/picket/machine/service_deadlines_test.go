@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -23,12 +24,12 @@ import (
 // confinedService is a service in a real cgroup. Its health check always fails.
 type confinedService struct {
 	resources.Resource
-	dir, escape string
-	err         error
+	dir, escape    string
+	err, searchErr error
 }
 
 func (s confinedService) Confine(context.Context) (string, error) { return s.dir, s.err }
-func (s confinedService) Escape(context.Context) (string, error)  { return s.escape, nil }
+func (s confinedService) Escape(context.Context) (string, error)  { return s.escape, s.searchErr }
 func (s confinedService) Monitor(context.Context) error           { return errors.New("no answer") }
 
 var confinedConfig = state.ResourceConfig{ID: `script:/etc/init.d/web "a b"`, Twice: true, NetworkLife: 3 * time.Second}
@@ -70,6 +71,52 @@ func TestServiceDeadlineIsInherited(t *testing.T) {
 	d.Set(core.SetServiceDeadline{Resource: confinedConfig.ID, At: at})
 	if got := filterOf(t, s).Deadline(); got != at {
 		t.Errorf("the deadline is %v, want %v", got, at)
+	}
+}
+
+// TestInaccessibleFilter checks that a filter which cannot be opened is an outage until a later attempt succeeds.
+func TestInaccessibleFilter(t *testing.T) {
+	dir, cgroup := t.TempDir(), testns.Cgroup(t)
+	s := confinedService{dir: filepath.Join(dir, "cgroup")}
+	linkTo := func(target string) {
+		os.Remove(s.dir)
+		if err := os.Symlink(target, s.dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	linkTo(cgroup)
+	startConfined(t, dir, s, 0).Close()
+	linkTo(s.dir)
+	d, at := NewServiceDeadlines(dir, "boot"), deadline.Now()+time.Hour
+	defer d.Close()
+	d.Set(core.SetServiceDeadline{Resource: confinedConfig.ID, At: at})
+	addresses := NewAddressDeadlines(dir, "boot", nil, nil)
+	st := state.State{Groups: []state.Group{{Name: "web", Owner: ids.Incarnation{Node: "node1"}, Held: []state.ResourceConfig{confinedConfig}}}}
+	if got := InaccessibleFilters(st, "node1", addresses, d); len(got) != 1 || got[0].Subject != "web" {
+		t.Errorf("got %v, want an outage of web", got)
+	}
+	linkTo(cgroup)
+	d.Run(t.Context())
+	if got := InaccessibleFilters(st, "node1", addresses, d); len(got) > 0 || filterOf(t, s).Deadline() != at {
+		t.Errorf("after the adoption: %v, and the deadline is %v, want %v", got, filterOf(t, s).Deadline(), at)
+	}
+}
+
+func TestFailingSearchEndsCoverage(t *testing.T) {
+	s := confinedService{dir: testns.Cgroup(t), searchErr: os.ErrPermission}
+	d := startConfined(t, t.TempDir(), s, time.Hour)
+	check := func() resources.Coverage {
+		d.byID[confinedConfig.ID].checkedAt = time.Time{}
+		return d.checkCoverage(t.Context(), confinedConfig, s)
+	}
+	for i := 1; i <= maxFailedSearches; i++ {
+		if got, isLast := check(), i == maxFailedSearches; got.Checked != isLast || (got.Gap != "") != isLast {
+			t.Errorf("failure %d: %+v", i, got)
+		}
+	}
+	s.searchErr = nil
+	if got := check(); !got.Checked || got.Gap != "" {
+		t.Errorf("after a successful search: %+v", got)
 	}
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -30,6 +31,9 @@ func (n *Node) registerConditionSources() {
 		n.trust.Votes.Conditions,
 		n.replicaConditions,
 		n.poolConditions,
+		func() []plan.Condition {
+			return machine.InaccessibleFilters(n.replica.State(), n.self, n.deadlines, n.serviceDeadlines)
+		},
 	)
 }
 

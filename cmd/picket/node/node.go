@@ -335,6 +335,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("reports of repairs", func(ctx context.Context) error { return n.repairs.Run(ctx, n.cluster) })
 	run("output of failed actions", n.failedActions.Run)
 	run("address deadlines", n.deadlines.Run)
+	run("service deadlines", n.serviceDeadlines.Run)
 	run("removed resources", n.realResources.RunRemovedResourceCleanup)
 	run("node prerequisite checks", n.examiner.Run)
 	run("TCP link checks", func(ctx context.Context) error { n.caller.RunLinkChecks(ctx, nil); return nil })

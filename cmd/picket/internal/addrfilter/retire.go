@@ -2,6 +2,7 @@ package addrfilter
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 
@@ -82,13 +83,18 @@ func (t *table) deleteForwardedConnections() {
 	}
 }
 
-// forwardedConnections selects the connections to a retired address whose destination this machine has translated. Their replies would
-// come from that address again when its block ends.
+// forwardedConnections selects the connections in which this machine translates to or from a retired address. Their packets would
+// come from that address again when its block ends, even if the rule has been removed.
 type forwardedConnections struct{ table *table }
 
 func (c forwardedConnections) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
-	addr, ok := netip.AddrFromSlice(f.Forward.DstIP)
-	if !ok || f.Forward.DstIP.Equal(f.Reverse.SrcIP) {
+	return c.standsFor(f.Forward.DstIP, f.Reverse.SrcIP) || c.standsFor(f.Reverse.DstIP, f.Forward.SrcIP)
+}
+
+// standsFor reports whether outer is a retired address that replaces the address inner.
+func (c forwardedConnections) standsFor(outer, inner net.IP) bool {
+	addr, ok := netip.AddrFromSlice(outer)
+	if !ok || outer.Equal(inner) {
 		return false
 	}
 	c.table.mu.Lock()

@@ -42,12 +42,12 @@ func (n *network) removeVIPs() {
 	n.runIn(n.node, "ip addr del 10.0.0.100/24 dev eth0; ip addr del fd00::100/64 dev eth0")
 }
 
-// dialInto returns both ends of a connection from the client to an address that leads into the container.
-func (n *network) dialInto(container *testns.NS, addr netip.Addr) (client, server net.Conn) {
+// dialBetween returns both ends of a connection from one namespace to an address that leads into another.
+func (n *network) dialBetween(from, to *testns.NS, addr netip.Addr) (client, server net.Conn) {
 	var l *net.TCPListener
-	must(n.t, container.Do(func() (err error) { l, err = net.ListenTCP("tcp", &net.TCPAddr{Port: 80}); return err }))
+	must(n.t, to.Do(func() (err error) { l, err = net.ListenTCP("tcp", &net.TCPAddr{Port: 80}); return err }))
 	defer l.Close()
-	must(n.t, n.client.Do(func() (err error) {
+	must(n.t, from.Do(func() (err error) {
 		client, err = net.DialTimeout("tcp", netip.AddrPortFrom(addr, 80).String(), patience)
 		return err
 	}))
@@ -75,7 +75,7 @@ func TestForwardedPort(t *testing.T) {
 	clients, servers := make([][]net.Conn, len(stages)), make([][]net.Conn, len(stages))
 	for i := range stages {
 		for _, vip := range vips {
-			client, server := n.dialInto(container, vip)
+			client, server := n.dialBetween(n.client, container, vip)
 			clients[i], servers[i] = append(clients[i], client), append(servers[i], server)
 		}
 	}
@@ -89,6 +89,24 @@ func TestForwardedPort(t *testing.T) {
 	n.awaitAnswers()
 }
 
+// TestTranslatedSource checks that a connection which left through SNAT does not resume when the block ends.
+func TestTranslatedSource(t *testing.T) {
+	n := newNetwork(t)
+	container, f := n.addContainer(), open(t)
+	n.runIn(n.client, "ip addr add 10.0.0.77/24 dev eth0")
+	run(t, "nft", `add table ip gateway; add chain ip gateway out { type nat hook postrouting priority 100; }
+		add rule ip gateway out ip saddr 10.0.5.2 snat to 10.0.0.100`)
+	inside, outside := n.dialBetween(container, n.client, netip.MustParseAddr("10.0.0.77"))
+	must(t, f.Set(blocks(0, 0)))
+	n.removeVIPs()
+	run(t, "nft", "flush chain ip gateway out; add rule ip gateway out ip saddr 10.0.5.3 snat to 10.0.0.101")
+	must(t, f.Retire(vips))
+	f.ClearRetired()
+	f.table.tendRetired()
+	send(t, inside)
+	receiveNothing(t, outside)
+}
+
 // TestRoutingToTheNextOwner checks that a former owner can still be the router between clients and the address.
 func TestRoutingToTheNextOwner(t *testing.T) {
 	n := newNetwork(t)
@@ -99,7 +117,7 @@ func TestRoutingToTheNextOwner(t *testing.T) {
 	n.runIn(next, "ip addr add 10.0.0.100/32 dev eth0; ip addr add fd00::100/128 dev eth0 nodad")
 	n.runIn(n.node, "ip route add 10.0.0.100 via 10.0.5.2; ip route add fd00::100 via fd00:5::2")
 	for _, vip := range vips {
-		client, server := n.dialInto(next, vip)
+		client, server := n.dialBetween(n.client, next, vip)
 		send(t, client, server)
 		receive(t, client, server)
 	}

@@ -191,13 +191,17 @@ compare: go namespaces ## compare outages with keepalived and Pacemaker (RUNS=20
 compare-docs: ## copy the tables and the chart of the last "make compare" into the manual
 	cp out/bench/failover-comparison.svg docs/images/
 	sed -i -e '/^<!-- begin results/,/^<!-- end results/{/^<!--/!d}' -e '/^<!-- begin results/r out/bench/failover-comparison.md' \
-		docs/evidence/failover-comparison.md
+		docs/benchmarks.md
 
 .PHONY: golden
 golden: go ## regenerate the golden files and the generated reference pages, and list what changed
 	go test -count=1 ./cmd/picket/config ./cmd/picket/convert/heartbeat ./cmd/picket/convert/keepalived ./cmd/picket/convert/pacemaker ./cmd/picket/cli ./consensus/reason -update
 	@for p in $$(grep -rl --include='*_test.go' cockroachdb/datadriven . | xargs -n 1 dirname | sort -u); do go test -count=1 -skip 'Seeds|Mutant' $$p -rewrite || exit 1; done
 	git diff --stat -- '*testdata*' docs
+
+.PHONY: release-check
+release-check: go ## the tests that a release requires: every tier, with no upgrade or virtual machine test skipped (hours; resumes)
+	@OUT=$${OUT:-out/release-check} $(WITH) all packaging/dev/test.sh --release checks unit integration cluster race big-endian slow vm
 
 .PHONY: release
 release: go ## test, package and tag a release from a clean main; URL=https://... also builds the site and signed repositories

@@ -12,7 +12,7 @@ import (
 )
 
 // Releases lists the released commits, oldest first. Every later version must remain compatible with their
-// programs and files.
+// programs and files. packaging/release/release.sh appends to this list and to Formats.
 var Releases = []string{"ad1f0a1", "c1918b1", "31651f6", "d52cf06a"}
 
 // Formats maps each release to the Raft log format that it writes.

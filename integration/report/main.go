@@ -4,6 +4,7 @@
 //	report run  -out FILE -tier NAME -packages LIST -- go test -json ...  run a tier and save its events in FILE
 //	report step -out FILE -tier NAME -name CHECK -- CMD ...               run a plain command as one test of a tier
 //	report sum  FILE...                                                   print the final summary
+//	report release FILE...                                                like sum, but also require the tests of a release
 //
 // LIST holds import paths, separated by white space. If FILE exists, run and step keep the results that it records,
 // including failures, and run only the remaining tests.
@@ -28,6 +29,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/picket-ha/picket/integration/history"
 )
 
 // Exit codes other than 0 and 1.
@@ -51,20 +54,20 @@ func main() {
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 {
-		fmt.Fprintln(stderr, "usage: report run|step|sum ...")
+		fmt.Fprintln(stderr, "usage: report run|step|sum|release ...")
 		return exitError
 	}
 	var err error
 	switch verb, rest := args[0], args[1:]; verb {
 	case "run", "step":
 		err = runTier(ctx, verb, rest, stdout, stderr)
-	case "sum":
+	case "sum", "release":
 		var ok bool
-		if ok, err = summarizeFiles(rest, stdout); err == nil && !ok {
+		if ok, err = summarizeFiles(rest, verb == "release", stdout); err == nil && !ok {
 			return 1
 		}
 	default:
-		err = fmt.Errorf("unknown command %q: use run, step or sum", verb)
+		err = fmt.Errorf("unknown command %q: use run, step, sum or release", verb)
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "report:", err)
@@ -74,7 +77,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 }
 
 // summarizeFiles prints the summary of the event files, and reports whether all tiers passed.
-func summarizeFiles(files []string, w io.Writer) (bool, error) {
+func summarizeFiles(files []string, isRelease bool, w io.Writer) (bool, error) {
 	if len(files) == 0 {
 		return false, errors.New("no event file was given")
 	}
@@ -86,7 +89,13 @@ func summarizeFiles(files []string, w io.Writer) (bool, error) {
 		}
 		tiers = append(tiers, t)
 	}
-	return printSummary(w, tiers), nil
+	ok := printSummary(w, tiers)
+	if !isRelease {
+		return ok, nil
+	}
+	missing := missingForRelease(tiers, history.Releases)
+	printList(w, "a release requires these results (see docs/releasing.md)", missing)
+	return ok && len(missing) == 0, nil
 }
 
 // runTier implements the run and step commands. It runs the tests that have no result yet, and saves their events.

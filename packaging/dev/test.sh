@@ -1,11 +1,11 @@
 #!/bin/bash
-# Usage: test.sh [--resume] TIER...
+# Usage: test.sh [--resume|--release] TIER...
 #
 # Runs tiers of tests one after another and prints a summary. The exit status is not 0 if a test failed or a tier ran no
 # test. CONTRIBUTING.md describes the tiers. The output of go test -json is kept in $OUT, by default out/test.
 #
 # With --resume, the results in $OUT are kept if they are from the same source files and the same version of Go, and
-# only the remaining tests run.
+# only the remaining tests run. --release also fails unless the results suffice for a release (docs/releasing.md).
 set -u -o pipefail
 cd "$(dirname "$0")/../.." || exit 2
 OUT=${OUT:-out/test}
@@ -20,7 +20,9 @@ fingerprint() {
 
 records=$(realpath -ms "$OUT")
 tree=
-if [ "${1:-}" = --resume ]; then
+summary=sum
+[ "${1:-}" != --release ] || summary=release
+if [[ ${1:-} == --resume || ${1:-} == --release ]]; then
 	shift
 	tree=$(fingerprint 2>/dev/null) || { tree= && echo "This run cannot be resumed, because Git cannot list the source files."; }
 fi
@@ -77,7 +79,7 @@ for tier; do
 		;;
 	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 3h ;;
 	vm) go_test vm ./integration/vmlab -timeout 2h ;;
-	*) echo "usage: test.sh [--resume] checks|unit|integration|cluster|race|big-endian|slow|vm..." >&2; exit 2 ;;
+	*) echo "usage: test.sh [--resume|--release] checks|unit|integration|cluster|race|big-endian|slow|vm..." >&2; exit 2 ;;
 	esac
 	files+=("$OUT/$tier.json")
 done </dev/null
@@ -91,4 +93,4 @@ if [ -n "$tree" ]; then
 	fi
 	printf '\nTested %s with %s.\n' "$(git describe --always --dirty)" "$(go env GOVERSION)"
 fi
-"$OUT/report" sum "${files[@]}"
+"$OUT/report" "$summary" "${files[@]}"

@@ -18,6 +18,7 @@ type release struct {
 
 var (
 	itemStart = regexp.MustCompile(`\n\n+(\* )?|\n\* `)
+	heading   = regexp.MustCompile(`(?m)^### (.*)$`)
 	link      = regexp.MustCompile(`\[([^]]*)\]\([^)]*\)`)
 )
 
@@ -26,8 +27,10 @@ var (
 // if it exists yet.
 func extractChanges(changelog, version string) (items []string) {
 	version, _, _ = strings.Cut(version, "~")
-	_, section, _ := strings.Cut(strings.ReplaceAll(changelog, "\r\n", "\n"), "\n## "+version+"\n")
+	changelog = strings.NewReplacer("\r\n", "\n", "## "+version+" (unreleased)", "## "+version).Replace(changelog)
+	_, section, _ := strings.Cut(changelog, "\n## "+version+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
+	section = heading.ReplaceAllString(section, "$1:")
 	section = link.ReplaceAllString(strings.ReplaceAll(section, "**", ""), "$1")
 	for _, item := range itemStart.Split("\n"+section, -1) {
 		if words := strings.Fields(item); len(words) > 0 {

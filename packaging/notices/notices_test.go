@@ -70,10 +70,11 @@ func TestDebianReferenceKeepsCopyrightHolder(t *testing.T) {
 
 // TestExtractChanges checks the changes of releases and development builds, with both kinds of line ending.
 func TestExtractChanges(t *testing.T) {
-	const changelog = "# Changes\n\n## 1.2.0\n\n**Before:** read [this](a.md).\n\n* One,\n  and more.\n* Two.\n\n## 1.1.0\n\nOld.\n"
+	const changelog = "# Changes\n\n## 1.2.0 (unreleased)\n\n**Before:** read [this](a.md).\n\n* One,\n  and more.\n* Two.\n\n## 1.1.0\n\n### Fixed\n\nOld.\n"
 	for version, want := range map[string][]string{
 		"1.2.0":                   {"Before: read this.", "One, and more.", "Two."},
 		"1.2.0~dev.20260101+gabc": {"Before: read this.", "One, and more.", "Two."},
+		"1.1.0":                   {"Fixed:", "Old."},
 		"1.3.0~dev.20260101+gabc": {},
 	} {
 		for _, text := range []string{changelog, strings.ReplaceAll(changelog, "\n", "\r\n")} {

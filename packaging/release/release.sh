@@ -1,8 +1,8 @@
 #!/bin/bash
 # Creates release X.Y.Z from a clean main branch. packaging/VERSION must contain X.Y.Z-dev, and CHANGELOG.md must have a
-# section "## X.Y.Z". The work is done in a clone and copied back at the end, so a failure leaves nothing behind.
+# section "## X.Y.Z (unreleased)". "make release-check" must pass. The work is done in a clone and copied back at the
+# end, so a failure leaves only the test results behind, in out/release-check.
 #
-#   CHECK=test       The make target that must pass.
 #   NEXT=X.Y.Z       The next development version, by default the next minor version.
 #   OUT=DIR          The directory for the packages, source, checksums and release notes, by default out/picket-X.Y.Z.
 #   URL=https://...  The URL at which the release will be served. If it is set, site.sh adds the release to the package
@@ -21,11 +21,12 @@ next=${NEXT:-${BASH_REMATCH[1]}.$((BASH_REMATCH[2] + 1)).0}
 [[ $next =~ ^[0-9]+\.[0-9]+\.[0-9]+$ && $next != "$version" ]] || die "NEXT is '$next'; it must differ from $version and have the form 1.3.0"
 [ "$(git symbolic-ref -q --short HEAD)" = main ] || die "the current branch is not main; run: git switch main"
 [ -z "$(git status --porcelain)" ] || die "the working tree has uncommitted changes; see: git status"
+[ "$(git rev-parse --is-shallow-repository)" = false ] || die "the upgrade tests need the whole history; run: git fetch --unshallow"
 ! git rev-parse -q --verify "refs/tags/v$version" >/dev/null || die "the tag v$version already exists; set the next version in packaging/VERSION"
 
 # The release's section of the changelog, without its heading and the surrounding empty lines.
 notes=$(awk -v v="$version" '/^## / { on = $2 == v; next } on' CHANGELOG.md | sed '/./,$!d')
-[ -n "$notes" ] || die "CHANGELOG.md has no notes for this release; add a section '## $version'"
+[ -n "$notes" ] || die "CHANGELOG.md has no notes for this release; add a section '## $version (unreleased)'"
 
 OUT=$(realpath -m "${OUT:-out/picket-$version}")
 [ ! -e "$OUT" ] || die "$OUT already exists; remove it, or set OUT to another directory"
@@ -71,8 +72,10 @@ for key in user.name user.email; do
 done
 
 echo "$version" >packaging/VERSION
+sed -i "s/^## $version (unreleased)/## $version/" CHANGELOG.md
 git commit -qam "Release $version"
-env -u URL -u SITE -u KEY make "${CHECK:-test}"
+env -u URL -u SITE -u KEY OUT="$repo/out/release-check" make release-check ||
+	die "the tests did not pass; to repeat them without changing the source, first remove their results in out/release-check"
 
 # The packages carry the plain release version. A build from the tag would append the commit ID.
 mkdir "$tmp/out"
@@ -92,6 +95,11 @@ log=consensus/state
 format=$(sed -nE 's/^const Format = ([0-9]+)$/\1/p' $log/format.go)
 kind=$(sed -nE 's/^\t([0-9]+): +kindOf\[.*/\1/p' $log/commands.go | tail -n 1)
 sed -i -E "s/^(const ReleasedFormat, ReleasedKind = ).*/\1$format, $kind/" $log/format.go
+# Every later release must pass the upgrade tests from this one.
+commit=$(git rev-parse --short=12 HEAD)
+history=integration/history/history.go
+sed -i -e "/^var Releases = /s/}\$/, \"$commit\"}/" -e "/^var Formats = /s/}\$/, \"$commit\": $format}/" $history
+[ "$(grep -c "$commit" $history)" = 2 ] || die "cannot add the release to $history; Releases and Formats must each be on one line"
 git commit -qam "Work on $next"
 
 cd "$repo"

@@ -32,15 +32,16 @@ func newReleaseRepo(t *testing.T) (dir string, run func(name string, args ...str
 		cmd := exec.Command(name, args...)
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), "PATH="+top+":"+os.Getenv("PATH"), "MADE="+filepath.Join(top, "made"), "HOME="+top,
-			"GNUPGHOME="+top, "SSH_AUTH_SOCK=", "XDG_CONFIG_HOME=", "GIT_CONFIG_NOSYSTEM=1", "OUT=", "NEXT=", "CHECK=",
+			"GNUPGHOME="+top, "SSH_AUTH_SOCK=", "XDG_CONFIG_HOME=", "GIT_CONFIG_NOSYSTEM=1", "OUT=", "NEXT=",
 			"URL=", "SITE=", "KEY=", "TO=")
 		out, err := cmd.CombinedOutput()
 		return strings.TrimSpace(string(out)), err
 	}
 	files := map[string]string{"make": fakeMake, "repo/.gitignore": "/out/\n",
-		"repo/packaging/VERSION": "1.2.3-dev\n", "repo/CHANGELOG.md": "# Changes\n\n## 1.2.3\n\n* [FIX] a\n* [FEATURE] b\n\n## 1.2.2\n\n* old\n",
-		"repo/consensus/state/format.go":   "const Format = 8\nconst ReleasedFormat, ReleasedKind = 7, 40\n",
-		"repo/consensus/state/commands.go": "\t40: kindOf[Alerted](7),\n\t41: kindOf[GroupNote](8),\n"}
+		"repo/packaging/VERSION": "1.2.3-dev\n", "repo/CHANGELOG.md": "# Changes\n\n## 1.2.3 (unreleased)\n\n* [FIX] a\n* [FEATURE] b\n\n## 1.2.2\n\n* old\n",
+		"repo/integration/history/history.go": "var Releases = []string{\"a\"}\nvar Formats = map[string]int{\"a\": 7}\n",
+		"repo/consensus/state/format.go":      "const Format = 8\nconst ReleasedFormat, ReleasedKind = 7, 40\n",
+		"repo/consensus/state/commands.go":    "\t40: kindOf[Alerted](7),\n\t41: kindOf[GroupNote](8),\n"}
 	for _, name := range []string{"release.sh", "site.sh", "site.html", "install.sh", "publish.sh"} {
 		text, err := os.ReadFile(name)
 		if err != nil {
@@ -73,15 +74,22 @@ func TestRelease(t *testing.T) {
 	if out, err := run("packaging/release/release.sh"); err != nil || !strings.Contains(out, "SHA256SUMS is NOT signed") {
 		t.Fatalf("%v: %s", err, out)
 	}
+	commit, err := run("git", "rev-parse", "--short=12", "v1.2.3^{commit}")
+	if err != nil {
+		t.Fatalf("%v: %s", err, commit)
+	}
+	history := strings.ReplaceAll(`var Releases = []string{"a", "NEW"}
+var Formats = map[string]int{"a": 7, "NEW": 8}`, "NEW", commit)
 	for command, want := range map[string]string{
 		"git show v1.2.3:packaging/VERSION":               "1.2.3",
 		"cat packaging/VERSION":                           "1.3.0-dev",
 		"cat consensus/state/format.go":                   "const Format = 8\nconst ReleasedFormat, ReleasedKind = 8, 41",
+		"cat integration/history/history.go":              history,
 		"git cat-file -t v1.2.3":                          "tag",
 		"git for-each-ref --format=%(contents) refs/tags": "picket 1.2.3\n\n* [FIX] a\n* [FEATURE] b",
 		"git status --porcelain":                          "",
 		"git log --format=%s":                             "Work on 1.3.0\nRelease 1.2.3\na",
-		"cat ../made":                                     strings.ReplaceAll("test\namd64 ARGS\narm64 ARGS\nppc64le ARGS\ns390x ARGS", "ARGS", "--no-print-directory packages VERSION=1.2.3 OUT="),
+		"cat ../made":                                     strings.ReplaceAll("release-check\namd64 ARGS\narm64 ARGS\nppc64le ARGS\ns390x ARGS", "ARGS", "--no-print-directory packages VERSION=1.2.3 OUT="),
 		"cat out/picket-1.2.3/picket_arm64.deb":           "1.2.3",
 		"tar -xzOf out/picket-1.2.3/picket-1.2.3.tar.gz picket-1.2.3/packaging/VERSION": "1.2.3",
 	} {
@@ -106,7 +114,7 @@ func TestRelease(t *testing.T) {
 	if out, err := check.CombinedOutput(); err != nil || strings.Count(string(out), "OK") != 5 {
 		t.Errorf("%v: %s", err, out)
 	}
-	if out, err := run("packaging/release/release.sh"); err == nil || !strings.Contains(out, "CHANGELOG.md has no notes for this release; add a section '## 1.3.0'") {
+	if out, err := run("packaging/release/release.sh"); err == nil || !strings.Contains(out, "CHANGELOG.md has no notes for this release; add a section '## 1.3.0 (unreleased)'") {
 		t.Errorf("second release = %v, want an error about missing release notes: %s", err, out)
 	}
 }
@@ -173,9 +181,10 @@ func TestReleaseRefusals(t *testing.T) {
 		"another branch": {"git switch -qc topic", "the current branch is not main"},
 		"changes":        {"touch new", "uncommitted changes"},
 		"a tag":          {"git tag v1.2.3", "v1.2.3 already exists"},
-		"no notes":       {"printf '## 1.2.3\\n\\n## 1.2.2\\n\\nold\\n' >CHANGELOG.md; git commit -qam b", "add a section '## 1.2.3'"},
+		"no notes":       {"printf '## 1.2.3\\n\\n## 1.2.2\\n\\nold\\n' >CHANGELOG.md; git commit -qam b", "add a section '## 1.2.3 (unreleased)'"},
 		"a lost key":     {"git config gpg.format ssh; git config user.signingKey ../lost", "cannot sign with the key"},
-		"checks fail":    {"touch ../made.fails", ""},
+		"checks fail":    {"touch ../made.fails", "the tests did not pass"},
+		"shallow clone":  {"git rev-parse HEAD >.git/shallow", "git fetch --unshallow"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, run := newReleaseRepo(t)

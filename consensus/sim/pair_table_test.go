@@ -165,7 +165,7 @@ var tableRows = flag.Int("rows", byTier(1, 0), "how many rows TestTableOfFailure
 // failures with each type of witness. The default tier checks only the first row. The slow tier checks all
 // rows, and -rewrite regenerates them.
 func TestTableOfFailures(t *testing.T) {
-	const page, head = "../../docs/evidence/two-machines.md", "| Failure | Witness node | Witness server or storage | BMCs only |\n|---|---|---|---|\n"
+	const page, head = "../../docs/testing.md", "| Failure | Witness node | Witness server or storage | BMCs only |\n|---|---|---|---|\n"
 	var rows [][]componentFailure
 	for _, f := range componentFailures {
 		rows = append(rows, []componentFailure{f})

@@ -72,7 +72,7 @@ func comparedCases(binary string) []*comparedCase {
 
 // BenchmarkCompare measures the outages of a virtual IP under picket, keepalived and Pacemaker. It fails if a
 // cluster does not recover, or if two picket nodes answer at once. A missed target is only reported.
-// docs/evidence/failover-comparison.md describes the method.
+// README.md describes the method.
 func BenchmarkCompare(b *testing.B) {
 	if !isFirstCall(b) {
 		return

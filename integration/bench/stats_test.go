@@ -97,7 +97,7 @@ func describeSource(b *testing.B, began time.Time, load string) string {
 	)
 }
 
-// report returns a section for docs/evidence with statistics for each part over all runs, and the median of the
+// report returns a Markdown section with statistics for each part over all runs, and the median of the
 // calm runs. It also records a summary, and saves the median of the first part for printRatios.
 func (s *series) report(b *testing.B) string {
 	b.Helper()

@@ -100,8 +100,7 @@ func (s *scenario) testClientNetworkLoss(code string, cut func() error) {
 	g, err := s.LongestOutage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	s.Logf("%s: the client had no answer for %d ms", code, g.Length().Milliseconds())
-	// This limit only shows that the move did not wait for a health check or an operator. The measurements are
-	// in docs/evidence/bench.md.
+	// This limit only shows that the move did not wait for a health check or an operator.
 	if g.Length() > 10*time.Second {
 		s.Errorf("the client had no answer for %s", g.Length())
 	}

@@ -1,6 +1,6 @@
 // Package harness contains the code that long-running tests and benchmarks of whole clusters share, such as
 // soak, stress and bench. It starts and stops a cluster, saves the evidence after a failure, and formats
-// results as sections for docs/evidence.
+// results as sections for docs/benchmarks.md.
 package harness
 
 import (

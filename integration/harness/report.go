@@ -72,7 +72,7 @@ func Provenance(command string, began time.Time) string {
 		began.UTC().Format(time.DateOnly), time.Since(began).Round(time.Second))
 }
 
-// WriteReport prints a section for docs/evidence and also writes it to NAME.md in dir.
+// WriteReport prints a Markdown section and also writes it to NAME.md in dir.
 func WriteReport(dir, name, text string) error {
 	fmt.Print(text)
 	path := filepath.Join(dir, name+".md")

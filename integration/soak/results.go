@@ -107,7 +107,7 @@ func replayCommand(o options, scenario string) string {
 	return s
 }
 
-// markdown formats the results as a section for docs/evidence.
+// markdown formats the results as a Markdown section.
 func (t *results) markdown() string {
 	var b strings.Builder
 	args := fmt.Sprintf("COUNT=%d make soak", t.opt.count)

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// markdown formats the results as a section for docs/evidence.
+// markdown formats the results as a Markdown section.
 func markdown(o options, began time.Time, runs []runResult) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s %d busy loops, %d allocators and %d writers that fsync after every MiB, all\n"+

@@ -455,7 +455,7 @@ The package contains %d agents, and picket can read the metadata of %d.`, packag
 		line(rows[n])
 	}
 	b.WriteString("\nPromotable agents (`promote: true`) are " +
-		"[tested in complete clusters](../evidence/replicas.md#promotable-agents).\n")
+		"[tested in complete clusters](../testing.md).\n")
 	return b.String()
 }
 

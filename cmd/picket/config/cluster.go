@@ -23,7 +23,7 @@ const (
 	MaxResources = 64 // per group
 	// MaxTotalResources is the maximum number of resources in all groups together, and MaxConstraintRefs is the
 	// maximum number of group names in all constraints together. They reflect the load that three machines can
-	// handle when all groups start at once (docs/evidence/bench.md). The Raft log accepts more, because older
+	// handle when all groups start at once (docs/benchmarks.md). The Raft log accepts more, because older
 	// versions wrote larger configurations.
 	MaxTotalResources = 1024
 	MaxConstraintRefs = 16384

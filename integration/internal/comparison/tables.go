@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// Markdown returns the outages, the ratios and the targets as sections for docs/evidence.
+// Markdown returns the outages, the ratios and the targets as sections for docs/benchmarks.md.
 func (rs Results) Markdown() string {
 	return "### Outages\n\nEach cell gives the median in milliseconds, with the 95th percentile in parentheses.\n\n" +
 		rs.outageTable() + "\n" + rs.omissions() +

@@ -139,7 +139,7 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 	case v.Owner == v.Self && d.rec.Epoch == v.Epoch && !d.node.Shadow:
 		c = d.inSync.tendPrimary(ctx, v)
 	}
-	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive() || st.hidden, st.received-st.replayed
+	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
 	c.Conditions = slices.Concat(d.pollConditions(v, st), d.slots.tendSlots(ctx, v, st, slotsObserved), d.subscriptionConditions(ctx, v, st))
 	d.warnings = d.warnings.update(st, d.volumes())
 	d.warnings.replayBacklog = d.warnings.replayBacklog && v.Node(v.Self).Delay == 0

@@ -42,10 +42,6 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		return err
 	}
 	st := d.queryStatus(ctx)
-	if st.hidden {
-		d.disconnect()
-		st = serverStatus{} // The promotion restarts the server.
-	}
 	if !st.primary {
 		if err := d.promote(ctx, v, epoch, st); err != nil {
 			return err

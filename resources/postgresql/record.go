@@ -36,8 +36,6 @@ type replicaRecord struct {
 	Made map[int64]ids.Epoch `json:"made"`
 	// Promoted is set if the server may be a primary, or may be about to become one.
 	Promoted bool `json:"promoted"`
-	// Hidden is set if the standby was last started without TCP.
-	Hidden bool `json:"hidden,omitempty"`
 	// HandingOver is set once a demotion has begun that must end with excludeStandbysLackingWAL.
 	HandingOver bool `json:"handing_over,omitempty"`
 	// AbandonedSlots lists the user's slots that were unused on the standby, until a promotion has reported them.

@@ -20,16 +20,13 @@ import (
 // isHandover is set for a healthy asynchronous primary, which must send its last WAL to any standby that it can reach.
 func shutdownMode(rec replicaRecord, v resources.View, isHandover bool) unix.Signal {
 	isReplaced := v.Deposed || v.Epoch > rec.Epoch || v.Founded && v.Owner == ""
+	// A primary that has quorum removes a silent standby from the in-sync set at once.
+	isCutOff := !v.Leaving && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete && p.Silent })
 	canHandOver := isHandover && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete && p.Up && !p.Silent })
-	if rec.Promoted && (isReplaced || isCutOff(v) && !canHandOver) {
+	if rec.Promoted && (isReplaced || isCutOff && !canHandOver) {
 		return immediateShutdown
 	}
 	return fastShutdown
-}
-
-// isCutOff reports whether the owner seems to have lost quorum. With quorum, it removes a silent standby from the in-sync set at once.
-func isCutOff(v resources.View) bool {
-	return !v.Leaving && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete && p.Silent })
 }
 
 // Unlike a base backup, pg_rewind competes with the clients for max_connections, and they all reconnect after a failover.

@@ -30,8 +30,6 @@ type serverStatus struct {
 	received, replayed                   int64
 	// blocked is set while replay waits for a query, and delayed while it waits for recovery_min_apply_delay.
 	blocked, delayed bool
-	// hidden is set if the server was started without TCP; see standbyFacts.mustHide.
-	hidden bool
 	// refusal is set if an unresponsive server refuses every session for a reason that waiting does not remove.
 	refusal error
 	// connectionsFull is set if an unresponsive server has no free connection slot, not even a reserved one.
@@ -54,8 +52,7 @@ func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
 		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end,
 		exists (select from pg_stat_activity where backend_type = 'startup'
 			and (wait_event_type in ('Lock', 'BufferPin') or wait_event like 'RecoveryConflict%')),
-		exists (select from pg_stat_activity where backend_type = 'startup' and wait_event = 'RecoveryApplyDelay'),
-		current_setting('listen_addresses') = ''`)
+		exists (select from pg_stat_activity where backend_type = 'startup' and wait_event = 'RecoveryApplyDelay')`)
 	if err != nil {
 		server := serverDown
 		if postmasterPID(d.processes()) != 0 {
@@ -67,7 +64,7 @@ func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
 	return serverStatus{
 		server: serverResponsive, primary: f[0] == "f",
 		drained: f[1] == "t", streaming: f[4] == "t", hasSlots: f[5] == "t", paused: f[6] == "t", blocked: f[7] == "t",
-		received: max(parseInt(f[2]), parseInt(f[3])), replayed: parseInt(f[3]), delayed: f[8] == "t", hidden: f[9] == "t",
+		received: max(parseInt(f[2]), parseInt(f[3])), replayed: parseInt(f[3]), delayed: f[8] == "t",
 	}
 }
 

@@ -90,7 +90,7 @@ func (sb *standby) perform(ctx context.Context, next decision, f *standbyFacts) 
 			sb.primaryExitErr = cmp.Or(sb.primaryExitErr, sb.notRunningError())
 		}
 		lacksWAL := next.isRetry && sb.lacksCheckpointWAL(ctx)
-		st, err := sb.restart(ctx, next.hidden)
+		st, err := sb.restart(ctx)
 		sb.observeServer(f, st)
 		if errors.Is(ctx.Err(), context.Canceled) {
 			// A demotion has interrupted the start, which does not count as an attempt.
@@ -247,16 +247,12 @@ func (sb *standby) configureStandby(v resources.View, o *primaryInfo) error {
 }
 
 // restart starts or restarts the server, and waits up to a second for it to respond. It fails if the server is not running then.
-func (sb *standby) restart(ctx context.Context, hidden bool) (serverStatus, error) {
+func (sb *standby) restart(ctx context.Context) (serverStatus, error) {
 	sb.disconnect()
-	options := sb.limitOptions(sb.standbyLimits())
-	if hidden {
-		options["listen_addresses"] = ""
-	}
-	if err := sb.startServerWith(ctx, options); err != nil {
+	if err := sb.startServer(ctx); err != nil {
 		return serverStatus{}, err
 	}
-	_ = sb.updateRecord(func(r *replicaRecord) { r.Promoted, r.Hidden = false, hidden }) // If this fails, a standby is at worst stopped once more.
+	_ = sb.updateRecord(func(r *replicaRecord) { r.Promoted = false }) // If this fails, a standby is at worst stopped once more.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	st, err := sb.awaitStatus(ctx, serverStatus.isResponsive)
@@ -277,7 +273,7 @@ func (sb *standby) needsRestart(ctx context.Context, v resources.View, st server
 		why = "the primary has raised max_connections or a similar limit"
 	case v.Owner != "" && v.Owner != v.Self && sb.rec.Epoch != v.Epoch && !st.streaming && sb.mayHavePartialSegments():
 		why = "it may have received only part of the first WAL segment of a timeline"
-	case checkSettings && !st.hidden:
+	case checkSettings:
 		rows, _ := sb.query(ctx, "select min(name) from pg_settings where pending_restart and name in ('listen_addresses', 'port')")
 		if len(rows) > 0 && rows[0][0] != "" {
 			why = rows[0][0] + " has changed"

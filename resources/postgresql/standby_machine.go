@@ -58,8 +58,6 @@ type standbyMachine struct {
 	repairs      repairHistory
 	// respondedAt is when the server last responded, or zero if it has not done so since it was started.
 	respondedAt time.Time
-	// revealAt is the position that a hidden server must reach, or 0.
-	revealAt int64
 	// trimmedIn is the epoch of the latest actTrimWAL.
 	trimmedIn ids.Epoch
 }
@@ -169,7 +167,6 @@ type decision struct {
 	// status is the result of Tend. It is empty if another decision must follow the action.
 	status  resources.ReplicaStatus
 	isRetry bool       // for actStart
-	hidden  bool       // for actStart
 	resync  resyncPlan // for actResync
 }
 
@@ -204,14 +201,13 @@ func (m *standbyMachine) decideServer(f standbyFacts, now time.Time) decision {
 	// A running server does not notice that a missing locale has been installed.
 	needsStart := !f.server.isRunning() || f.needsRestart || f.server.refusal != nil && sinceStart > 2*startRetryDelay
 	isHung := !m.respondedAt.IsZero() && now.Sub(m.respondedAt) > hungServerTimeout && !f.isRecoveryBusy && !f.isInSync() && f.reachesPrimary()
-	hasCaughtUp := m.mayReveal(f)
-	if (needsStart || isHung || hasCaughtUp) && f.started == nil {
+	if (needsStart || isHung) && f.started == nil {
 		if isRetry {
 			m.lastStart.err = cmp.Or(m.lastStart.err, f.exitErr)
 		}
 		if sinceStart >= startRetryDelay {
 			m.lastStart.at = now
-			return decision{phase: phaseStarting, action: actStart, isRetry: isRetry, hidden: f.startsHidden() && !hasCaughtUp}
+			return decision{phase: phaseStarting, action: actStart, isRetry: isRetry}
 		}
 		f.server = serverStatus{} // Whatever still runs is not the server that was to be started.
 	}
@@ -280,8 +276,6 @@ func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decisi
 		return decision{phase: phaseReplaying, status: f.notStreamingStatus()}
 	case !f.isAttached():
 		return m.decideAttachment(f, now)
-	case st.streaming && st.hidden: // Commits must not begin to wait for a server that is about to restart.
-		return decision{phase: phaseStreaming, status: busyStatus("the former primary is catching up")}
 	case st.streaming:
 		m.repairs.rewound = m.repairs.rewound && !isConnected
 		return decision{phase: phaseStreaming, status: readyStatus()}

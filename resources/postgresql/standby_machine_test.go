@@ -76,10 +76,6 @@ func whenDelayed(c *standbyCase) {
 
 func whenReceivedMore(c *standbyCase) { c.server.received = 101 }
 
-func whenHidden(c *standbyCase) {
-	c.record.PrimaryEpoch, c.record.Epoch, c.server.hidden, c.server.streaming, c.primary.End.Position = 10, 20, true, true, 200
-}
-
 func given(list ...circumstance) []circumstance { return list }
 
 // TestDecisionsThatOverwriteData lists every way to actResync, and checks that each of the vetoes prevents each of them.
@@ -156,9 +152,6 @@ func TestDecisionsThatKeepData(t *testing.T) {
 		"delayed, paused":     {given(whenDelayed, whenReceivedMore, func(c *c) { c.server.paused = true }), phaseReplaying, actNone},
 		"delayed, passive":    {given(whenDelayed, whenReceivedMore, whenPassive), phasePassive, actNone},
 		"delayed, diverged":   {given(whenDelayed, whenReceivedMore, func(c *c) { c.primary.Made[1] = 20 }), phaseReplaying, actNone},
-		"hidden, behind":      {given(whenHidden), phaseStreaming, actNone},
-		"hidden, caught up":   {given(whenHidden, func(c *c) { c.m.revealAt = 100 }), phaseStarting, actStart},
-		"hidden, in sync":     {given(whenHidden, whenInSync), phaseStarting, actStart},
 		"delayed, not open":   {given(whenDelayed, whenStalled), phaseReplaying, actNone},
 		"delayed, both":       {given(whenDelayed, whenStalled, whenStarved), phaseConnecting, actNone},
 		"long recovery":       {given(whenStalled, func(c *c) { c.isRecoveryBusy = true }), phaseStarting, actNone},
@@ -287,12 +280,5 @@ func TestWhatBecomesOfOldData(t *testing.T) {
 		if rewind, keep := m.canRewind(), m.mustKeepOldData() || m.predatesRecovery(); rewind != tt.rewind || keep != tt.keep {
 			t.Errorf("%s: rewind = %t, keep = %t", name, rewind, keep)
 		}
-	}
-}
-
-func TestFormerPrimaryStaysHiddenAcrossRestarts(t *testing.T) {
-	c := newStandbyCase(whenHidden, func(c *standbyCase) { c.record.Hidden, c.server = true, serverStatus{} })
-	if got := c.decide(); got.action != actStart || !got.hidden {
-		t.Errorf("got %+v", got)
 	}
 }

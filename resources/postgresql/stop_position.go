@@ -110,7 +110,7 @@ func (d *Database) checkStopPosition(ctx context.Context, v resources.View) erro
 		// A server that is idle and does not respond would be restarted for its promotion too.
 		if st.server == serverUnresponsive && d.standby.machine.phase == phaseIdle && !restarted {
 			restarted = true
-			if _, err := d.standby.restart(ctx, false); err != nil {
+			if _, err := d.standby.restart(ctx); err != nil {
 				return err
 			}
 		}

@@ -1,7 +1,7 @@
 # A virtual IP and a load balancer without any fence device, which is the typical use of keepalived. This is the
 # configuration of docs/tutorials/quick-start.md. On each node, install HAProxy and disable it, because picket starts it:
 #   apt install haproxy && systemctl disable --now haproxy
-# If the active node becomes unreachable, its kernel removes the address, and another node takes over in 5 to 7 seconds.
+# If the active node becomes unreachable, its kernel removes the address, and another node takes over within seconds.
 cluster: demo
 nodes:
   node1: {}

@@ -101,7 +101,7 @@ func TestRoutedDiagnosis(t *testing.T) {
 		s.awaitLinkCondition("LINK_NO_PEER_ROUTE")
 		out, err := s.Picket(s.ctx, "node3", "doctor", "--json")
 		s.must(err)
-		for text, want := range map[string]bool{"no route through eth1": true, "drops the port of the health endpoint": true, "is being dropped": false} {
+		for text, want := range map[string]bool{"no route through eth1": true, "but cannot be reached at": true, "is being dropped": false} {
 			if strings.Contains(out.Stdout, text) != want {
 				s.Errorf("the presence of %q is not %t in: %s", text, want, out.Stdout)
 			}

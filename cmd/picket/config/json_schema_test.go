@@ -362,7 +362,7 @@ func TestJSONSchemaAcceptsFiles(t *testing.T) {
 	}
 
 	// A complete configuration in the manual is an indented or fenced block that begins with the key "cluster".
-	start, found := regexp.MustCompile(`^( *)cluster: [a-z]`), 0
+	start, found := regexp.MustCompile(`^( *)(cluster: [a-z]|groups:$)`), 0
 	pages, _ := filepath.Glob("../../../docs/*/*.md")
 	topPages, _ := filepath.Glob("../../../docs/*.md")
 	for _, page := range slices.Concat(pages, topPages, []string{"../../../README.md"}) {
@@ -383,6 +383,12 @@ func TestJSONSchemaAcceptsFiles(t *testing.T) {
 					break
 				}
 				block += rest + "\n"
+			}
+			if m[2] == "groups:" { // The parser would also judge the nodes, which a fragment does not show.
+				if err := validateYAML(schemas[ClusterFile], "cluster: prod\nnodes: {node1: {}}\n"+block); err != nil {
+					t.Errorf("%s\n%s: %v", page, block, err)
+				}
+				continue
 			}
 			found++
 			check(page+"\n"+block, block)

@@ -17,6 +17,11 @@ func (j *checker) checkFirewall() {
 		j.reportSkipped(fmt.Sprintf("UDP and TCP port %d must be open between the nodes, which cannot be tested before this machine has joined", port))
 		return
 	}
+	if j.isIsolated(tests) {
+		j.report("", Warn, "nothing arrives from any other node, so they are all down or this node is cut off",
+			"if they are running, look for a rule that drops their packets in the output of 'nft list ruleset' or 'iptables-save', and "+remedy)
+		return
+	}
 	if j.facts.Daemon == nil || len(tests) == 0 {
 		j.report("", Skipped, "incoming packets were not tested: "+j.whyNoTests(), "if a firewall is active, "+remedy)
 		return
@@ -41,6 +46,13 @@ func (j *checker) checkFirewall() {
 	}), "no link is known")
 	j.reportOKIfNoFindings(fmt.Sprintf("the other nodes reach UDP and TCP port %d of this node on all %d links", port, len(tests)))
 	j.reportServicePorts()
+}
+
+// isIsolated reports whether no other node is heard or has run a test. A firewall that causes this also prevents its own test.
+func (j *checker) isIsolated(tests []control.PortTest) bool {
+	return j.facts.Daemon != nil && len(j.facts.Daemon.Paths) > 0 &&
+		!slices.ContainsFunc(j.facts.Daemon.Paths, func(p control.LocalPath) bool { return p.State == "up" }) &&
+		!slices.ContainsFunc(tests, func(t control.PortTest) bool { return t.Result != control.PacketUntested })
 }
 
 func (j *checker) portTests(purpose string) []control.PortTest {

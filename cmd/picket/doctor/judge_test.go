@@ -125,6 +125,12 @@ func TestJudge(t *testing.T) {
 		{"VLANs", func(f *Facts) { f.Links[0].Parent, f.Links[1].Parent = "bond0", "bond0" }, "single-points warn bond0", "VLANs", false},
 		{"udp in", func(f *Facts) { f.Daemon.Paths[1].State = "dead" }, "link-beats bad node2:eth1", "incoming UDP 6940 is being dropped", true},
 		{"only udp", func(f *Facts) { f.Daemon.Paths[1].State = "dead" }, "firewall bad node2:eth1", "UDP heartbeats do not arrive", true},
+		{"isolated", func(f *Facts) {
+			f.Inbound.Ports = nil
+			for i := range f.Daemon.Paths {
+				f.Daemon.Paths[i].State = "dead"
+			}
+		}, "firewall warn ", "nothing arrives from any other node", true},
 		{"udp out", func(f *Facts) { f.Daemon.Paths[1].Back = "dead" }, "link-beats bad node2:eth1", "outgoing UDP", false},
 		{"udp both", func(f *Facts) { f.Daemon.Paths[1].State, f.Daemon.Paths[1].Back = "dead", "dead" }, "link-beats bad node2:eth1", "no heartbeats from", true},
 		{"no word back", func(f *Facts) { f.Daemon.Paths[1].Back = "" }, "link-beats warn node2:eth1", "has not yet reported", false},

@@ -191,7 +191,7 @@ func (v voterProbe) isPeerInContact() bool {
 }
 
 // isolationAdvice is appended to the remedy of a node that hears from no peer, which makes a local cause likely.
-const isolationAdvice = "; to find a firewall rule on this node that drops the cluster's traffic, run: picket doctor"
+const isolationAdvice = "; a firewall on this node may be dropping the cluster's traffic; for the ports to open, run: picket doctor"
 
 // renumberAdvice is appended to the remedy if a missing node may have a new address. The text is the same on
 // every node, because quorum returns as soon as a majority of the nodes have found each other, and those nodes

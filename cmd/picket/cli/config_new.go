@@ -23,8 +23,9 @@ virtual IP is placed on the interface that has its subnet on this machine. Nothi
 until you run "picket apply".
 
 The group uses 'proof: expiry', so it needs no fence device. After a failure, UNIT may
-therefore run on two nodes for a while. Use this only for a stateless service, such as a proxy
-or a web server.`,
+therefore run on two nodes for a while, although 'deadline_covers: services' cuts the old
+instance off from the network. Use this only for a stateless service, such as a proxy or a
+web server.`,
 		Example: "  picket config new 192.168.60.200 haproxy >cluster.yaml",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {

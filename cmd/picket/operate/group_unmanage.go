@@ -22,8 +22,8 @@ var groupUnmanage = Verb{
 until you run "picket group manage GROUP" or the time given with --for has passed. The group
 does not fail over if its node fails. A stop or fencing that has already begun is completed.
 
-A node still stops the group if it loses its lease, and gives the group up if its daemon is
-stopped ("systemctl stop picket").`,
+A node still stops the group if it loses its lease, unless the group has 'on_quorum_loss: keep'.
+It gives the group up if its daemon is stopped ("systemctl stop picket").`,
 	},
 	already: func(op control.Operation) string { return "group " + op.Group + " is already unmanaged" },
 	waits:   func(o *prediction, op control.Operation) []wait { return o.unmanageWaits(ids.Group(op.Group)) },

@@ -23,8 +23,8 @@ not fence NODE, until you run "picket node online NODE" or the time given with -
 passed. The groups do not fail over if NODE becomes unreachable. If NODE reboots, the reboot
 proves that they have stopped, and they start elsewhere.
 
-A node still stops its groups if it loses its lease, and gives them up if its daemon is
-stopped ("systemctl stop picket").`,
+A node still stops its groups if it loses its lease, except those with 'on_quorum_loss: keep'.
+It gives them up if its daemon is stopped ("systemctl stop picket").`,
 	},
 	already:      func(op control.Operation) string { return op.Node + " is already in maintenance" },
 	excludesNode: true,

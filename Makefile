@@ -74,9 +74,8 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 	install -d $(DESTDIR)$(SHARE)/doc/picket
 	install -m 0644 README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE $(DESTDIR)$(SHARE)/doc/picket
 	find docs examples -type f -print0 | xargs -0 -I {} install -D -m 0644 {} $(DESTDIR)$(SHARE)/doc/picket/{}
-	install -D -m 0644 cmd/picket/control/README.md $(DESTDIR)$(SHARE)/doc/picket/cmd/picket/control/README.md
-	install -D -m 0644 -t $(DESTDIR)$(SHARE)/doc/picket/packaging/ansible packaging/ansible/README.md
-	install -D -m 0644 -t $(DESTDIR)$(SHARE)/doc/picket/consensus consensus/DESIGN.md
+	grep -rhoE '(cmd|consensus|fencing|heartbeat|integration|packaging|resources)/[a-z/]*(DESIGN|README)\.md' docs | sort -u | \
+		xargs -I {} install -D -m 0644 {} $(DESTDIR)$(SHARE)/doc/picket/{}
 	@[ -n "$(DESTDIR)" ] || for g in picket picket-operators; do getent group $$g >/dev/null || groupadd --system $$g || \
 		echo "note: cannot create the Unix group $$g, which gives access to users other than root; run: groupadd --system $$g"; done
 	@[ -n "$(DESTDIR)" ] || $(PREFIX)/bin/picket reload --units-only

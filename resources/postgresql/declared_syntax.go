@@ -74,7 +74,7 @@ func checkParameter(name, value string, maxLoss int64) error {
 	_, isLimit := limitDefaults[name]
 	switch {
 	case !parameterName.MatchString(name):
-		return invalid("write NAME: VALUE, such as max_connections: 200", "'%s' is not the name of a parameter", clusterfile.TruncateAndSanitize(name))
+		return invalid("spell it as postgresql.conf does, with only letters, digits, underscores and dots", "'%s' is not the name of a parameter", clusterfile.TruncateAndSanitize(name))
 	case strings.ContainsAny(value, "\n\r\x00"):
 		return invalid("write it on one line, or fold it with '>-'", "the value of %s has several lines", name)
 	case name == "unix_socket_directories" && value == "":

@@ -16,15 +16,15 @@ Create a cluster          init, bootstrap (unattended), witness (for two nodes)
 Add or remove a node      token create, join (on the new node), node remove
 Add or change a service   config new|show (prints a file to edit), apply FILE
 Review or undo a change   config validate|diff|history|rollback
-Switch a service over     group move
+Switch a service over     group move, group cleanup (forgets manual moves)
 Control a service         group start|stop|restart, group cleanup (failures)
-Patch or reboot a node    node drain
+Patch or reboot a node    node drain|undrain
 Keep services off a node  node standby|online (all), group ban|unban (one)
 Work on running services  node maintenance|online (all), group unmanage|manage
 Predict a failover        simulate
 Check fencing             fence devices|history|test, fence drill (cuts power)
 Power off a hung node     node fence
-Declare a node to be off  fence confirm (destroys data if it is still running)
+Declare a node to be off  fence confirm (can destroy data if it is running)
 Maintain PostgreSQL       postgresql status|restart|reinit|recover
 Upgrade picket            reload (also rereads node.yaml), upgrade finalize
 Replace keys              key rotate (heartbeats), ca rotate (certificates)

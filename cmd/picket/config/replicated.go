@@ -71,7 +71,7 @@ func (r *clusterReader) checkReplicatedResources() {
 				continue
 			}
 			if res.MinStandbys > 0 && res.MinStandbys >= len(g.Nodes) {
-				r.fail(r.astNodes["id/"+string(res.ID)], "lower min_standbys, or add nodes to the group",
+				r.fail(r.astNodes["id/"+string(res.ID)], "lower min_standbys, or list more nodes in the group",
 					"min_standbys is %d, so group %s needs at least %d nodes", res.MinStandbys, g.Name, res.MinStandbys+1)
 			}
 			if count++; count == state.MaxReplicas+1 {

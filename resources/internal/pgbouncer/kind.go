@@ -85,7 +85,7 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	case o.PasswordFile == "":
 		e.Fail(e.At, "add 'password_file: /etc/picket/pgbouncer.password'", "%s has no password for PgBouncer's admin console", e.What)
 	case o.MaxPause < 2*o.PauseTimeout:
-		e.Fail(limitAt, "write 'max_pause: "+(2*o.PauseTimeout).String()+"' or more", "max_pause must be at least twice pause_timeout, to leave time for the switchover")
+		e.Fail(limitAt, "write 'max_pause: "+(2*o.PauseTimeout).String()+"'", "max_pause must be at least twice pause_timeout, to leave time for the switchover")
 	default:
 		res.ID = ids.Resource(state.PoolKind + ":" + o.Addresses[0] + "/" + o.Databases[0])
 	}

@@ -5,7 +5,7 @@
 #   lvcreate -n data -l 100%FREE shared && vgchange -an shared
 # Use a third, blank LUN as the witness:
 #   picket witness use disk:/dev/disk/by-id/wwn-0x5000c500a0b1c2d7
-# See docs/how-to/shared-storage.md.
+# See docs/how-to/shared-storage.md. A failover of this example under a writing client is untested.
 cluster: demo
 nodes:
   node1: {}

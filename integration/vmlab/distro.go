@@ -37,6 +37,7 @@ var (
 	drbdPackages       = []string{"drbd-utils", "e2fsprogs"}
 	networkPackages    = []string{"network-manager", "nftables", "iproute2", "util-linux"}
 	fileServerPackages = []string{"nfs-kernel-server", "samba", "dmsetup", "e2fsprogs", "coreutils"}
+	storagePackages    = slices.Concat(agentPackages, iscsiPackages, []string{"multipath-tools", "targetcli-fb", "kmod", "mawk"})
 )
 
 // FindOrFetchDistro returns the minimal Debian system in the cache directory. If there is none, it downloads the
@@ -60,7 +61,7 @@ func FindOrFetchDistro(ctx context.Context, cache, suite string, extraPackages .
 			return Distro{}, fmt.Errorf("%w: %s is not installed, and is required to download systemd", ErrUnavailable, t)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, 4*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	archive, err := debianArchive(ctx)
 	if err != nil {

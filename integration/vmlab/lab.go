@@ -88,6 +88,8 @@ type Options struct {
 	Logger  *slog.Logger
 	// ProbePorts enables Machine.Answers. The observers then disregard a listed VIP while it is shown to be silent.
 	ProbePorts bool
+	// Lean gives the machines a basic processor and fixed addresses for their programs, so that TCG has less to emulate and translate.
+	Lean bool
 }
 
 // A Lab is a running set of machines with their networks, BMCs and observers.
@@ -101,6 +103,7 @@ type Lab struct {
 	sharedDisk    string
 	rootImage     string // disk image of the Distro, or ""
 	spare         bool
+	lean          bool
 	inBand        bool
 	domain        string
 	executable    string
@@ -144,6 +147,7 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 	l := &Lab{
 		Dir:        o.Dir,
 		spare:      o.Spare,
+		lean:       o.Lean,
 		inBand:     o.InBand,
 		domain:     o.Domain,
 		kernel:     o.Kernel,
@@ -227,7 +231,7 @@ func (l *Lab) prepareCommonResources(ctx context.Context, o Options) error {
 	}
 	if o.Distro != nil {
 		l.rootImage = filepath.Join(o.Dir, "root")
-		if err := makeDisk(ctx, l.rootImage, 384<<20, "root", "-d", o.Distro.Tree); err != nil {
+		if err := makeDisk(ctx, l.rootImage, 640<<20, "root", "-d", o.Distro.Tree); err != nil {
 			return err
 		}
 	}

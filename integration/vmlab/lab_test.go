@@ -3,6 +3,7 @@
 package vmlab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func runTests(m *testing.M) int {
 			_, _ = FindOrFetchSuiteKernel(context.Background(), cache, suite)
 		}
 		_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv))
-		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages, networkPackages} {
+		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages, networkPackages, storagePackages} {
 			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
 		}
 	}
@@ -86,16 +87,20 @@ func runTests(m *testing.M) int {
 	return m.Run()
 }
 
-// buildBinaries builds the guest program and picket in dir.
+// buildBinaries builds the guest program and picket in dir. If PICKET_BINARY is set, it uses that program instead of building picket.
 func buildBinaries(dir string) error {
+	prebuilt := os.Getenv("PICKET_BINARY")
 	for name, pkg := range map[string]string{"guest": "./guest", "picket": "../../cmd/picket"} {
+		if name == "picket" && prebuilt != "" {
+			continue
+		}
 		cmd := exec.Command("go", "build", "-o", filepath.Join(dir, name), pkg)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("build %s: %w: %s", name, err, out)
 		}
 	}
-	fixtures.guest, fixtures.picket = filepath.Join(dir, "guest"), filepath.Join(dir, "picket")
+	fixtures.guest, fixtures.picket = filepath.Join(dir, "guest"), cmp.Or(prebuilt, filepath.Join(dir, "picket"))
 	return nil
 }
 

@@ -143,7 +143,11 @@ func (m *Machine) startQEMU(extraArgs ...string) error {
 func (m *Machine) qemuArgs() []string {
 	k := m.lab.kernel
 	var addrs []string
-	a := []string{"-name", m.Name, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "max", "-m", "384", "-smp", "1", "-nodefaults", "-no-user-config",
+	cpu, layout := "max", "nokaslr"
+	if m.lab.lean {
+		cpu, layout = "qemu64", "nokaslr norandmaps init_on_alloc=0"
+	}
+	a := []string{"-name", m.Name, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", cpu, "-m", "384", "-smp", "1", "-nodefaults", "-no-user-config",
 		"-display", "none", "-serial", "stdio", "-uuid", UUID(m.Index), "-kernel", k.Image, "-initrd", m.lab.initramfs,
 		"-qmp", "unix:" + filepath.Join(m.dir, "qmp") + ",server=on,wait=off",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci", "-device", "i6300esb",
@@ -167,7 +171,7 @@ func (m *Machine) qemuArgs() []string {
 		a = append(a, "-netdev", fmt.Sprintf("tap,id=%s,ifname=%s,script=no,downscript=no", n, tapName(m.Name, n)), "-device", fmt.Sprintf("virtio-net-pci,netdev=%s,mac=%s,romfile=", n, mac))
 		addrs = append(addrs, fmt.Sprintf("%s=%s=%s/24", n, mac, Addr(m.Index, n)))
 	}
-	return append(a, "-append", strings.Join([]string{"console=ttyS0 loglevel=5 panic=-1 tsc=reliable no_timer_check mitigations=off nokaslr",
+	return append(a, "-append", strings.Join([]string{"console=ttyS0 loglevel=5 panic=-1 tsc=reliable no_timer_check mitigations=off", layout,
 		fmt.Sprintf("tsc_early_khz=%d", m.lab.tscRateKHz),
 		proto.ArgName + "=" + m.Name + m.lab.domain, proto.ArgModules + "=" + m.lab.modules, proto.ArgAddr + "=" + strings.Join(addrs, ",") + root}, " "))
 }

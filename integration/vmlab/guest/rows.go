@@ -8,11 +8,15 @@ import (
 	"time"
 )
 
-// writeSyncedLines implements "guest rows FILE". It writes numbered lines to a new file until that fails. After each
+// writeSyncedLines implements "guest rows FILE [PAUSE]". It writes numbered lines to a new file until that fails. After each
 // successful fsync, it prints the line's number on the console, whose log outlives the machine.
 func writeSyncedLines(args []string) error {
-	if len(args) != 1 {
-		return errors.New("rows takes the path of a file")
+	if len(args) != 1 && len(args) != 2 {
+		return errors.New("rows takes the path of a file, and optionally the pause between two lines")
+	}
+	pause, err := time.ParseDuration(append(args, "50ms")[1])
+	if err != nil {
+		return err
 	}
 	console, err := os.OpenFile("/dev/console", os.O_WRONLY, 0)
 	if err != nil {
@@ -32,6 +36,6 @@ func writeSyncedLines(args []string) error {
 			return err
 		}
 		fmt.Fprintf(console, "<%s %d>\n", filepath.Base(args[0]), n)
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(pause)
 	}
 }

@@ -16,7 +16,7 @@ Create a cluster          init, bootstrap (unattended), witness (for two nodes)
 Add or remove a node      token create, join (on the new node), node remove
 Add or change a service   config new|show (prints a file to edit), apply FILE
 Review or undo a change   config validate|diff|history|rollback
-Switch a service over     group move, group cleanup (forgets manual moves)
+Switch a service over     group move, group cleanup (forgets moves and bans)
 Control a service         group start|stop|restart, group cleanup (failures)
 Patch or reboot a node    node drain|undrain
 Keep services off a node  node standby|online (all), group ban|unban (one)

@@ -26,7 +26,7 @@ other nodes, and powers it on again. Everything that runs on NODE is killed imme
 
 In a terminal, the command first shows the consequences and asks you to type the node's name.
 
-For planned work, use "picket node standby NODE", which moves the groups gracefully. To check
+For planned work, use "picket node drain NODE", which moves the groups gracefully. To check
 a fence device without switching the power, use "picket fence test NODE". If you have already
 powered the node off yourself, use "picket fence confirm NODE".`,
 		Example: `  picket node fence node2 --reason 'hung, console does not respond'`,

@@ -6,7 +6,8 @@
 #   lvcreate -n data -l 100%FREE shared && mkfs.ext4 /dev/shared/data && vgchange -an shared
 # Use a third, blank LUN as the witness:
 #   picket witness use disk:/dev/disk/by-id/wwn-0x5000c500a0b1c2d7
-# See docs/how-to/shared-storage.md. A failover of this example under a writing client is untested.
+# See docs/how-to/shared-storage.md. The recovery of locks is unverified: in the only test, in which nfsdcld
+# was not running, the client kept writing after a failover, but lost its lock.
 cluster: demo
 nodes:
   node1: {}

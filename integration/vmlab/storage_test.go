@@ -14,7 +14,7 @@ import (
 
 var storageFailovers = flag.Int("storage-failovers", 3, "how many failovers TestStorageFailover causes; the full run has 30")
 
-var storageHeads = flag.Bool("storage-heads", false, "run the tests of the NFS and iSCSI examples, which have no recorded result yet")
+var storageHeads = flag.Bool("storage-heads", false, "run the tests of the NFS and iSCSI examples, which have not passed yet")
 
 var storageGroup = fmt.Sprintf(`groups:
   db:

@@ -88,9 +88,12 @@ func DeviceNumberOf(path string) (string, error) {
 	return "", fmt.Errorf("%s is not stored on a disk", path)
 }
 
-// layoutObstacle warns if Options.Reserve applies to a volume that could continue without one of its disks. It is not an error,
-// because the group may rely on fencing, and because earlier versions accept such a volume.
+// layoutObstacle warns if a failover relies on the reservation of a volume that could continue without one of its disks. It is not an error,
+// because earlier versions accept such a volume.
 func (f *Filesystem) layoutObstacle(dev devno) *resources.Obstacle {
+	if !f.reserveIsProof {
+		return nil
+	}
 	disks, _ := f.sys.Disks(dev)
 	d, err := blockdev.ByNumber(dev.String())
 	if err != nil || len(disks) < 2 {

@@ -70,7 +70,10 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 			return o
 		}
 		fstab, _ := os.ReadFile("/etc/fstab")
-		return f.fstabObstacle(string(fstab))
+		if o := f.fstabObstacle(string(fstab)); o != nil {
+			return o
+		}
+		return f.layoutObstacle(dev)
 	case errors.Is(err, os.ErrNotExist):
 		return &resources.Obstacle{
 			Text: fmt.Sprintf(

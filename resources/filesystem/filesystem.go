@@ -75,6 +75,8 @@ type Filesystem struct {
 	sys   system
 	// coveringDisks is the result of state.ResourceConfig.CoveringDisks.
 	coveringDisks []string
+	// reserveIsProof is set if a failover relies on Options.Reserve instead of on fencing.
+	reserveIsProof bool
 
 	// ops runs one start or stop at a time. An operation that hangs in the kernel blocks all later ones, even
 	// after its caller has given up. A replacement created by WithOptions shares the runner.

@@ -51,7 +51,7 @@ var Kind = kind.Kind{
 		}
 		f, err := create(opt)
 		if err == nil {
-			f.coveringDisks = c.CoveringDisks()
+			f.coveringDisks, f.reserveIsProof = c.CoveringDisks(), c.Filesystem.ReserveLife > 0
 		}
 		return f, err
 	},

@@ -106,7 +106,7 @@ func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 			Works: true,
 		}
 	}
-	return f.layoutObstacle(dev)
+	return nil
 }
 
 // Twin implements resources.IdentityReporter. It returns a warning that applies if another machine returns the

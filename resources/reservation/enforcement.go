@@ -32,6 +32,8 @@ type Observation struct {
 	Access Access `json:"access,omitempty"`
 	// Free is set if the disk has no keys and the machine does not use it, so that a trial reservation would disturb nothing.
 	Free bool `json:"free,omitempty"`
+	// InUse is set, by the caller of Observe, if the machine has the disk or a volume on it mounted or open.
+	InUse bool `json:"in_use,omitempty"`
 }
 
 // TrialStep is what a machine does to a disk before it reports an Observation.

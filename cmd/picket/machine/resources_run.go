@@ -137,7 +137,7 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 	if err := r.stopDuplicates(ctx, req); err != nil {
 		return err
 	}
-	if err := x.disks.Check(ctx, true); err != nil {
+	if err := x.disks.CheckStart(ctx, req.Adopt); err != nil {
 		return err
 	}
 	if err := claimBeforeStart(ctx, x.config, claim); err != nil {

@@ -2,9 +2,7 @@ package operate
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
@@ -23,8 +21,6 @@ type diskRequest struct {
 type diskResponse struct {
 	reservation.Observation
 	Error string `json:"error,omitempty"`
-	// Absent is set, with an Error, if the node has no such disk.
-	Absent bool `json:"absent,omitempty"`
 }
 
 // diskViews holds the responses of the nodes that have answered.
@@ -33,7 +29,8 @@ type diskViews map[ids.Node]diskResponse
 // diskVerdict is the result of the test of one disk. It is zero if the disk has passed.
 type diskVerdict struct {
 	unsafe, untested string
-	unreleased       bool // the trial reservation may still exist
+	unreleased       bool     // the trial reservation may still exist
+	user             ids.Node // a node that uses the disk and is not the group's owner
 }
 
 // tryLocalDisk answers q, which may be nil.
@@ -46,7 +43,7 @@ func (r *Examiner) tryLocalDisk(ctx context.Context, q *diskRequest) *diskRespon
 		if ctx.Err() != nil {
 			return nil // A slow disk is not a faulty one.
 		}
-		return &diskResponse{Error: err.Error(), Absent: errors.Is(err, os.ErrNotExist)}
+		return &diskResponse{Error: err.Error()}
 	}
 	return &diskResponse{Observation: seen}
 }
@@ -63,8 +60,14 @@ func (r *Examiner) testDisks(ctx context.Context, c config.Cluster, s state.Stat
 			if !isNew && !dry {
 				continue
 			}
-			mayReserve := !dry && len(v.refusals) == 0 && enabledGroup(c.Config, g.Name) != nil
-			verdict := testDisk(g.Nodes, otherMembers(s, g.Nodes), mayReserve, func(nodes []ids.Node, step reservation.TrialStep) diskViews {
+			var owner ids.Node
+			current := s.Group(g.Name)
+			if current != nil && current.Epoch != 0 {
+				owner = current.Owner.Node
+			}
+			enabled := enabledGroup(c.Config, g.Name) != nil
+			mayReserve := !dry && len(v.refusals) == 0 && enabled
+			verdict := testDisk(g.Nodes, otherMembers(s, g.Nodes), owner, mayReserve, func(nodes []ids.Node, step reservation.TrialStep) diskViews {
 				return r.queryDisk(ctx, s, nodes, diskRequest{res.Device(), step})
 			})
 			d := c.DiagAtResource(res.ID)
@@ -73,6 +76,10 @@ func (r *Examiner) testDisks(ctx context.Context, c config.Cluster, s state.Stat
 					"clear it as docs/reference/resources.md describes")
 			}
 			switch {
+			case verdict.user != "" && isNew && enabled:
+				d.Text = fmt.Sprintf("%s is in use on %s, whose writes would fail when group %s reserves it", res.Device(), verdict.user, g.Name)
+				d.Fix = "name another disk, or first stop whatever uses this one"
+				v.refusals, v.warnings = append(v.refusals, d.OneLine()), append(v.warnings, d.OneLine())
 			case verdict.unsafe != "":
 				d.Text = fmt.Sprintf("%s does not enforce reservations: %s", res.Device(), verdict.unsafe)
 				d.Fix = "attach the disk to each node directly, for example with iSCSI, or use fencing instead"
@@ -120,12 +127,18 @@ func otherMembers(s state.State, nodes []ids.Node) (others []ids.Node) {
 
 // testDisk tests one disk against its current reservation. If it has none, and neither the group's nodes nor the others use it,
 // the first node reserves it for the duration of the test.
-func testDisk(nodes, others []ids.Node, mayReserve bool, query func([]ids.Node, reservation.TrialStep) diskViews) (v diskVerdict) {
+func testDisk(nodes, others []ids.Node, owner ids.Node, mayReserve bool, query func([]ids.Node, reservation.TrialStep) diskViews) (v diskVerdict) {
 	all := slices.Concat(nodes, others)
 	views := query(all, reservation.TrialObserve)
-	mayUse := func(n ids.Node) bool { return !views[n].Free && !(views[n].Absent && slices.Contains(others, n)) }
-	if !mayReserve || slices.ContainsFunc(all, mayUse) {
-		return judgeDisk(nodes, views)
+	// A node without this path may know the disk by another, and an owner may use it in a way that the kernel does not reveal.
+	mayUse := func(n ids.Node) bool { return !views[n].Free }
+	if !mayReserve || owner != "" || slices.ContainsFunc(all, mayUse) {
+		v = judgeDisk(nodes, views)
+		i := slices.IndexFunc(all, func(n ids.Node) bool { return n != owner && views[n].InUse })
+		if i >= 0 {
+			v.user = all[i]
+		}
+		return v
 	}
 	holder, answered := query(nodes[:1], reservation.TrialReserve)[nodes[0]]
 	switch {

@@ -28,7 +28,7 @@ func TestDiskTrial(t *testing.T) {
 		"dry run":          {false, free, seen{}, 0, "", "not reserved yet"},
 	} {
 		reserved, trials := false, 0
-		v := testDisk([]ids.Node{"a", "b"}, nil, c.mayReserve, func(_ []ids.Node, step reservation.TrialStep) diskViews {
+		v := testDisk([]ids.Node{"a", "b"}, nil, "", c.mayReserve, func(_ []ids.Node, step reservation.TrialStep) diskViews {
 			if step == reservation.TrialReserve {
 				trials++
 			}
@@ -49,8 +49,8 @@ func TestDiskTrial(t *testing.T) {
 // The trial itself gets no response, which must not count against the disk.
 func TestDiskTrialSparesOtherNodes(t *testing.T) {
 	free := diskResponse{Observation: reservation.Observation{Free: true}}
-	for other, wantTrial := range map[diskResponse]bool{free: true, {Error: "none", Absent: true}: true, {}: false, {Error: "dead"}: false} {
-		v := testDisk([]ids.Node{"a", "b"}, []ids.Node{"c"}, true, func(_ []ids.Node, step reservation.TrialStep) diskViews {
+	for other, wantTrial := range map[diskResponse]bool{free: true, {Error: "no such path"}: false, {}: false, {Error: "dead"}: false} {
+		v := testDisk([]ids.Node{"a", "b"}, []ids.Node{"c"}, "", true, func(_ []ids.Node, step reservation.TrialStep) diskViews {
 			if step != reservation.TrialObserve {
 				return nil
 			}
@@ -58,6 +58,25 @@ func TestDiskTrialSparesOtherNodes(t *testing.T) {
 		})
 		if v.unreleased != wantTrial || v.unsafe != "" || v.untested == "" {
 			t.Errorf("with %+v on another node, the verdict is %+v", other, v)
+		}
+	}
+}
+
+// TestDiskUsers checks that a running group gets no trial, and that only its owner may be using the disk.
+func TestDiskUsers(t *testing.T) {
+	for _, c := range []struct{ owner, user, want ids.Node }{{"b", "", ""}, {"b", "b", ""}, {"a", "b", "b"}, {"", "c", "c"}} {
+		v := testDisk([]ids.Node{"a", "b"}, []ids.Node{"c"}, c.owner, true, func(nodes []ids.Node, step reservation.TrialStep) diskViews {
+			if step != reservation.TrialObserve {
+				t.Errorf("%+v: the step %s was taken", c, step)
+			}
+			views := diskViews{}
+			for _, n := range nodes {
+				views[n] = diskResponse{Observation: reservation.Observation{Free: n != c.user, InUse: n == c.user}}
+			}
+			return views
+		})
+		if v.user != c.want {
+			t.Errorf("%+v: the verdict is %+v", c, v)
 		}
 	}
 }

@@ -125,16 +125,22 @@ func CheckCovered(disks []string, starting bool, devices ...Device) error {
 	return nil
 }
 
-// CheckWritable runs reservation.CheckWritable for the disks under the devices with the given paths. It ignores other paths.
-func CheckWritable(paths []string) error {
+// CheckWritable runs reservation.CheckWritable for the disks under the devices. A path that fails at that moment looks
+// like one without a key, so the error wraps resources.ErrUnsure.
+func CheckWritable(devices ...Device) error {
 	var all []reservation.Disk
-	for _, p := range paths {
-		if d, err := ByPath(p); err == nil {
-			disks, _ := reservation.FindDisks("", d.Number())
-			all = append(all, disks...)
+	for _, d := range devices {
+		disks, _ := reservation.FindDisks("", d.Number())
+		for _, disk := range disks {
+			if !slices.ContainsFunc(all, func(x reservation.Disk) bool { return x.Name == disk.Name }) {
+				all = append(all, disk)
+			}
 		}
 	}
-	return reservation.CheckWritable(all)
+	if err := reservation.CheckWritable(all); err != nil {
+		return unsure(err)
+	}
+	return nil
 }
 
 // Obstacle converts the result of a coverage check into that of an examination.

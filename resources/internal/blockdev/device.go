@@ -33,6 +33,17 @@ func ByPath(path string) (Device, error) {
 	return ByNumber(fmt.Sprintf("%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev)))
 }
 
+// ByPaths returns the devices that the paths refer to, and ignores other paths.
+func ByPaths(paths []string) (devices []Device) {
+	for _, p := range paths {
+		d, err := ByPath(p)
+		if err == nil {
+			devices = append(devices, d)
+		}
+	}
+	return devices
+}
+
 func (d Device) read(file string) string {
 	b, _ := os.ReadFile(filepath.Join(string(d), file))
 	return strings.TrimSpace(string(b))

@@ -13,6 +13,7 @@ import (
 type mapping struct {
 	targets []string // the type of each segment, such as "linear"
 	opens   int
+	failed  bool // see hasFailed
 }
 
 // maxMapperResponse is enough for hundreds of thousands of segments.
@@ -52,10 +53,14 @@ func readMapping(d Device) (mapping, error) {
 	var spec unix.DmTargetSpec
 	for range h.Target_count {
 		// In a response, Next counts from the first segment.
-		if _, err := binary.Decode(data[min(int(spec.Next), len(data)):], binary.NativeEndian, &spec); err != nil {
+		segment := data[min(int(spec.Next), len(data)):]
+		n, err := binary.Decode(segment, binary.NativeEndian, &spec)
+		if err != nil {
 			return mapping{}, fmt.Errorf("cannot read the layout of %s: %w", d, err)
 		}
-		m.targets = append(m.targets, unix.ByteSliceToString(spec.Target_type[:]))
+		layout := unix.ByteSliceToString(spec.Target_type[:])
+		m.targets = append(m.targets, layout)
+		m.failed = m.failed || hasFailed(layout, unix.ByteSliceToString(segment[n:]))
 	}
 	return m, nil
 }

@@ -64,6 +64,33 @@ func (d Device) checkNotOpen() error {
 	return unix.Close(fd)
 }
 
+// SplitByUse separates the volumes that are in use, and all that share a pool or an origin with those, from the others.
+func SplitByUse(volumes []Device) (used, idle []Device) {
+	connected := map[Device]bool{}
+	idle = slices.Clone(volumes)
+	for before := -1; before != len(used); {
+		before = len(used)
+		idle = slices.DeleteFunc(idle, func(d Device) bool {
+			stack, err := d.stack()
+			if err == nil && !slices.ContainsFunc(stack, func(x Device) bool { return connected[x] }) && d.CheckUnused() == nil {
+				return false
+			}
+			for _, x := range stack {
+				connected[x] = true
+			}
+			used = append(used, d)
+			return true
+		})
+	}
+	return used, idle
+}
+
+// MayCacheMetadata reports whether the kernel may keep state of volume d that a reload does not renew, as for a pool or a mirror.
+func (d Device) MayCacheMetadata() bool {
+	m, err := readMapping(d)
+	return err != nil || slices.ContainsFunc(m.targets, func(layout string) bool { return !slices.Contains(passingLayouts, layout) })
+}
+
 // RemoveVolumes deactivates the logical volumes on d, and d itself if it is one. It needs no access to the disks, and the
 // kernel refuses to remove a volume that is open.
 func (d Device) RemoveVolumes() error { return d.removeVolumes(false) }

@@ -90,15 +90,29 @@ func NewAgentCoverage(c state.ResourceConfig) *AgentCoverage {
 	return &AgentCoverage{c, blockdev.NewRunner()}
 }
 
-// Check must precede each start and health check of the resource. The receiver may be nil.
-func (a *AgentCoverage) Check(ctx context.Context, starting bool) error {
-	if a == nil || a.config.Disks == nil && !starting {
+// CheckStart must precede each start of the resource. The receiver may be nil.
+func (a *AgentCoverage) CheckStart(ctx context.Context, adopt bool) error {
+	if a == nil || adopt && a.config.Disks == nil {
 		return nil
 	}
+	return a.Check(ctx, true)
+}
+
+// Check must precede each health check of the resource. The receiver may be nil.
+func (a *AgentCoverage) Check(ctx context.Context, starting bool) error {
+	if a == nil {
+		return nil
+	}
+	if a.config.Disks == nil { // The agent notices neither a failed disk nor the reservation of another machine.
+		return checkBriefly(ctx, a.checks, func() error {
+			devices := blockdev.ByPaths(dataPaths(a.config.OCF))
+			if err := blockdev.CheckIO(devices...); err != nil {
+				return err
+			}
+			return blockdev.CheckWritable(devices...)
+		})
+	}
 	return a.checks.Run(ctx, "check of the reserved disks", func(context.Context) error {
-		if a.config.Disks == nil { // The agent would not notice the reservation of a disk whose entry has been removed.
-			return blockdev.CheckWritable(dataPaths(a.config.OCF))
-		}
 		for _, p := range dataPaths(a.config.OCF) {
 			dev, err := a.findDevice(p)
 			if err == nil {
@@ -114,7 +128,7 @@ func (a *AgentCoverage) Check(ctx context.Context, starting bool) error {
 
 // Examine checks a logical unit whose device already exists. The receiver may be nil.
 func (a *AgentCoverage) Examine(ctx context.Context) *resources.Obstacle {
-	if a == nil || a.config.OCF.Agent != logicalUnitAgent {
+	if a == nil || a.config.Disks == nil || a.config.OCF.Agent != logicalUnitAgent {
 		return nil
 	}
 	err := a.Check(ctx, false)

@@ -80,7 +80,8 @@ func TryDisk(ctx context.Context, path string, step reservation.TrialStep) (rese
 			reservation.EndTrial(paths)
 		}
 		seen, err := reservation.Observe(paths)
-		seen.Free = seen.Free && dev.CheckUnused() == nil
+		seen.InUse = dev.CheckUnused() != nil
+		seen.Free = seen.Free && !seen.InUse
 		if step != reservation.TrialReserve || !seen.Free || ctx.Err() != nil {
 			return seen, err
 		}

@@ -4,6 +4,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -43,7 +44,10 @@ func (g *guest) want(err error, text string) {
 
 func (g *guest) create(k kind.Kind, c state.ResourceConfig, disks ...string) resources.Resource {
 	c.Disks = &state.ReservedDisks{Devices: disks, Life: time.Second}
-	r, err := k.New(c, kind.Node{Log: slog.Default(), ClaimKey: func(context.Context, []state.Claim) (ids.Epoch, error) { return 0, nil }})
+	r, err := k.New(c, kind.Node{
+		Log: slog.Default(), RunDir: "/tmp/run",
+		ClaimKey: func(context.Context, []state.Claim) (ids.Epoch, error) { return 0, nil },
+	})
 	g.want(err, "")
 	return r
 }
@@ -91,6 +95,7 @@ func TestInGuest(t *testing.T) {
 	g.checkFormerOwner()
 	g.checkLayouts()
 	g.checkSingleDisk()
+	g.checkOpenVolumes()
 }
 
 func (g *guest) checkTrial() {
@@ -101,7 +106,7 @@ func (g *guest) checkTrial() {
 		}
 	}
 	g.sh("mount -t ext4 /dev/my-vg/data /webdata")
-	try("/dev/sda", reservation.TrialReserve, reservation.Observation{})
+	try("/dev/sda", reservation.TrialReserve, reservation.Observation{InUse: true})
 	g.want(g.start(g.disk("/dev/sda")), "is mounted or open")
 	g.sh("umount /webdata")
 	try("/dev/sda", reservation.TrialReserve, reservation.Observation{Holder: reservation.TrialKey, Holds: true, Access: reservation.AccessRegistered})
@@ -131,6 +136,8 @@ func (g *guest) checkFormerOwner() {
 
 	g.want(g.start(g.disk("/dev/sde")), "")
 	g.want(b.Monitor(g.Context()), "a later active node")
+	g.want(g.volumeGroup("my-vg").Monitor(g.Context()), "reserved for another machine")
+	g.want(logicalUnit("/dev/my-vg/data").Check(g.Context(), false), "reserved for another machine")
 	g.sh("! dd if=/dev/zero of=/data/late bs=64k count=4 conv=fsync")
 	g.want(b.Start(g.Context(), g.epoch, true), "outdated data")
 	g.want(g.start(b), "outdated data")
@@ -159,6 +166,9 @@ func (g *guest) checkLayouts() {
 		if o := g.mount("/dev/my-vg/extra", bothDisks...).(resources.Examiner).Examine(g.Context()); o == nil || !o.Invalid {
 			g.Fatalf("the examination has found %+v", o)
 		}
+		if c[1] == "layout raid" {
+			g.checkLayoutWarning()
+		}
 		g.stop(vg)
 		g.want(g.start(vg), c[1])
 		g.sh("test ! -e /sys/block/dm-0; lvm lvremove -y my-vg/extra")
@@ -166,7 +176,11 @@ func (g *guest) checkLayouts() {
 	g.want(g.start(vg), "")
 	g.sh("lvm vgreduce my-vg /dev/sdc; /bin/mke2fs -qF -b 4096 -O journal_dev /dev/sdc; /bin/mke2fs -qFt ext4 -b 4096 -J device=/dev/sdc /dev/my-vg/data")
 	g.want(g.start(g.mount("/dev/my-vg/data", bothDisks...)), "also uses another device")
+	g.sh("echo offline > /sys/block/sdb/device/state")
+	g.want(g.volumeGroup("my-vg").Monitor(g.Context()), "cannot read from /dev/sdb")
+	g.want(logicalUnit("/dev/my-vg/data").Check(g.Context(), false), "cannot read from /dev/sdb")
 	g.sh("echo 1 > /sys/block/sdb/device/delete")
+	g.want(g.volumeGroup("my-vg").Monitor(g.Context()), "has been detached")
 	g.stop(vg)
 	g.want(g.start(g.volumeGroup("my-vg")), "is missing")
 }
@@ -182,10 +196,49 @@ lvm lvcreate -T -L 16M -V 12M -n thin one/pool; /bin/mke2fs -qt ext4 /dev/one/th
 	g.want(g.start(g.disk("/dev/sdf")), "")
 	g.sh("! dd if=/dev/zero of=/data/late bs=64k count=4 conv=fsync")
 	g.sh("! dd if=/dev/zero of=/dev/one/plain bs=64k count=1 conv=fsync")
+	g.sh("lvm lvs one || true") // This makes the pool write its metadata.
+	g.want(vg.Monitor(g.Context()), "thin pool has failed")
 	g.stop(fs, vg, d)
 	g.want(g.start(d, vg, fs), "")
 	g.sh("grep kept /data/file; cat /sys/block/dm-*/diskseq > /tmp/before")
 	g.stop(fs)
 	g.want(g.start(g.volumeGroup("one")), "") // Without reserved disks, the volume group itself must discard the old pool.
 	g.sh("! cat /sys/block/dm-*/diskseq | grep -xf /tmp/before")
+}
+
+func logicalUnit(path string) *AgentCoverage {
+	return NewAgentCoverage(state.ResourceConfig{OCF: &state.OCFResource{Agent: logicalUnitAgent, Params: []state.Param{{Name: "path", Value: path}}}})
+}
+
+// checkLayoutWarning examines a mirror with 'reserve: true'. Its layout matters only to a proof, and less than /etc/fstab.
+func (g *guest) checkLayoutWarning() {
+	examine := func(life time.Duration) error {
+		fs := &state.FilesystemResource{Mount: "/data", Device: "/dev/my-vg/extra", Type: "ext4", Reserve: true, ReserveLife: life}
+		o := g.create(filesystem.Kind, state.ResourceConfig{Filesystem: fs}).(resources.Examiner).Examine(g.Context())
+		if o == nil {
+			return nil
+		}
+		return errors.New(o.Text)
+	}
+	g.want(examine(0), "")
+	g.want(examine(time.Second), "layout raid")
+	g.sh("echo /dev/my-vg/extra /data ext4 defaults > /etc/fstab")
+	g.want(examine(time.Second), "at every boot")
+	g.sh("rm /etc/fstab")
+}
+
+// checkOpenVolumes starts a volume group without reserved disks while a thin volume is mounted.
+func (g *guest) checkOpenVolumes() {
+	vg := g.volumeGroup("one")
+	g.sh(`mount -t ext4 /dev/one/thin /data; lvm vgchange --setautoactivation y one; lvm lvcreate -an -Zn -n idle -L 4M one
+for d in /sys/block/dm-*; do if grep -q plain $d/dm/name; then cat $d/diskseq; fi; done > /tmp/before; test -s /tmp/before`)
+	g.want(g.start(vg), "")
+	g.sh("grep kept /data/file; grep one-idle /sys/block/dm-*/dm/name; lvm vgs --binary -o autoactivation one | grep 0")
+	g.sh("! cat /sys/block/dm-*/diskseq | grep -xf /tmp/before")
+
+	g.sh("busybox hostname standby")
+	g.want(g.start(vg), "is already in use")
+	g.sh("umount /data; ! grep one-idle /sys/block/dm-*/dm/name")
+	g.want(g.volumeGroup("one").Start(g.Context(), g.epoch, true), "") // An adoption completes the unfinished start.
+	g.sh("grep one-idle /sys/block/dm-*/dm/name")
 }

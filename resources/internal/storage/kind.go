@@ -89,6 +89,22 @@ func retryBriefly(ctx context.Context, f func() error) error {
 	}
 }
 
+// checkBriefly runs a check that passes unless it fails promptly. A query for reservations can block on one dead path of a disk
+// that works, and must not use up the caller's time.
+func checkBriefly(ctx context.Context, r *blockdev.Runner, check func() error) error {
+	limit := 2 * time.Second
+	if end, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(end)/8)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := r.Run(ctx, "check of the disks", func(context.Context) error { return check() })
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
 // await returns the result of f, or the error of ctx if that ends first. A dead disk may block f indefinitely.
 func await[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
 	var value T

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +24,10 @@ import (
 type volumeGroup struct {
 	name        string
 	disks       []string // see state.ResourceConfig.CoveringDisks
+	log         *slog.Logger
+	marker      string // a file that exists while a start is incomplete, or ""
 	ops, checks *blockdev.Runner
+	queries     *blockdev.Runner // for checkBriefly
 }
 
 func newVolumeGroup(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
@@ -32,9 +38,15 @@ func newVolumeGroup(c state.ResourceConfig, on kind.Node) (resources.Resource, e
 	if !namePattern.MatchString(o.Name) { // Without a name, LVM would act on every volume group.
 		return nil, fmt.Errorf("%.80q is not the name of a volume group", o.Name)
 	}
-	g := &volumeGroup{o.Name, c.CoveringDisks(), blockdev.NewRunner(), blockdev.NewRunner()}
+	g := &volumeGroup{
+		name: o.Name, disks: c.CoveringDisks(), log: cmp.Or(on.Log, slog.Default()),
+		ops: blockdev.NewRunner(), checks: blockdev.NewRunner(), queries: blockdev.NewRunner(),
+	}
+	if on.RunDir != "" {
+		g.marker = filepath.Join(on.RunDir, "lvm-starting", o.Name)
+	}
 	if before, ok := on.Previous.(*volumeGroup); ok {
-		g.ops, g.checks = before.ops, before.checks
+		g.ops, g.checks, g.queries = before.ops, before.checks, before.queries
 	}
 	return g, nil
 }
@@ -58,11 +70,29 @@ func (g *volumeGroup) start(ctx context.Context, adopt bool) error {
 	if err := blockdev.CheckCovered(g.disks, true); err != nil {
 		return err
 	}
-	// Another node may have changed volumes that are merely active here. Reloading them would keep the old state of a thin pool.
-	if len(active) > 0 && (adopt || retryBriefly(ctx, func() error { return checkUnused(active) }) != nil) {
+	_, err = os.Stat(g.marker)
+	interrupted := err == nil
+	if adopt && len(active) > 0 && !interrupted {
 		return g.checkActive()
 	}
-	if err := removeVolumes(active); err != nil {
+	if g.marker != "" {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(g.marker), 0o700), os.WriteFile(g.marker, nil, 0o600)); err != nil {
+			return err
+		}
+	}
+	if err := g.activate(ctx, active); err != nil {
+		return err
+	}
+	_ = os.Remove(g.marker) // A leftover only makes an adoption repeat the start.
+	return g.checkActive()
+}
+
+// activate activates all volumes. It first removes the active ones that are idle, because another node may have changed them,
+// and a reload would keep the old state of a thin pool.
+func (g *volumeGroup) activate(ctx context.Context, active []blockdev.Device) error {
+	_ = retryBriefly(ctx, func() error { return checkUnused(active) }) // udev may be probing them.
+	used, idle := blockdev.SplitByUse(active)
+	if err := removeVolumes(idle); err != nil {
 		return err
 	}
 	g.ops.SetStep("running lvm")
@@ -70,7 +100,10 @@ func (g *volumeGroup) start(ctx context.Context, adopt bool) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(g.checkDevices(meta), g.checkWritable(meta)); err != nil {
+	if err := errors.Join(g.checkDevices(meta), g.checkWritable(ctx, blockdev.ByPaths(meta.devices))); err != nil {
+		return err
+	}
+	if err := g.keepVolumes(ctx, meta, used); err != nil {
 		return err
 	}
 	// A node that refuses the layout has the reservation, so it also needs the system ID for the administrator's repair.
@@ -80,10 +113,39 @@ func (g *volumeGroup) start(ctx context.Context, adopt bool) error {
 	if err := g.checkLayouts(meta); err != nil { // Activating a mirror already writes to it.
 		return fmt.Errorf("%w; see 'Repair a refused layout' in docs/how-to/shared-storage.md", err)
 	}
-	if _, err := runLVM(ctx, "", "vgchange", "--activate", "y", "--activationmode", "complete", g.name); err != nil {
-		return err
+	if len(used) > 0 { // An activation does not reload the volumes that are active.
+		if _, err := runLVM(ctx, "", "vgchange", "--refresh", g.name); err != nil {
+			return err
+		}
 	}
-	return g.checkActive()
+	_, err = runLVM(ctx, "", "vgchange", "--activate", "y", "--activationmode", "complete", g.name)
+	return err
+}
+
+// keepVolumes returns an error if a start cannot safely continue with the volumes that are already in use.
+func (g *volumeGroup) keepVolumes(ctx context.Context, meta metadata, used []blockdev.Device) error {
+	i := slices.IndexFunc(used, blockdev.Device.MayCacheMetadata)
+	if i >= 0 && g.mayHaveRunElsewhere(ctx, meta) {
+		return fmt.Errorf("%s is already in use, and is outdated if another node has changed it: "+
+			"stop whatever uses the volumes and run 'vgchange -an %s', or reboot the node", used[i], g.name)
+	}
+	if len(used) > 0 {
+		g.log.Warn("some volumes are already in use and are now managed by picket; make sure that nothing else activates them",
+			"volumes", fmt.Sprint(used))
+	}
+	return nil
+}
+
+// mayHaveRunElsewhere reports whether another node may have been the last to start the volume group, judging by what takeOver leaves behind.
+func (g *volumeGroup) mayHaveRunElsewhere(ctx context.Context, meta metadata) bool {
+	switch {
+	case g.disks != nil: // A disk that is in use starts only if this node has never lost it.
+		return false
+	case meta.systemID != "":
+		own, _ := readSystemID(ctx)
+		return own != meta.systemID
+	}
+	return meta.autoactivation != autoactivationOn
 }
 
 // takeOver gives the volume group this node's system ID if it has one, and keeps all nodes from activating it at boot.
@@ -147,12 +209,12 @@ func (g *volumeGroup) checkLayouts(meta metadata) error {
 	return nil
 }
 
-// checkWritable detects the reservation of a disk whose entry has been removed. An activation alone would succeed on such a disk.
-func (g *volumeGroup) checkWritable(meta metadata) error {
+// checkWritable detects the reservation of another group, or of an entry that has been removed. An activation alone would succeed on such a disk.
+func (g *volumeGroup) checkWritable(ctx context.Context, devices []blockdev.Device) error {
 	if g.disks != nil {
 		return nil
 	}
-	return blockdev.CheckWritable(meta.devices)
+	return checkBriefly(ctx, g.queries, func() error { return blockdev.CheckWritable(devices...) })
 }
 
 func checkUnused(volumes []blockdev.Device) error {
@@ -194,9 +256,18 @@ func (g *volumeGroup) activeVolumes() ([]blockdev.Device, error) {
 	return active, nil
 }
 
-// Monitor asks only the kernel. LVM's commands scan all disks, and would hang on one that has nothing to do with the group.
+// Monitor asks only the kernel and the group's disks. LVM's commands scan all disks, and would hang on one that has nothing to do with the group.
 func (g *volumeGroup) Monitor(ctx context.Context) error {
-	return g.checks.Run(ctx, "health check of "+g.name, func(context.Context) error { return g.checkActive() })
+	return g.checks.Run(ctx, "health check of "+g.name, func(ctx context.Context) error {
+		if err := g.checkActive(); err != nil {
+			return err
+		}
+		active, _ := blockdev.Volumes(g.name) // checkActive reports a lasting error.
+		if err := blockdev.CheckIO(active...); err != nil {
+			return err
+		}
+		return g.checkWritable(ctx, active)
+	})
 }
 
 func (g *volumeGroup) checkActive() error {

@@ -77,6 +77,7 @@ func TestStorageKernel(t *testing.T) {
 	l := startLabWith(t, ctx, func(o *Options) {
 		o.Names, o.Files = []string{"node1"}, map[string]string{"bin/storage": filepath.Join(t.TempDir(), "storage")}
 		o.Lean = true
+		o.Picket = o.Files["bin/storage"] // No daemon runs here, and the real binary would not fit into memory.
 		o.Modules = []string{"sd_mod", "configfs", "target_core_file", "iscsi_tcp", "iscsi_target_mod", "dm_raid", "raid1", "dm_snapshot", "dm_thin_pool"}
 		build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-tags", "vm", "-o", o.Files["bin/storage"], "../../resources/internal/storage")
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")

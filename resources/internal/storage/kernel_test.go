@@ -96,6 +96,7 @@ func TestInGuest(t *testing.T) {
 	g.checkLayouts()
 	g.checkSingleDisk()
 	g.checkOpenVolumes()
+	g.checkFailedPool()
 }
 
 func (g *guest) checkTrial() {
@@ -196,8 +197,6 @@ lvm lvcreate -T -L 16M -V 12M -n thin one/pool; /bin/mke2fs -qt ext4 /dev/one/th
 	g.want(g.start(g.disk("/dev/sdf")), "")
 	g.sh("! dd if=/dev/zero of=/data/late bs=64k count=4 conv=fsync")
 	g.sh("! dd if=/dev/zero of=/dev/one/plain bs=64k count=1 conv=fsync")
-	g.sh("lvm lvs one || true") // This makes the pool write its metadata.
-	g.want(vg.Monitor(g.Context()), "thin pool has failed")
 	g.stop(fs, vg, d)
 	g.want(g.start(d, vg, fs), "")
 	g.sh("grep kept /data/file; cat /sys/block/dm-*/diskseq > /tmp/before")
@@ -241,4 +240,12 @@ for d in /sys/block/dm-*; do if grep -q plain $d/dm/name; then cat $d/diskseq; f
 	g.sh("umount /data; ! grep one-idle /sys/block/dm-*/dm/name")
 	g.want(g.volumeGroup("one").Start(g.Context(), g.epoch, true), "") // An adoption completes the unfinished start.
 	g.sh("grep one-idle /sys/block/dm-*/dm/name")
+}
+
+// checkFailedPool lets the disk reject a write of a pool's metadata, which is all that a discard changes.
+func (g *guest) checkFailedPool() {
+	g.want(g.start(g.disk("/dev/sdf")), "")
+	g.sh("busybox dmesg -c; busybox blkdiscard /dev/one/thin; dd if=/dev/null of=/dev/one/thin conv=fsync || true")
+	g.sh("until busybox dmesg | grep -E 'switching pool to (read-only|fail)'; do sleep 0.1; done")
+	g.want(g.volumeGroup("one", "/dev/sdc").Monitor(g.Context()), "thin pool has failed")
 }

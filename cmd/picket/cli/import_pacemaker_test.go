@@ -49,8 +49,8 @@ func TestImportExitCodes(t *testing.T) {
 		{"two Redfish systems", web + redfish("a", " systems_uri=/s/1") + redfish("b", " systems_uri=/s/2"), 0, "can be applied"},
 		{"one Redfish system", web + redfish("a", " systems_uri=/s/1") + redfish("b", " systems_uri=/s/1/"), 1, "is already the fence device"},
 		{"a default Redfish system", web + redfish("a", "") + redfish("b", " systems_uri=/s/1"), 1, "is already the fence device"},
-		{"a default switch", web + "primitive fa stonith:fence_apc_snmp params ip=10.0.0.9 plug=3 pcmk_host_list=a\n" +
-			"primitive fb stonith:fence_apc_snmp params ip=10.0.0.9 plug=3 switch=1 pcmk_host_list=b", 1, "is already the fence device"},
+		{"a default switch", web + "primitive fa stonith:fence_apc params username=apc ip=10.0.0.9 plug=3 pcmk_host_list=a\n" +
+			"primitive fb stonith:fence_apc params username=apc ip=10.0.0.9 plug=3 switch=1 pcmk_host_list=b", 1, "is already the fence device"},
 		{"the dependent moves away", web + "primitive db systemd:db\ncolocation c -100: db web\norder o Mandatory: db web", 1,
 			"add 'prefer_apart: db' to group web"},
 		{"one BMC", web + redfish("a", "") + redfish("b", ""), 1, "the BMC 10.0.0.9 of b"},

@@ -149,7 +149,11 @@ func (d *document) blameErrorsOnCorrections(after []Diag) map[int]Diag {
 		}
 		mentions := func(key, _ int) bool {
 			m := keyLinePattern.FindStringSubmatch(d.line(key))
-			return m != nil && slices.Contains(strings.Fields(e.Text), m[2])
+			words := strings.Fields(e.Text)
+			quotesNewKey := func(g Diag) bool {
+				return g.Line == key && g.correction != nil && g.correction.word == m[2] && slices.Contains(words, "'"+g.correction.candidates[0]+"'")
+			}
+			return m != nil && (slices.Contains(words, m[2]) || slices.ContainsFunc(d.errs, quotesNewKey))
 		}
 		for _, related := range []func(key, line int) bool{d.isLineWithinKey, d.isSiblingOrParent, mentions} {
 			found := false

@@ -101,9 +101,6 @@ func (r *clusterReader) checkReplicaOf(g *state.GroupConfig) {
 		return
 	}
 	if problem, fix := r.cfg.CheckReplicaOf(g); problem != "" {
-		if slices.Contains(g.With, of.Group) { // The advice is to remove that key.
-			at = r.astNodes["with/"+string(g.Name)]
-		}
 		r.fail(at, fix, "%s", problem)
 		return
 	}

@@ -37,6 +37,23 @@ func TestWriteProbe(t *testing.T) {
 	}
 }
 
+// FuzzWriteProbe checks that no response of a disk leads to a comparison that would match its contents.
+func FuzzWriteProbe(f *testing.F) {
+	f.Add([]byte{7: 2}, []byte{1, 2})
+	f.Add([]byte{4: 0xff, 7: 0}, []byte{})
+	f.Fuzz(func(t *testing.T, capacity, block []byte) {
+		probeSCSIWrite(func(cdb, data []byte, _ int) ([]byte, error) {
+			if cdb[0] == opReadCapacity {
+				return capacity, nil
+			}
+			if cdb[0] == opCompareAndWrite && (bytes.HasPrefix(data, block) || !bytes.HasSuffix(data, block)) {
+				t.Errorf("the data %x could change the block %x", data, block)
+			}
+			return block, nil
+		})
+	})
+}
+
 // TestTrialYieldsToOwner checks that a trial neither blocks an owner on any machine nor releases that owner's reservation.
 func TestTrialYieldsToOwner(t *testing.T) {
 	for _, owner := range []string{"a", "b"} {

@@ -131,7 +131,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.DatabaseSlotNotSynced, reason.DatabaseSubscriptionAsync, reason.DatabaseArchiveFailing, reason.WaitsForDetach,
 		reason.DatabaseConfigInvalid, reason.DatabaseSettingOverridden, reason.DatabaseSettingRemoved, reason.DatabaseSettingsRejected,
 		reason.DatabaseConnectionsFull, reason.DatabaseDiskFull, reason.PoolNotPaused, reason.PoolResumed, reason.PoolUnreachable,
-		reason.FilterInaccessible,
+		reason.DatabaseAsyncStalled, reason.FilterInaccessible,
 		reason.ClientCheckFailed, reason.ClientCheckUnconfirmed, reason.ClientCheckUnavailable,
 		reason.RefusedInvariant, reason.RefusedIrreversible, reason.RefusedNotFinal, reason.RefusedOlder,
 		reason.ResourceAdvancing, reason.ResourceInTheWay, reason.RestartLasts, reason.ResourceKilled,

@@ -260,7 +260,7 @@ groups:
     nodes: [node1]
     start: false
     resources:
-      - disk: /dev/picket-none
+      - disk: /dev/picket-absent
       - drbd: picket-none
       - lvm: picket-none
       - postgresql: 99/none

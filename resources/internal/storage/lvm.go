@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/filesystem"
@@ -131,7 +132,7 @@ func (g *volumeGroup) keepVolumes(ctx context.Context, meta metadata, used []blo
 	}
 	if len(used) > 0 {
 		g.log.Warn("some volumes are already in use and are now managed by picket; make sure that nothing else activates them",
-			"volumes", fmt.Sprint(used))
+			"code", reason.ResourceAlreadyActive, "volumes", fmt.Sprint(used))
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ package vmlab
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -105,24 +106,27 @@ func TestServiceDeadlineFailover(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		o.Lean = true
 		files["bin/server"] = overlap.BuildServer(t, t.TempDir())
 		o.Files, o.Modules = files, []string{"nf_tables", "nft_chain_nat", "nft_nat", "nft_fib_ipv4", "nf_conntrack_netlink"}
 	})
 	defer s.logOnFailure()
 	for _, m := range s.l.Machines {
 		s.installObservedServers(m)
-		mustExec(s, s.ctx, m, "/usr/sbin/nft", fmt.Sprintf(`add table ip ports; add chain ip ports in { type nat hook prerouting priority -100; }
+		mustExec(s, s.ctx, m, "nft", fmt.Sprintf(`add table ip ports; add chain ip ports in { type nat hook prerouting priority -100; }
 			add rule ip ports in fib daddr type local tcp dport %d dnat to %v:%d`, forwardedPort, Addr(m.Index, Public), unmanagedPort))
 	}
-	formClusterWith(t, s.ctx, s.l, expiryConfig("{profile: cautious}", "node1", "node2", "node3")+observedService)
+	// Three emulated machines that also serve clients stall for seconds on two cores.
+	_, nodesAndGroup, _ := strings.Cut(expiryConfig("", "node1", "node2", "node3"), "\nnodes:")
+	formClusterWith(t, s.ctx, s.l, storageTiming+"nodes:"+nodesAndGroup+observedService)
 	client := s.addObservingClient()
-	const partition = `/usr/sbin/nft 'add table ip cut; add chain ip cut in { type filter hook input priority 0; }
+	const partition = `nft 'add table ip cut; add chain ip cut in { type filter hook input priority 0; }
 		add chain ip cut out { type filter hook output priority 0; }
 		add rule ip cut in iif != lo ip saddr != ` + observerAddress + ` drop; add rule ip cut out oif != lo ip daddr != ` + observerAddress + ` drop'`
 	for _, fault := range []struct{ inject, repair string }{
 		{"touch /run/no-picket; killall -STOP picket", "killall -CONT picket; rm /run/no-picket"},
 		{"touch /run/no-picket; killall -KILL picket", "rm /run/no-picket"},
-		{partition, "/usr/sbin/nft delete table ip cut"},
+		{partition, "nft delete table ip cut"},
 	} {
 		t.Log(fault.inject)
 		old := s.node(s.awaitArmed())

@@ -70,7 +70,7 @@ func (v *connectivityTracker) judgeNIC(n *state.Node, a state.LinkAddr, wasFaili
 	for i := range v.st.Nodes {
 		o := &v.st.Nodes[i]
 		l, linked := findLink(own, o.Name, a.Interface)
-		if !linked || o.Role == state.ReplicaOnly { // A fault between two sites says nothing about the NIC.
+		if !linked || o.Role == state.ReplicaOnly { // A fault between two sites does not show that the NIC has failed.
 			continue
 		}
 		remoteNIC := cmp.Or(l.RoutedTo, nearestNIC(o.Links, a.Addr))

@@ -39,7 +39,7 @@ func (p *process) startStackResource(a core.Run) string {
 		return "the node has outdated data of the disk"
 	}
 	if w.mayOutlive[ownedResource{r.ID, a.Request.Epoch}] {
-		return "" // A paused daemon can finish a start late, and the disks decide what becomes of its writes.
+		return "" // A paused daemon can finish a start late, and the disks then accept or reject its writes.
 	}
 	for _, disk := range volumeDisks(r) {
 		held := w.reservations[disk]

@@ -198,7 +198,7 @@ func (r *clusterReader) warnCutPasswords(values []SecretValue) {
 		}
 		word := line[m[2]:m[3]]
 		if lastWords[strings.TrimPrefix(word[strings.LastIndexByte(word, '=')+1:], "-P")] {
-			// The column is that of the line's start, because that of the '#' would reveal the length of the password.
+			// The warning points to the start of the line, because the column of the '#' would reveal the length of the password.
 			r.warnAt(i+1, 1, "if the rest belongs to the password, store the whole password in a file; otherwise put a space after the '#'",
 				"YAML reads ' #' as the start of a comment, so the password on this line ends there")
 		}

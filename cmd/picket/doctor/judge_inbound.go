@@ -48,7 +48,7 @@ func (j *checker) checkFirewall() {
 	j.reportServicePorts()
 }
 
-// isIsolated reports whether no other node is heard or has run a test. A firewall that causes this also prevents its own test.
+// isIsolated reports whether no heartbeats arrive and no other node has run a test. A firewall that causes this also prevents its own test.
 func (j *checker) isIsolated(tests []control.PortTest) bool {
 	return j.facts.Daemon != nil && len(j.facts.Daemon.Paths) > 0 &&
 		!slices.ContainsFunc(j.facts.Daemon.Paths, func(p control.LocalPath) bool { return p.State == "up" }) &&

@@ -40,7 +40,7 @@ func (e examineResults) prefixWarnings(c config.Cluster, old state.Config) (warn
 }
 
 // contradictedSubnet returns a subnet of the addresses own that overlaps that of vip without being the same, or the
-// zero Prefix. A /32 or /128 says nothing about the subnet.
+// zero Prefix. A /32 or /128 does not identify a subnet.
 func contradictedSubnet(vip netip.Prefix, own []netip.Prefix) (subnet netip.Prefix) {
 	for _, p := range own {
 		switch {

@@ -174,7 +174,7 @@ func (g *volumeGroup) takeOver(ctx context.Context, meta metadata) error {
 func (g *volumeGroup) checkDevices(meta metadata) error {
 	switch {
 	case meta.partial:
-		return fmt.Errorf("a physical volume of %s is missing on this node: attach the disk or, if it is lost for good, "+
+		return fmt.Errorf("a physical volume of %s is missing on this node: attach the disk or, if it is permanently lost, "+
 			"see --removemissing in vgreduce(8)", g.name)
 	case meta.shared:
 		return fmt.Errorf("volume group %s needs a lock manager, which picket does not provide: see 'changing a shared VG to a local VG' in lvmlockd(8)", g.name)

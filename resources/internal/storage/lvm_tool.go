@@ -101,7 +101,7 @@ func parseMetadata(text string) (meta metadata, _ error) {
 		}
 		s, volumeType, groupAttr := segment{volume: f[0], layout: f[2]}, f[1][0], f[4]
 		meta.segments = append(meta.segments, s)
-		if volumeType == 's' || volumeType == 'S' { // The segments of a snapshot are those of its storage.
+		if volumeType == 's' || volumeType == 'S' { // For a snapshot, LVM lists the segments of the volume that stores its changes.
 			meta.segments = append(meta.segments, segment{s.volume, "snapshot"})
 		}
 		for extent := range strings.SplitSeq(f[3], ",") { // Each is DEVICE(N), or names an internal volume, which has its own line.

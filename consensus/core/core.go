@@ -149,7 +149,7 @@ func (c *Core) Step(now time.Duration, ev Event) []Action {
 	if c.lifecycle.resetIfLeaseEndedInSuspend() || c.lifecycle.resetIfWatchdogMissed(c.now) {
 		return append(c.actions, c.denyAfterReset(ev)...)
 	}
-	_, c.inHeartbeatStep = ev.(Beat)
+	c.inHeartbeatStep = false
 	c.handleEvent(ev)
 	c.stepComponents()
 	c.owner.fillRecordAction()
@@ -177,6 +177,7 @@ func (c *Core) handleEvent(ev Event) {
 	case Received:
 		c.handleMessage(e)
 	case Beat:
+		c.inHeartbeatStep = true
 		if c.peers.handleBeat(e) {
 			c.lead.recordHeardBoot(e.Beat.From, e.Beat.Boot)
 		}

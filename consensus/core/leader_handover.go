@@ -180,7 +180,7 @@ func (d *leader) successorHearingOwner() (to, peer ids.Node) {
 		}
 		for j := range d.st.Nodes {
 			o := &d.st.Nodes[j]
-			if hb := d.peers.view(o.Name).Beat; o != n && d.isFitSuccessor(o) && hasLinkTo(hb, n.Name) && !slices.Contains(hb.Silent, n.Name) {
+			if o != n && d.isFitSuccessor(o) && receivesHeartbeatsFrom(d.peers.view(o.Name).Beat, n.Name, d.timing.Dead) {
 				return o.Name, n.Name
 			}
 		}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"maps"
 	"slices"
 	"sort"
 	"time"
@@ -20,6 +21,7 @@ type peers struct {
 	offPathBeats      map[nodeBoot]offPathBeat   // newest heartbeats that arrived outside any known path
 	silentSince       map[ids.Node]time.Duration // nodes that are silent here, and since when
 	reportedSilent    []ids.Node                 // nodes that this node's heartbeats list as silent
+	reportedDead      map[heartbeat.Path]bool
 	refusals          map[ids.Node]*refusal
 	progress          map[ids.Node]*logProgress
 	unresponsiveSince map[ids.Node]time.Duration // nodes that do not answer Raft, and when that was reported
@@ -38,6 +40,7 @@ func newPeers(s *shared) *peers {
 		noPathSince:       map[ids.Node]time.Duration{},
 		offPathBeats:      map[nodeBoot]offPathBeat{},
 		silentSince:       map[ids.Node]time.Duration{},
+		reportedDead:      map[heartbeat.Path]bool{},
 		refusals:          map[ids.Node]*refusal{},
 		progress:          map[ids.Node]*logProgress{},
 		unresponsiveSince: map[ids.Node]time.Duration{},
@@ -86,6 +89,7 @@ func (p *peers) setPaths(list []heartbeat.Path) {
 		p.hasPath[x.Peer] = true
 	}
 	p.detector.SetPaths(p.now, list)
+	maps.DeleteFunc(p.reportedDead, func(x heartbeat.Path, _ bool) bool { return !slices.Contains(list, x) })
 }
 
 func (p *peers) setRoutedPaths(e RoutedPaths) { p.detector.SetRouted(e.PeerNICs) }
@@ -103,20 +107,31 @@ func (p *peers) views() []heartbeat.PeerView { return p.detector.Peers(p.now) }
 
 func (p *peers) links() []heartbeat.LinkView { return p.detector.Links(p.now) }
 
+// reportLinkChange reports the new state of a link. A dead link remains dead in the reports until it is up. Each delay of this
+// process can make it late again, which would otherwise be reported as a flapping link.
+func (p *peers) reportLinkChange(ch heartbeat.Change) {
+	if p.reportedDead[ch.Path] && ch.To != heartbeat.LinkUp {
+		return
+	}
+	name := string(ch.Peer) + ":" + ch.Interface
+	switch ch.To {
+	case heartbeat.LinkDead:
+		p.reportedDead[ch.Path] = true
+		r := reason.New(reason.LinkDead, "node", string(ch.Peer), "interface", ch.Interface)
+		p.emitLinkChanged(ch.Path, ch.To, r, "", "Link "+name+" dead.")
+	case heartbeat.LinkLate:
+		r := reason.New(reason.LinkLate, "node", string(ch.Peer), "interface", ch.Interface, "age", formatMillis(ch.Age))
+		p.emitLinkChanged(ch.Path, ch.To, r, "", "late heartbeat: link "+name+", the last one "+formatMillis(ch.Age)+" ago")
+	default:
+		delete(p.reportedDead, ch.Path)
+		p.emitLinkChanged(ch.Path, ch.To, reason.Reason{}, "link "+name+" up", "Link "+name+" up.")
+	}
+}
+
 // step advances the failure detector, reports every change of a link, and updates the list of silent nodes.
 func (p *peers) step() {
 	for _, ch := range p.detector.Tick(p.now) {
-		name := string(ch.Peer) + ":" + ch.Interface
-		switch ch.To {
-		case heartbeat.LinkDead:
-			r := reason.New(reason.LinkDead, "node", string(ch.Peer), "interface", ch.Interface)
-			p.emitLinkChanged(ch.Path, ch.To, r, "", "Link "+name+" dead.")
-		case heartbeat.LinkLate:
-			r := reason.New(reason.LinkLate, "node", string(ch.Peer), "interface", ch.Interface, "age", formatMillis(ch.Age))
-			p.emitLinkChanged(ch.Path, ch.To, r, "", "late heartbeat: link "+name+", the last one "+formatMillis(ch.Age)+" ago")
-		default:
-			p.emitLinkChanged(ch.Path, ch.To, reason.Reason{}, "link "+name+" up", "Link "+name+" up.")
-		}
+		p.reportLinkChange(ch)
 		p.linksDirty = true
 		p.requestReplan()
 	}

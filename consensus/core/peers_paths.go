@@ -88,6 +88,13 @@ func (p *peers) lacksPath(n ids.Node) bool {
 	return ok && p.exceededOrWake(at, p.timing.Dead)
 }
 
+// receivesHeartbeatsFrom reports whether the sender of b has received a heartbeat from node n within the given time. The list of
+// silent nodes alone does not show that, because an overloaded sender adds to it late, and a stalled sender omits it.
+func receivesHeartbeatsFrom(b heartbeat.Beat, n ids.Node, within time.Duration) bool {
+	isRecent := func(l heartbeat.LinkView) bool { return l.Peer == n && l.Age >= 0 && l.Age <= within }
+	return !slices.Contains(b.Silent, n) && (len(b.Links) == 0 || slices.ContainsFunc(b.Links, isRecent))
+}
+
 // hasLinkTo reports whether the sender of a heartbeat has a link to the given node. Only then does its report
 // that the node is silent count as evidence. If the heartbeat lists no links because they did not fit, the
 // sender is assumed to have one.

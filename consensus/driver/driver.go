@@ -72,7 +72,9 @@ type Driver struct {
 	network           Network
 	machine           Machine
 	queue             chan func()
-	urgent            chan func() // takes priority over queue
+	urgent            chan func()    // takes priority over queue
+	beats             chan core.Beat // drained before every other event
+	beatsArrived      chan struct{}  // wakes the loop
 	ctx               context.Context
 	stop              context.CancelFunc
 	wg                sync.WaitGroup
@@ -124,6 +126,8 @@ func New(o Options) *Driver {
 		core:           core.New(o.Core),
 		queue:          make(chan func(), queueLen),
 		urgent:         make(chan func(), urgentQueueLen),
+		beats:          make(chan core.Beat, beatQueueLen),
+		beatsArrived:   make(chan struct{}, 1),
 		ctx:            ctx,
 		stop:           stop,
 		sendQueues:     map[sendQueueKey]chan []byte{},
@@ -282,9 +286,6 @@ func (d *Driver) Applied(a core.Applied) { d.post(a) }
 // Restored queues the state of a restored snapshot for the core.
 func (d *Driver) Restored(s state.State) { d.post(core.Restored{State: s}) }
 
-// PostHeartbeat queues a received heartbeat. It never blocks, and drops the heartbeat if the queue is full.
-func (d *Driver) PostHeartbeat(b core.Beat) { d.TryPost(b) }
-
 // Post queues any other event for the core, such as a carrier change, a device check or a shutdown request. It
 // waits if the queue is full.
 func (d *Driver) Post(ev core.Event) { d.post(ev) }
@@ -298,7 +299,7 @@ func (d *Driver) TryPost(ev core.Event) {
 	}
 }
 
-// DroppedEventCount returns the number of events that Beat and Offer have dropped because the queue was full.
+// DroppedEventCount returns the number of events that PostHeartbeat and TryPost have dropped because their queue was full.
 func (d *Driver) DroppedEventCount() uint64 { return d.dropped.Load() }
 
 // HandleMessage decodes a message or a bundle from another node and queues it. It never blocks, and returns an error

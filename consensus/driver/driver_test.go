@@ -483,18 +483,21 @@ func TestPollPeerResponsiveness(t *testing.T) {
 	}
 }
 
-// TestQueueOverflow checks the handling of a full queue: heartbeats are dropped, a message is rejected so that
+// TestQueueOverflow checks the handling of full queues: observations are dropped, a message is rejected so that
 // its sender knows, and events that must not be lost wait.
 func TestQueueOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)
 		mustFinishWithin(t, 5*time.Second, "filling the queue", func() {
-			for range queueLen + 100 {
+			for range queueLen + 50 {
+				w.d.TryPost(core.Tick{})
+			}
+			for range beatQueueLen + 50 {
 				w.d.PostHeartbeat(core.Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "b"}})
 			}
 		})
 		if n := w.d.dropped.Load(); n != 100 || len(w.d.queue) != queueLen {
-			t.Errorf("%d heartbeats were dropped and %d are queued, want 100 and queueLen", n, len(w.d.queue))
+			t.Errorf("%d events were dropped and %d are queued, want 100 and queueLen", n, len(w.d.queue))
 		}
 		if err := w.d.HandleMessage("b", []byte(`{}`)); err == nil {
 			t.Error("a message was accepted although the queue is full")

@@ -41,6 +41,8 @@ func (d *Driver) loop() {
 			d.runIteration(f)
 		case f := <-d.queue:
 			d.runIteration(f)
+		case <-d.beatsArrived:
+			d.runIteration(func() {})
 		case <-t.C:
 			fired = true
 			if d.opts.OnTurn != nil {
@@ -86,7 +88,7 @@ func (d *Driver) heartbeatBuiltAt() time.Duration {
 }
 
 // runIteration runs f as one iteration of the loop. If this process did not run when it should have, the core
-// learns that first, before it evaluates anything else.
+// learns that first, before it evaluates anything else. It also receives all queued heartbeats before f runs.
 func (d *Driver) runIteration(f func()) {
 	now := d.opts.Clock()
 	d.iteration.begin(now)
@@ -96,6 +98,7 @@ func (d *Driver) runIteration(f func()) {
 		d.lastPoll = now
 		d.pollRaftState()
 	}
+	d.deliverHeartbeats()
 	f()
 	d.lastIterationEnd = d.opts.Clock()
 	d.reportIfLate(d.lastIterationEnd, now+iterationAllowance)

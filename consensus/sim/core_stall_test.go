@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/tier"
 )
 
@@ -49,5 +50,27 @@ func checkCoreStall(t *testing.T, profile, who string, supervised bool, d time.D
 	if harmless := who == "leader" || supervised; len(w.violations) > 0 || harmless && ended+fences > 0 ||
 		who == "leader" && (elections > 0) != (d > w.timing().DiskStall) {
 		t.Errorf("the stall caused a violation, a stop or a fence, or the wrong number of elections: %v\n%s", w.violations, strings.Join(w.trace[from:], "\n"))
+	}
+}
+
+// TestStalledNodeDoesNotTakeOverAFailover checks that a leader that has lost an owner does not hand the leadership to a node that is
+// merely too slow to have noticed.
+func TestStalledNodeDoesNotTakeOverAFailover(t *testing.T) {
+	w := newWorld(1, Options{Groups: 1, Profile: "default"})
+	w.start()
+	w.run(140 * time.Second) // By then the leadership has moved to an idle node.
+	leader, owner := w.leader(), w.machine(w.ledger.head.Groups[0].Owner.Node)
+	before, from := w.stats, len(w.trace)
+	owner.freeze()
+	for _, m := range w.machines {
+		if m != owner && m != leader.m {
+			m.proc.stallCore(3*w.timing().Dead, false)
+		}
+	}
+	w.run(20 * time.Second)
+	g := w.ledger.head.Groups[0]
+	hasFailedOver := g.Phase == state.PhaseStarted && g.Owner.Node != owner.name
+	if len(w.violations) > 0 || w.stats.Elections != before.Elections || !hasFailedOver {
+		t.Errorf("want a failover without an election: %v\n%s", w.violations, strings.Join(w.trace[from:], "\n"))
 	}
 }

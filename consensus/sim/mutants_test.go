@@ -48,6 +48,8 @@ const (
 	caughtByDrain testSuite = "drain"
 	// caughtByStorageDrain runs TestStorageDrain.
 	caughtByStorageDrain testSuite = "storage drain"
+	// caughtByStalledNode runs TestStalledNodeDoesNotTakeOverAFailover.
+	caughtByStalledNode testSuite = "stalled node"
 	// caughtByPool runs the tests of paused connection pools.
 	caughtByPool testSuite = "pool"
 	// caughtByServing runs the tests of the health endpoint, with mutant.seeds random worlds.

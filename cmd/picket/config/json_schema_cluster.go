@@ -62,7 +62,7 @@ func groupJSONSchema() *jsonSchema {
 		"client_check":  clientCheckJSONSchema(),
 		"replica_of":    replicaOfJSONSchema(),
 		"async_nodes":   jsonNames("Further nodes with a PostgreSQL replica, for which commits never wait and which never run the group.", 0, MaxNodes),
-		"replay_delay":  jsonMap("The replay delays of asynchronous nodes.", jsonName(""), jsonDuration("The delay.", time.Second, state.MaxReplayDelay), MaxNodes),
+		"replay_delay":  jsonMap("The replay delays of asynchronous nodes.", jsonName(""), jsonDuration("The delay.", time.Second, state.MaxReplayDelay), MaxNodes).orEmpty(),
 		"start":         jsonBool("false keeps the group stopped, together with the groups that depend on it.", true),
 		"failback":      jsonBool("true moves the group back to a more preferred node automatically.", false),
 		"parallel":      jsonBool("true starts and stops the resources concurrently.", false),

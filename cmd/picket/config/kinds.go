@@ -107,7 +107,9 @@ func (r *clusterReader) newKindEntry(subject string, n ast.Node, all []field, ow
 		Unsure: r.hasUnknownKey,
 		Bad:    func() bool { return len(r.errs)+r.omittedErrs > errsBefore },
 		Int:    func(f clusterfile.Field, what string, lo, hi int) int { return r.readInt(fromField(f), what, lo, hi) },
-		IsList: func(f clusterfile.Field) bool { return describeValue(toNode(f.Val)) == "a list" },
+		IsList: func(f clusterfile.Field) bool {
+			return describeValue(toNode(f.Val)) == "a list" || isMeantAsList(toNode(f.Val))
+		},
 		RawText: func(f clusterfile.Field, what, example string) (string, bool) {
 			switch v := f.Val.(type) {
 			case *ast.StringNode:

@@ -189,7 +189,11 @@ func (b *layoutBlock) isDuplicateOrMisspelledKey(r *layoutRow) bool {
 	case slices.Contains(b.seenKeys, r.key):
 		return r.dashWidth == 0 && !slices.Contains(b.kindKeys, r.key)
 	}
-	intended := cmp.Or(resolveSynonym(r.key, b.keys), closestWord(r.key, b.keys))
+	keys := b.keys
+	if b.entryKeys != nil && r.dashWidth == 0 {
+		keys = b.entryKeys(b.seenKeys)
+	}
+	intended := cmp.Or(resolveSynonym(r.key, keys), closestWord(r.key, keys))
 	return misplacedKeyAdvice[r.key] == "" && intended != "" && intended != r.key && (b.isList || !slices.Contains(b.seenKeys, intended))
 }
 

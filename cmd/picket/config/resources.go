@@ -46,6 +46,16 @@ func (r *clusterReader) readResources(subject string, f field) []state.ResourceC
 	return out
 }
 
+// keysOfResource returns the keys of the kind that one of the present keys names, or the keys of all kinds if none does.
+func keysOfResource(present []string) []string {
+	for _, key := range slices.Backward(present) {
+		if k, ok := kinds.Lookup(key); ok && slices.Contains(resourceKindNames, key) {
+			return slices.Concat([]string{k.Name}, k.Keys, commonResourceKeys)
+		}
+	}
+	return resourceKeys.known
+}
+
 // readResource reads one entry of a "resources" list and reports whether it is valid. It handles the common
 // keys itself and passes the others to the package that implements the resource's kind.
 func (r *clusterReader) readResource(subject string, n ast.Node) (state.ResourceConfig, bool) {
@@ -55,11 +65,7 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 	var clone *field
 	kind, mixed := "", false
 	known := resourceKeys
-	for _, key := range mappingKeys(n) {
-		if k, ok := kinds.Lookup(key); ok && slices.Contains(resourceKindNames, key) {
-			known.suggestable = slices.Concat([]string{k.Name}, k.Keys, commonResourceKeys)
-		}
-	}
+	known.suggestable = keysOfResource(mappingKeys(n))
 	if slices.Contains(mappingKeys(n), "ocf") {
 		known.fallbackAdvice = "if it is a parameter of the agent, move it under 'params:'"
 	}

@@ -18,6 +18,8 @@ type schema struct {
 	// one of kindKeys.
 	isList, allowsText bool
 	kindKeys           []string
+	// entryKeys, if set, narrows keys to those that suit an entry which already has the given keys.
+	entryKeys func(present []string) []string
 	// anyKey is the schema of every value in a mapping whose keys the user chooses. Those keys are node or
 	// group names if hasNameKeys is set, and parameter names otherwise.
 	anyKey      *schema
@@ -36,9 +38,11 @@ var (
 	}}
 	groupSchema = &schema{keys: groupKeys.known, children: map[string]*schema{
 		"checks":       {isList: true, keys: checkKeys.known, kindKeys: checkKindNames, children: map[string]*schema{"headers": paramsSchema}},
+		"replay_delay": paramsSchema,
 		"client_check": {keys: clientCheckSyntax.keys.known, children: map[string]*schema{"headers": paramsSchema}},
-		"resources": {isList: true, keys: resourceKeys.known, kindKeys: resourceKindNames, children: map[string]*schema{
-			"params": paramsSchema,
+		"resources": {isList: true, keys: resourceKeys.known, kindKeys: resourceKindNames, entryKeys: keysOfResource, children: map[string]*schema{
+			"params":     paramsSchema,
+			"parameters": paramsSchema,
 			"monitor": {keys: monitorKeys.known, children: map[string]*schema{
 				"depth": {isList: true, keys: monitorKeys.known, kindKeys: []string{"depth"}},
 			}},

@@ -186,10 +186,13 @@ func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state
 		forecast, res = plan.SimulateEntry(withOverdueStopsFailed(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
 			plan.Assumptions{Cannot: exam.Cannot, Watchdogs: exam.Watchdogs, Goes: keepGoing})
 	})
+	needsForecast := len(exam.Running) > 0 && !force
 	switch {
 	case !res.OK():
 		return cluster.RefusalError(res.Refused)
-	case (timeoutErr != nil || v.Facts.Self == "") && len(exam.Running) > 0 && !force:
+	case v.Facts.Self == "" && needsForecast:
+		return cluster.NoLeaderError() // The leadership has just changed, and Operate repeats the command.
+	case timeoutErr != nil && needsForecast:
 		return refuseUnpredictedStart(exam.Running)
 	case timeoutErr != nil:
 		a.Notes = append(a.Notes, "picket could not predict which groups will start, stop or move, because the prediction timed out")

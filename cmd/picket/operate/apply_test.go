@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
@@ -143,5 +144,12 @@ func TestApplyWithoutForecast(t *testing.T) {
 	if err := r.forecastApply(t.Context(), s, cmd, running, true, &control.Answer{}); err != nil {
 		t.Errorf("with --force: %v", err)
 	}
-	wantRefused(t, r.forecastApply(t.Context(), s, cmd, running, false, &control.Answer{}), "db is already running on n1")
+	err = r.forecastApply(t.Context(), s, cmd, running, false, &control.Answer{})
+	if !cluster.IsNoLeader(err) {
+		t.Errorf("during a change of the leader: got %v, want the error that makes the command wait for a leader", err)
+	}
+	r.View = func(context.Context) (core.View, error) { return core.View{Facts: plan.Facts{Self: "n1"}}, nil }
+	timedOut, cancel := context.WithCancel(t.Context())
+	cancel()
+	wantRefused(t, r.forecastApply(timedOut, s, cmd, running, false, &control.Answer{}), "db is already running on n1")
 }

@@ -130,11 +130,15 @@ func (r *Operations) Operate(ctx context.Context, op control.Operation) (control
 	if err := refuseOmittedGroupsForOlderLeader(r.State(), op); err != nil {
 		return control.Answer{}, err
 	}
-	for deadline := time.Now().Add(leaderTimeout); ; {
-		last := time.Now().After(deadline)
+	var deadline time.Time
+	for {
+		last := !deadline.IsZero() && time.Now().After(deadline)
 		a, err := r.sendToLeader(ctx, op)
 		if !cluster.IsNoLeader(err) || last {
 			return a, err
+		}
+		if deadline.IsZero() { // The leader may have been lost at the end of a long attempt.
+			deadline = time.Now().Add(leaderTimeout)
 		}
 		select {
 		case <-ctx.Done():

@@ -248,7 +248,9 @@ func TestSlotsThatDoNotMove(t *testing.T) {
 		p.switchOver(a, b)
 		b.sql(insertNumbers)
 		b.awaitSlotCondition(reason.DatabaseSlotLost, "barman (from a), feed (from a)")
-		b.sql("create table public.u (); drop table public.u")
+		// Removing a row that a single transaction has inserted and deleted causes no conflict on a standby.
+		b.sql("create table public.u ()")
+		b.sql("drop table public.u")
 		p.tendUntil("the logical slot is removed", func() bool {
 			b.sql("vacuum pg_class") // A standby that can read the slot keeps it until it is invalid.
 			return p.sawEvent(`feed (database "postgres", plugin "pgoutput"`)

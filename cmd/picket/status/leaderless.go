@@ -236,7 +236,7 @@ func (l *Leaderless) probeVoters(ctx context.Context) []voterProbe {
 	}
 	own, paths := l.localLogReport(), l.Mesh.Ways()
 	votes := slices.Contains(v.Servers, core.Server{Name: l.Self(), Voter: true})
-	out := []voterProbe{{name: l.Self(), isSelf: true, report: &own, isVoter: votes}}
+	out := []voterProbe{{name: l.Self(), isSelf: true, report: &own, isVoter: votes, isRenumbered: v.HasNewLinks}}
 	for _, name := range l.Voters() {
 		x := voterProbe{name: name, isVoter: true, hasHeartbeats: HasHeartbeats(v, name), startError: l.Fails(name)}
 		x.neverSeen = !slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == name && p.Ever })

@@ -19,6 +19,7 @@ type voterProbe struct {
 	isSelf, isVoter bool
 	hasHeartbeats   bool // its heartbeats are arriving
 	neverSeen       bool // no heartbeat since this daemon started, so its address may have changed
+	isRenumbered    bool // it is this node, and the log does not have its current addresses
 	connRefused     bool // its kernel responds, but nothing listens on the port
 	responded       bool // it has just responded over TCP
 	links           []mesh.PathStatus
@@ -106,7 +107,8 @@ func findLeaderlessCause(self ids.Node, port int, voters []voterProbe) leaderles
 		separator = "; or "
 	}
 	c.why, c.remedy = strings.Join(why, "; "), strings.Join(remedy, separator)
-	if len(voters) > 1 && !slices.ContainsFunc(voters, voterProbe.isPeerInContact) {
+	isRenumbered := slices.ContainsFunc(voters, func(v voterProbe) bool { return v.isRenumbered })
+	if len(voters) > 1 && !isRenumbered && !slices.ContainsFunc(voters, voterProbe.isPeerInContact) {
 		c.remedy += isolationAdvice
 	}
 	if slices.ContainsFunc(faults, func(f voterFault) bool { return f.mayHaveNewAddress }) {

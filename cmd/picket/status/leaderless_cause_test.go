@@ -205,3 +205,12 @@ func TestIsolatedNodeSuspectsItsFirewall(t *testing.T) {
 		}
 	}
 }
+
+func TestRenumberedNodeDoesNotSuspectItsFirewall(t *testing.T) {
+	c := findLeaderlessCause("node1", 6940, []voterProbe{
+		{name: "node1", isVoter: true, isSelf: true, isRenumbered: true}, {name: "node2", isVoter: true, neverSeen: true},
+	})
+	if strings.Contains(c.remedy, isolationAdvice) || !strings.Contains(c.remedy, renumberAdvice) {
+		t.Errorf("remedy: %s", c.remedy)
+	}
+}

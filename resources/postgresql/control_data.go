@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -62,6 +63,20 @@ func (s *diskState) refreshControlData(ctx context.Context) error {
 			return fmt.Errorf("%s/global/pg_control %w", s.dataDir, errControlDamaged)
 		}
 	}
+}
+
+// The position and two values of ControlFileData.state (pg_control.h).
+const controlStateOffset, inCrashRecovery, inArchiveRecovery = 16, 4, 5
+
+// hasEnteredRecovery reports whether pg_control shows a recovery now. A crashed primary that is starting as a standby may have become
+// ready since s.control was read.
+func (s *diskState) hasEnteredRecovery() bool {
+	raw := []byte(s.dataFile("global/pg_control"))
+	if len(raw) < controlStateOffset+4 {
+		return false
+	}
+	current := binary.NativeEndian.Uint32(raw[controlStateOffset:])
+	return current == inCrashRecovery || current == inArchiveRecovery
 }
 
 // parseFields parses lines of the form "name: value".

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -152,8 +153,19 @@ func (s *diskState) lacksCluster() bool {
 // rotatedLogSettings gives a cluster that picket creates a week of logs, because nothing rotates stderrLog.
 const rotatedLogSettings = "logging_collector = on\nlog_filename = 'postgresql-%a.log'\nlog_truncate_on_rotation = on\n"
 
-// createPostgresCluster creates an empty PostgreSQL cluster on a node that has none.
-func (s *diskState) createPostgresCluster(ctx context.Context, port string) error {
+// createTimeout limits the creation of an empty PostgreSQL cluster.
+const createTimeout = 5 * time.Minute
+
+// createPostgresCluster creates an empty PostgreSQL cluster on a node that has none. It can be canceled, but ignores the deadline of
+// step, which a busy machine can miss. A program that is killed leaves a cluster that looks complete but lacks settings.
+func (s *diskState) createPostgresCluster(step context.Context, port string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(step), createTimeout)
+	defer cancel()
+	defer context.AfterFunc(step, func() {
+		if errors.Is(step.Err(), context.Canceled) {
+			cancel()
+		}
+	})()
 	if s.debian {
 		_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_createcluster"},
 			"/usr/bin/pg_createcluster", "--start-conf=manual", "--port="+port, strconv.Itoa(s.Version), s.Name)

@@ -239,7 +239,7 @@ func isRecoveryBusy(list []serverProcess) bool {
 // isRunningPrimary reports whether a primary is running, without querying the server.
 func (s *diskState) isRunningPrimary() bool {
 	pidFile, _ := readFileIn(s.dataDir, "postmaster.pid")
-	return s.control.state == "in production" && strings.Contains(pidFile, "\nready") && len(s.processes()) > 0
+	return s.control.state == "in production" && strings.Contains(pidFile, "\nready") && !s.hasEnteredRecovery() && len(s.processes()) > 0
 }
 
 // acceptsPromotionRequest reports whether the postmaster would keep the file that "pg_ctl promote" creates. It removes that

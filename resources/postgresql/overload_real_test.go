@@ -1,0 +1,40 @@
+//go:build integration && slow
+
+package postgresql
+
+import (
+	"context"
+	"testing"
+)
+
+// TestStandbyIsNotTakenForAPrimary checks a server that has become a standby since its control data was read.
+func TestStandbyIsNotTakenForAPrimary(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	p.must(p.a.db.load(p.ctx()))
+	p.b.db.control = p.a.db.control
+	if !p.a.db.isRunningPrimary() {
+		t.Error("the primary does not count as a primary")
+	}
+	if p.b.db.isRunningPrimary() {
+		t.Error("the standby counts as a primary")
+	}
+}
+
+// TestCreationOutlastsItsStep checks that a cluster is completed although the step that creates it has timed out.
+func TestCreationOutlastsItsStep(t *testing.T) {
+	p := newPair(t)
+	if p == nil {
+		return
+	}
+	p.sh("rm -r /etc/postgresql/$V/b /var/lib/postgresql/$V/b")
+	p.must(p.b.db.load(p.ctx()))
+	timedOut, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	p.must(p.b.db.createPostgresCluster(timedOut, "5434"))
+	if p.b.db.lacksCluster() || p.b.db.localSettings["cluster_name"] == "" { // pg_createcluster adds its defaults last.
+		t.Errorf("the cluster is incomplete: %v", p.b.db.localSettings)
+	}
+}

@@ -180,7 +180,8 @@ func (d *leader) successorHearingOwner() (to, peer ids.Node) {
 		}
 		for j := range d.st.Nodes {
 			o := &d.st.Nodes[j]
-			if o != n && d.isFitSuccessor(o) && receivesHeartbeatsFrom(d.peers.view(o.Name).Beat, n.Name, d.timing.Dead) {
+			other := d.peers.view(o.Name)
+			if o != n && d.isFitSuccessor(o) && receivesHeartbeatsFrom(other.Beat, n.Name, d.timing.Dead-other.Age) {
 				return o.Name, n.Name
 			}
 		}

@@ -36,3 +36,26 @@ func TestBacklogDoesNotDelayHeartbeats(t *testing.T) {
 		}
 	})
 }
+
+// pausingMachine pauses the process whenever a link comes up.
+type pausingMachine struct{ *fakeEnv }
+
+func (m pausingMachine) LinkChanged(l core.LinkChanged) {
+	m.fakeEnv.LinkChanged(l)
+	if l.State == heartbeat.LinkUp {
+		m.advanceClock(time.Minute)
+	}
+}
+
+// TestPauseDuringHeartbeatsIsReportedFirst checks that the event which follows the heartbeats does not take a pause for silence.
+func TestPauseDuringHeartbeatsIsReportedFirst(t *testing.T) {
+	w := newFakeEnv(t)
+	w.freezeClock()
+	w.d.log, w.d.machine, w.d.wakeAt = w, pausingMachine{w}, w.d.opts.Clock()
+	w.d.step(core.Paths{Paths: []heartbeat.Path{{Peer: "b", Interface: "eth0"}}})
+	w.d.PostHeartbeat(core.Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "b"}})
+	w.d.runIteration(func() { w.d.step(core.Tick{}) })
+	if got, want := w.recordedCalls(), []string{"link up", "journal LOOP_LATE"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

@@ -99,9 +99,13 @@ func (d *Driver) runIteration(f func()) {
 		d.pollRaftState()
 	}
 	d.deliverHeartbeats()
+	due, delivered := now+iterationAllowance, d.opts.Clock()
+	if d.reportIfLate(delivered, due) { // The steps so far may have been delayed too.
+		due = delivered
+	}
 	f()
 	d.lastIterationEnd = d.opts.Clock()
-	d.reportIfLate(d.lastIterationEnd, now+iterationAllowance)
+	d.reportIfLate(d.lastIterationEnd, due)
 	if took := d.iteration.end(d.lastIterationEnd); took >= stallThreshold {
 		d.opts.Logger.Warn("the event loop stalled, and this node made no decisions during that time",
 			"code", reason.EventLoopStalled, "for", took)
@@ -112,12 +116,14 @@ func (d *Driver) runIteration(f func()) {
 }
 
 // reportIfLate notifies the core if now is more than lateThreshold after due. It advances wakeAt, so that the
-// same delay is reported only once.
-func (d *Driver) reportIfLate(now, due time.Duration) {
-	if now-due > lateThreshold {
-		d.wakeAt = max(d.wakeAt, now)
-		d.step(core.ProcessDelayed{By: now - due})
+// same delay is reported only once. It returns true if it has notified the core.
+func (d *Driver) reportIfLate(now, due time.Duration) bool {
+	if now-due <= lateThreshold {
+		return false
 	}
+	d.wakeAt = max(d.wakeAt, now)
+	d.step(core.ProcessDelayed{By: now - due})
+	return true
 }
 
 // pollRaftState reads the state that generates no events, and reports changes to the core. It runs only during

@@ -88,6 +88,9 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 func (d *Database) tendServer(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	defer d.publishSnapshot()
 	d.recovery.halted.Store(false)
+	if err := d.standby.awaitCreation(ctx); err != nil {
+		return failedStatus(err)
+	}
 	if c, working := d.recovery.poll(v); working {
 		return c
 	}
@@ -186,7 +189,7 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(otherNodes(v), hasNoData)) > 0:
 		return busyStatus("the replica has no data yet")
 	case d.lacksCluster() && !v.Passive:
-		if err := d.createPostgresCluster(ctx, "5432"); err != nil {
+		if err := d.standby.createPostgresCluster(ctx, "5432"); err != nil {
 			return failedStatus(err)
 		}
 	}

@@ -2,16 +2,10 @@ package postgresql
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
-
-	"github.com/picket-ha/picket/resources/process"
 )
 
 const ctlCluster = "/usr/bin/pg_ctlcluster"
@@ -148,39 +142,4 @@ func (s *diskState) stopAdvice() string {
 // lacksCluster reports whether the node has no PostgreSQL cluster of this name, not even an empty one.
 func (s *diskState) lacksCluster() bool {
 	return s.dataDir == "" || !s.debian && s.control.system == "" && s.hasNoUserData()
-}
-
-// rotatedLogSettings gives a cluster that picket creates a week of logs, because nothing rotates stderrLog.
-const rotatedLogSettings = "logging_collector = on\nlog_filename = 'postgresql-%a.log'\nlog_truncate_on_rotation = on\n"
-
-// createTimeout limits the creation of an empty PostgreSQL cluster.
-const createTimeout = 5 * time.Minute
-
-// createPostgresCluster creates an empty PostgreSQL cluster on a node that has none. It can be canceled, but ignores the deadline of
-// step, which a busy machine can miss. A program that is killed leaves a cluster that looks complete but lacks settings.
-func (s *diskState) createPostgresCluster(step context.Context, port string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(step), createTimeout)
-	defer cancel()
-	defer context.AfterFunc(step, func() {
-		if errors.Is(step.Err(), context.Canceled) {
-			cancel()
-		}
-	})()
-	if s.debian {
-		_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_createcluster"},
-			"/usr/bin/pg_createcluster", "--start-conf=manual", "--port="+port, strconv.Itoa(s.Version), s.Name)
-		return errors.Join(err, s.load(ctx))
-	}
-	if err := s.checkDataDirLocation(); err != nil {
-		return err
-	}
-	if err := makePostgresDir(s.dataDir, 0o700); err != nil {
-		return err
-	}
-	_ = os.Remove(filepath.Join(s.dataDir, "lost+found")) // initdb requires an empty directory, and reports one that is not.
-	_, err := s.runAsPostgres(ctx, s.id, s.programPath("initdb"), "--pgdata", s.dataDir, "--auth-local=peer", "--auth-host=scram-sha-256")
-	if err == nil {
-		err = appendFileIn(s.dataDir, "postgresql.conf", rotatedLogSettings)
-	}
-	return errors.Join(err, s.load(ctx))
 }

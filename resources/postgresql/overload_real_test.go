@@ -4,6 +4,7 @@ package postgresql
 
 import (
 	"context"
+	"errors"
 	"testing"
 )
 
@@ -33,7 +34,11 @@ func TestCreationOutlastsItsStep(t *testing.T) {
 	p.must(p.b.db.load(p.ctx()))
 	timedOut, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	p.must(p.b.db.createPostgresCluster(timedOut, "5434"))
+	err := p.b.db.standby.createPostgresCluster(timedOut, "5434")
+	if !errors.Is(err, errStillCreating) {
+		t.Fatalf("got %v, want %v", err, errStillCreating)
+	}
+	p.b.tend()
 	if p.b.db.lacksCluster() || p.b.db.localSettings["cluster_name"] == "" { // pg_createcluster adds its defaults last.
 		t.Errorf("the cluster is incomplete: %v", p.b.db.localSettings)
 	}

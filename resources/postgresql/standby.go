@@ -28,6 +28,7 @@ type standby struct {
 	link     primaryLink
 	history  *historyCheck
 	resync   *runningResync
+	creation *task[struct{}] // never canceled; see createPostgresCluster
 	async    asyncTracker
 	// receivingAt is when an asynchronous replica was last found to be supplied with WAL.
 	receivingAt time.Time

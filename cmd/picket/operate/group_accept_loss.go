@@ -53,7 +53,7 @@ from shortly before the reported time.`,
 // runAcceptLoss makes an outdated replica authoritative. It refuses to do so while an online node has usable
 // replicas with every write. With op.Force, the operator has deliberately replaced the data of op.Resource with a backup.
 func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-	v, err := r.View(ctx)
+	v, err := r.leaderView(ctx)
 	if err != nil {
 		return control.Answer{}, err
 	}

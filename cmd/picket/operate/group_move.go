@@ -125,7 +125,7 @@ func runMove(ctx context.Context, r *Operations, op control.Operation) (control.
 	if res := s.CheckStartAllowed(g.Name); !res.OK() {
 		return control.Answer{}, cluster.RefusalError(res.Refused)
 	}
-	v, err := r.View(ctx)
+	v, err := r.leaderView(ctx)
 	if err != nil {
 		return control.Answer{}, err
 	}

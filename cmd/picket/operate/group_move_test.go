@@ -78,7 +78,7 @@ func newMoveTestCluster(phase state.Phase, to ids.Node, missingScript bool) (*cl
 		Founded: func(context.Context) bool { return true },
 		Lacks:   func(context.Context) []plan.StartBlocker { return []plan.StartBlocker{found} },
 		View: func(context.Context) (core.View, error) {
-			return core.View{Leading: true, Plan: plan.Plan{Groups: []plan.GroupView{{Name: "web", Nodes: []plan.Verdict{other}}}}}, nil
+			return core.View{Leading: true, Facts: plan.Facts{Self: c.Name}, Plan: plan.Plan{Groups: []plan.GroupView{{Name: "web", Nodes: []plan.Verdict{other}}}}}, nil
 		},
 	}, cluster.CallMux{})
 }

@@ -88,12 +88,9 @@ func runDrain(ctx context.Context, r *Operations, op control.Operation) (control
 
 // decideDrain calls View.DecideDrain with this leader's current view.
 func (r *Operations) decideDrain(ctx context.Context, q plan.DrainRequest, probe uint64) (d plan.DrainDecision, err error) {
-	v, err := r.View(ctx)
+	v, err := r.leaderView(ctx)
 	if err != nil {
 		return d, err
-	}
-	if !v.Leading || v.Facts.Self == "" {
-		return d, cluster.NoLeaderError()
 	}
 	if v.State.Index < max(probe, q.Entry) { // The core applies entries a moment after the state machine.
 		return plan.DrainDecision{Refused: reason.New(reason.UnsafeUnconfirmed, "node", string(r.Self()), "why", "it is applying the Raft log")}, nil

@@ -201,6 +201,16 @@ func (r *Operations) handleForwarded(ctx context.Context, c cluster.Call) ([]byt
 	return json.Marshal(a)
 }
 
+// leaderView returns the view for a command that depends on the plan or the facts. They are empty while the leadership changes, which
+// would disable the command's checks, so leaderView then returns the error that makes Operate repeat the command.
+func (r *Operations) leaderView(ctx context.Context) (core.View, error) {
+	v, err := r.View(ctx)
+	if err == nil && (!v.Leading || v.Facts.Self == "") {
+		err = cluster.NoLeaderError()
+	}
+	return v, err
+}
+
 // runOnLeader runs an operation on this node, which must be the leader. An operation with an ID is
 // deduplicated.
 func (r *Operations) runOnLeader(ctx context.Context, op control.Operation) (control.Answer, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -25,7 +26,9 @@ func newTestOperations(c *clustertest.Cluster) (*Operations, cluster.CallMux) {
 		Cluster: c,
 		Log:     slog.New(slog.DiscardHandler),
 		Founded: func(context.Context) bool { return true },
-		View:    func(context.Context) (core.View, error) { return core.View{Leading: c.Leads()}, nil },
+		View: func(context.Context) (core.View, error) {
+			return core.View{Leading: c.Leads(), Facts: plan.Facts{Self: c.Name}}, nil
+		},
 	}, calls), calls
 }
 

@@ -212,3 +212,24 @@ func TestResumeManagement(t *testing.T) {
 		})
 	}
 }
+
+// TestAcceptLossDuringLeaderChange checks that a new leader does not accept a loss before it can tell whether that is necessary.
+func TestAcceptLossDuringLeaderChange(t *testing.T) {
+	scene := statustest.NewReplicatedScene(t).AddNode2ToInSyncSet().RemoveNode2FromInSyncSet()
+	scene.Apply(state.NodeMode{Node: "node1", Standby: true}).Release("db")
+	c := &clustertest.Cluster{Name: "node3", Led: "node3"}
+	c.SetState(scene.State)
+	r, _ := newTestOperations(c)
+	early := []core.View{{}, {Leading: true}}
+	r.View = func(context.Context) (core.View, error) {
+		if len(early) == 0 {
+			return scene.View, nil
+		}
+		v := early[0]
+		early = early[1:]
+		return v, nil
+	}
+	loss := scene.State.Replica(statustest.DataResource).OutOfSyncRecord("node2").Since
+	_, err := r.Operate(t.Context(), control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: loss})
+	wantRefused(t, err, "node1 is online and has every write")
+}

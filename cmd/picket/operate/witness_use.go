@@ -84,7 +84,7 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 	if err != nil {
 		return control.Answer{}, control.Usage("%s", err)
 	}
-	v, err := r.View(ctx)
+	v, err := r.leaderView(ctx)
 	if err != nil {
 		return control.Answer{}, err
 	}

@@ -241,7 +241,7 @@ func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
 func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, error) {
 	for deadline := time.Now().Add(nextLeaderWait); ; {
 		e, answered, err := r.tryExplain(ctx, subject)
-		if answered || err != nil && !cluster.IsNoLeader(err) || !r.Leaderless.HadLeaderRecently() || time.Now().After(deadline) {
+		if answered || err != nil && !cluster.IsNoLeader(err) || !r.pauseForNextLeader(ctx, deadline) {
 			if len(e.Remedy) == 0 { // An older leader sends only the sentence.
 				e.Remedy = reason.ParseRemedy(e.Action)
 			}
@@ -250,11 +250,6 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 				r.Looks(ctx).addToReplicas(e.Copies)
 			}
 			return e, err
-		}
-		select {
-		case <-ctx.Done():
-			return e, err
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
@@ -282,8 +277,30 @@ func (r *Status) tryExplain(ctx context.Context, subject string) (control.Explan
 }
 
 // Simulate predicts what would happen if the nodes in q failed now. Only the leader has the necessary facts, so
-// other nodes forward the query to it.
+// other nodes forward the query to it. Like Why, it waits briefly for the next leader during a handover.
 func (r *Status) Simulate(ctx context.Context, q control.SimulateQuery) (control.Forecast, error) {
+	for deadline := time.Now().Add(nextLeaderWait); ; {
+		f, err := r.trySimulate(ctx, q)
+		if !cluster.IsNoLeader(err) || !r.pauseForNextLeader(ctx, deadline) {
+			return f, err
+		}
+	}
+}
+
+// pauseForNextLeader waits for a moment and returns true if a request that needs a leader should be repeated.
+func (r *Status) pauseForNextLeader(ctx context.Context, deadline time.Time) bool {
+	if !r.Leaderless.HadLeaderRecently() || time.Now().After(deadline) {
+		return false
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(20 * time.Millisecond):
+		return true
+	}
+}
+
+func (r *Status) trySimulate(ctx context.Context, q control.SimulateQuery) (control.Forecast, error) {
 	v, err := r.localView(ctx)
 	if err != nil {
 		return control.Forecast{}, err

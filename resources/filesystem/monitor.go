@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"path/filepath"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
 )
 
 // These are the depths that MonitorDepth distinguishes. They match the OCF_CHECK_LEVEL values of the OCF agent
@@ -25,7 +25,7 @@ const (
 // defaultMonitorTimeout bounds a health check whose context has no deadline.
 const defaultMonitorTimeout = 5 * time.Second
 
-// blockLen is the size of the block that a health check reads or writes.
+// blockLen is the size of the block that a health check writes.
 const blockLen = 4096
 
 // Monitor checks that the device is mounted on the mount point, that the kernel has not made it read-only after
@@ -116,27 +116,9 @@ func (f *Filesystem) verifyMount(table []mount, dev devno) error {
 	return nil
 }
 
-// alignedBlock returns a buffer of blockLen bytes whose address is a multiple of blockLen, as O_DIRECT
-// requires.
-func alignedBlock() []byte {
-	b := make([]byte, 2*blockLen)
-	skip := (blockLen - int(uintptr(unsafe.Pointer(&b[0]))%blockLen)) % blockLen
-	return b[skip : skip+blockLen]
-}
-
 func (*kernel) ReadTest(node string) error {
-	fd, err := unix.Open(node, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
-	if errors.Is(err, unix.EINVAL) {
-		return nil // The device does not support direct I/O, and a buffered read would only test the page cache.
-	}
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	if _, err := unix.Pread(fd, alignedBlock(), 0); err != nil && !errors.Is(err, unix.EINVAL) {
-		return err
-	}
-	return nil
+	_, err := blockdev.ReadFirstBlock(node)
+	return err
 }
 
 func (*kernel) WriteTest(point string) error {

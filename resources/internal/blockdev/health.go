@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -66,23 +67,34 @@ func (d Device) checkIO(seen map[Device]bool) error {
 	return nil
 }
 
-// checkReadable reads the start of d, bypassing the page cache. It ignores errors that say nothing about the disk.
+// checkReadable is like ReadFirstBlock, but ignores errors that say nothing about the disk.
 func (d Device) checkReadable() error {
-	// O_DIRECT needs aligned memory.
-	block, err := unix.Mmap(-1, 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err != nil {
-		return unsure(err)
-	}
-	defer func() { _ = unix.Munmap(block) }()
-	f, err := os.OpenFile(d.node(), os.O_RDONLY|unix.O_DIRECT, 0)
-	if err == nil {
-		defer f.Close()
-		_, err = f.Read(block)
-	} else if !errors.Is(err, unix.ENXIO) { // An offline disk returns ENXIO.
-		return nil
-	}
-	if err == nil || errors.Is(err, unix.EINVAL) {
+	opened, err := ReadFirstBlock(d.node())
+	if err == nil || !opened && !errors.Is(err, unix.ENXIO) { // An offline disk returns ENXIO.
 		return nil
 	}
 	return unsure(fmt.Errorf("cannot read from %s: %w", d, err))
+}
+
+// ReadFirstBlock reads the start of a device, bypassing the page cache, and reports whether it could open the device.
+// A device that does not support direct I/O causes no error, because a buffered read would only test the cache.
+func ReadFirstBlock(node string) (opened bool, _ error) {
+	fd, err := unix.Open(node, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+	opened = err == nil
+	if opened {
+		defer unix.Close(fd)
+		_, err = unix.Pread(fd, alignedBlock(), 0)
+	}
+	if errors.Is(err, unix.EINVAL) {
+		return opened, nil
+	}
+	return opened, err
+}
+
+// alignedBlock returns a buffer whose address is a multiple of its size, as O_DIRECT requires.
+func alignedBlock() []byte {
+	size := os.Getpagesize()
+	b := make([]byte, 2*size)
+	skip := size - int(uintptr(unsafe.Pointer(&b[0]))%uintptr(size))
+	return b[skip : skip+size]
 }

@@ -83,6 +83,15 @@ func (g *guest) stop(list ...resources.Resource) {
 	}
 }
 
+// examine returns what picket apply would report about r.
+func (g *guest) examine(r resources.Resource) error {
+	o := r.(resources.Examiner).Examine(g.Context())
+	if o == nil {
+		return nil
+	}
+	return errors.New(o.Text)
+}
+
 func TestInGuest(t *testing.T) {
 	if os.Getenv("PICKET_ERASE_GUEST_DISKS") == "" {
 		t.Skip("TestStorageKernel in integration/vmlab runs this test in a virtual machine")
@@ -213,11 +222,7 @@ func logicalUnit(path string) *AgentCoverage {
 func (g *guest) checkLayoutWarning() {
 	examine := func(life time.Duration) error {
 		fs := &state.FilesystemResource{Mount: "/data", Device: "/dev/my-vg/extra", Type: "ext4", Reserve: true, ReserveLife: life}
-		o := g.create(filesystem.Kind, state.ResourceConfig{Filesystem: fs}).(resources.Examiner).Examine(g.Context())
-		if o == nil {
-			return nil
-		}
-		return errors.New(o.Text)
+		return g.examine(g.create(filesystem.Kind, state.ResourceConfig{Filesystem: fs}))
 	}
 	g.want(examine(0), "")
 	g.want(examine(time.Second), "layout raid")
@@ -236,8 +241,12 @@ for d in /sys/block/dm-*; do if grep -q plain $d/dm/name; then cat $d/diskseq; f
 	g.sh("! cat /sys/block/dm-*/diskseq | grep -xf /tmp/before")
 
 	g.sh("busybox hostname standby")
+	g.want(g.examine(g.volumeGroup("one")), "") // The active node is expected to use its volumes.
+	g.sh("rm -r /tmp/run")
+	g.want(g.examine(vg), "can get the node fenced")
 	g.want(g.start(vg), "is already in use")
 	g.sh("umount /data; ! grep one-idle /sys/block/dm-*/dm/name")
+	g.want(g.examine(vg), "")
 	g.want(g.volumeGroup("one").Start(g.Context(), g.epoch, true), "") // An adoption completes the unfinished start.
 	g.sh("grep one-idle /sys/block/dm-*/dm/name")
 }

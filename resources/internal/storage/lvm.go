@@ -26,10 +26,28 @@ type volumeGroup struct {
 	name        string
 	disks       []string // see state.ResourceConfig.CoveringDisks
 	log         *slog.Logger
-	marker      string // a file that exists while a start is incomplete, or ""
+	starting    marker // set while a start is incomplete
+	started     marker // set from a successful start until the next stop
 	ops, checks *blockdev.Runner
 	queries     *blockdev.Runner // for checkBriefly
 }
+
+// A marker is the path of a file that keeps a flag across restarts of the daemon. The empty marker is never set.
+type marker string
+
+func (m marker) set() error {
+	if m == "" {
+		return nil
+	}
+	return errors.Join(os.MkdirAll(filepath.Dir(string(m)), 0o700), os.WriteFile(string(m), nil, 0o600))
+}
+
+func (m marker) isSet() bool {
+	_, err := os.Stat(string(m))
+	return err == nil
+}
+
+func (m marker) clear() { _ = os.Remove(string(m)) }
 
 func newVolumeGroup(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 	var o volumeGroupOptions
@@ -44,7 +62,8 @@ func newVolumeGroup(c state.ResourceConfig, on kind.Node) (resources.Resource, e
 		ops: blockdev.NewRunner(), checks: blockdev.NewRunner(), queries: blockdev.NewRunner(),
 	}
 	if on.RunDir != "" {
-		g.marker = filepath.Join(on.RunDir, "lvm-starting", o.Name)
+		g.starting = marker(filepath.Join(on.RunDir, "lvm-starting", o.Name))
+		g.started = marker(filepath.Join(on.RunDir, "lvm-started", o.Name))
 	}
 	if before, ok := on.Previous.(*volumeGroup); ok {
 		g.ops, g.checks, g.queries = before.ops, before.checks, before.queries
@@ -60,7 +79,13 @@ func (g *volumeGroup) Least(context.Context) (start, stop time.Duration) {
 }
 
 func (g *volumeGroup) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
-	return g.ops.Run(ctx, "activation of "+g.name, func(ctx context.Context) error { return g.start(ctx, adopt) })
+	return g.ops.Run(ctx, "activation of "+g.name, func(ctx context.Context) error {
+		err := g.start(ctx, adopt)
+		if err == nil {
+			_ = g.started.set() // It only suppresses a warning.
+		}
+		return err
+	})
 }
 
 func (g *volumeGroup) start(ctx context.Context, adopt bool) error {
@@ -71,20 +96,16 @@ func (g *volumeGroup) start(ctx context.Context, adopt bool) error {
 	if err := blockdev.CheckCovered(g.disks, true); err != nil {
 		return err
 	}
-	_, err = os.Stat(g.marker)
-	interrupted := err == nil
-	if adopt && len(active) > 0 && !interrupted {
+	if adopt && len(active) > 0 && !g.starting.isSet() {
 		return g.checkActive()
 	}
-	if g.marker != "" {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(g.marker), 0o700), os.WriteFile(g.marker, nil, 0o600)); err != nil {
-			return err
-		}
+	if err := g.starting.set(); err != nil {
+		return err
 	}
 	if err := g.activate(ctx, active); err != nil {
 		return err
 	}
-	_ = os.Remove(g.marker) // A leftover only makes an adoption repeat the start.
+	g.starting.clear() // A leftover only makes an adoption repeat the start.
 	return g.checkActive()
 }
 
@@ -104,8 +125,12 @@ func (g *volumeGroup) activate(ctx context.Context, active []blockdev.Device) er
 	if err := errors.Join(g.checkDevices(meta), g.checkWritable(ctx, blockdev.ByPaths(meta.devices))); err != nil {
 		return err
 	}
-	if err := g.keepVolumes(ctx, meta, used); err != nil {
+	if err := g.checkUsedVolumes(ctx, meta, used); err != nil {
 		return err
+	}
+	if len(used) > 0 {
+		g.log.Warn("some volumes are already in use and are now managed by picket; make sure that nothing else activates them",
+			"code", reason.ResourceAlreadyActive, "volumes", fmt.Sprint(used))
 	}
 	// A node that refuses the layout has the reservation, so it also needs the system ID for the administrator's repair.
 	if err := g.takeOver(ctx, meta); err != nil {
@@ -123,16 +148,12 @@ func (g *volumeGroup) activate(ctx context.Context, active []blockdev.Device) er
 	return err
 }
 
-// keepVolumes returns an error if a start cannot safely continue with the volumes that are already in use.
-func (g *volumeGroup) keepVolumes(ctx context.Context, meta metadata, used []blockdev.Device) error {
+// checkUsedVolumes returns an error if a start cannot safely continue with the volumes that are already in use.
+func (g *volumeGroup) checkUsedVolumes(ctx context.Context, meta metadata, used []blockdev.Device) error {
 	i := slices.IndexFunc(used, blockdev.Device.MayCacheMetadata)
 	if i >= 0 && g.mayHaveRunElsewhere(ctx, meta) {
 		return fmt.Errorf("%s is already in use, and is outdated if another node has changed it: "+
 			"stop whatever uses the volumes and run 'vgchange -an %s', or reboot the node", used[i], g.name)
-	}
-	if len(used) > 0 {
-		g.log.Warn("some volumes are already in use and are now managed by picket; make sure that nothing else activates them",
-			"code", reason.ResourceAlreadyActive, "volumes", fmt.Sprint(used))
 	}
 	return nil
 }
@@ -292,6 +313,7 @@ func (g *volumeGroup) Stop(ctx context.Context) error {
 const maxDeactivation = 15 * time.Second
 
 func (g *volumeGroup) stop(ctx context.Context) error {
+	g.started.clear()
 	active, err := g.activeVolumes()
 	if errors.Is(err, errSystemGroup) {
 		return nil // The start has refused it, and a failed stop would get the node fenced.
@@ -315,7 +337,8 @@ func (g *volumeGroup) stop(ctx context.Context) error {
 
 // Examine implements resources.Examiner.
 func (g *volumeGroup) Examine(ctx context.Context) *resources.Obstacle {
-	if _, err := g.activeVolumes(); errors.Is(err, errSystemGroup) {
+	active, err := g.activeVolumes()
+	if errors.Is(err, errSystemGroup) {
 		return &resources.Obstacle{Text: err.Error(), Sure: true, Invalid: true}
 	}
 	meta, err := readMetadata(ctx, g.name)
@@ -332,7 +355,14 @@ func (g *volumeGroup) Examine(ctx context.Context) *resources.Obstacle {
 		if _, err := readSystemID(ctx); err != nil {
 			return &resources.Obstacle{Text: err.Error(), Sure: errors.Is(err, errNoSystemID)}
 		}
-	} else if meta.autoactivation == autoactivationUnsupported {
+	}
+	if !g.started.isSet() {
+		used, _ := blockdev.SplitByUse(active)
+		if err := g.checkUsedVolumes(ctx, meta, used); err != nil {
+			return &resources.Obstacle{Text: err.Error() + "; a volume that stays open also makes the stop fail, which can get the node fenced"}
+		}
+	}
+	if meta.systemID == "" && meta.autoactivation == autoactivationUnsupported {
 		return &resources.Obstacle{Works: true, Text: "this version of LVM may activate " + g.name +
 			" on every node at boot: exclude it with auto_activation_volume_list in lvm.conf"}
 	}

@@ -5,7 +5,7 @@
 #   lvcreate -n data -l 100%FREE shared && vgchange -an shared
 # Use a third, blank LUN as the witness:
 #   picket witness use disk:/dev/disk/by-id/wwn-0x5000c500a0b1c2d7
-# See docs/how-to/shared-storage.md. A failover of this example under a writing client is untested.
+# See "Prepare iSCSI clients" in docs/how-to/shared-storage.md.
 cluster: demo
 nodes:
   node1: {}
@@ -30,5 +30,6 @@ groups:
           target_iqn: iqn.2026-01.com.example:storage
           path: /dev/shared/data
           lun: "0"
+          scsi_sn: 7c1e52a9 # Choose your own. Clients identify the disk by it, and the default is the same in every cluster.
       - ip: 192.168.60.200/24 # It comes last, so that clients never reach a target without the logical unit.
         interface: eth0

@@ -1,13 +1,13 @@
-# An NFS server on two nodes with shared disks and no fence device. Clients mount 192.168.60.200:/srv/nfs/export.
+# An NFSv4 server on two nodes with shared disks and no fence device. Clients mount 192.168.60.200:/srv/nfs/export.
 # On each node, run:
-#   apt install lvm2 nfs-kernel-server resource-agents && systemctl disable --now nfs-server nfsdcld
+#   apt install lvm2 nfs-kernel-server resource-agents
+# Then follow "Prepare an NFS server" in docs/how-to/shared-storage.md. Otherwise clients lose their locks in a failover.
 # On one node, create the volumes. These commands ERASE both disks:
 #   vgcreate shared /dev/disk/by-id/wwn-0x5000c500a0b1c2d5 /dev/disk/by-id/wwn-0x5000c500a0b1c2d6
-#   lvcreate -n data -l 100%FREE shared && mkfs.ext4 /dev/shared/data && vgchange -an shared
+#   lvcreate -n data -l 100%FREE shared && mkfs.ext4 /dev/shared/data
+#   mount /dev/shared/data /mnt && mkdir /mnt/export && umount /mnt && vgchange -an shared
 # Use a third, blank LUN as the witness:
 #   picket witness use disk:/dev/disk/by-id/wwn-0x5000c500a0b1c2d7
-# See docs/how-to/shared-storage.md. The recovery of locks is unverified: in the only test, in which nfsdcld
-# was not running, the client kept writing after a failover, but lost its lock.
 cluster: demo
 nodes:
   node1: {}
@@ -24,10 +24,9 @@ groups:
         device: /dev/shared/data
         type: ext4
         options: data_err=abort
-      - ocf: heartbeat:nfsserver
-        # Clients reclaim their locks only if the next server has the same records and the same scope.
-        params: {nfs_shared_infodir: /srv/nfs/info, nfs_server_scope: storage, nfsv4_only: "true"}
+      - systemd: nfsdcld.service
+      - systemd: nfs-server.service
       - ocf: heartbeat:exportfs
-        params: {clientspec: 192.168.60.0/24, directory: /srv/nfs/export, fsid: "1", options: "rw,sync"}
+        params: {clientspec: 192.168.60.0/24, directory: /srv/nfs/export, fsid: "1", options: "rw,sync", rmtab_backup: none}
       - ip: 192.168.60.200/24 # It comes last, so that clients never reach a server without the export.
         interface: eth0

@@ -1,8 +1,10 @@
-# A highly available NFS server, whose files and locks are on a shared disk. On each node, run:
-#   apt install nfs-kernel-server resource-agents xfsprogs && systemctl disable --now nfs-server
-# On one node, create the file system. This command ERASES the disk:
+# A highly available NFSv4 server, whose files and locks are on a shared disk. On each node, run:
+#   apt install nfs-kernel-server resource-agents xfsprogs
+# Then follow "Prepare an NFS server" in docs/how-to/shared-storage.md. Otherwise clients lose their locks in a failover.
+# On one node, create the file system. These commands ERASE the disk:
 #   mkfs.xfs /dev/disk/by-id/wwn-0x5000c500a0b1c2d4
-# Clients mount 192.168.60.202:/srv/export.
+#   mount /dev/disk/by-id/wwn-0x5000c500a0b1c2d4 /mnt && mkdir /mnt/export && umount /mnt
+# Clients mount 192.168.60.202:/srv/nfs/export.
 cluster: demo
 nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
@@ -18,12 +20,12 @@ groups:
   nfs:
     nodes: [node1, node2, node3]
     resources:
-      - filesystem: /srv/export
+      - filesystem: /srv/nfs
         device: /dev/disk/by-id/wwn-0x5000c500a0b1c2d4
         type: xfs
-      - ocf: heartbeat:nfsserver
-        params: {nfs_shared_infodir: /srv/export/.nfsinfo} # Keep the clients' locks on the shared disk.
+      - systemd: nfsdcld.service
+      - systemd: nfs-server.service
       - ocf: heartbeat:exportfs
-        params: {clientspec: 192.168.60.0/24, directory: /srv/export, fsid: "1", options: "rw"}
+        params: {clientspec: 192.168.60.0/24, directory: /srv/nfs/export, fsid: "1", options: "rw,sync", rmtab_backup: none}
       - ip: 192.168.60.202/24
         interface: eth0

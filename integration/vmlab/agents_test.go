@@ -4,6 +4,7 @@ package vmlab
 
 import (
 	"context"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -40,11 +41,13 @@ groups:
 `
 
 // setUpNFSServer is a script that creates the users and files that the packages' maintainer scripts would have
-// created. It then configures LVM to work without udev, and creates the volume.
+// created. It then configures LVM to work without udev, and creates the volume. It masks the users of rpc_pipefs, because
+// on Debian the agent unmounts /var/lib/nfs without stopping nfsdcld.
 const setUpNFSServer = `
 printf '_rpc:x:101:65534::/run/rpcbind:/usr/sbin/nologin\nstatd:x:102:65534::/var/lib/nfs:/usr/sbin/nologin\n' >> /etc/passwd
 touch /etc/exports /var/lib/nfs/etab /var/lib/nfs/rmtab
 mkdir -p /export /mnt/client
+systemctl mask nfsdcld nfs-idmapd
 systemctl start rpcbind
 sed -i 's/^[# \t]*system_id_source = .*/system_id_source = "uname"/; s/^[# \t]*udev_sync = .*/udev_sync = 0/; s/^[# \t]*udev_rules = .*/udev_rules = 0/' /etc/lvm/lvm.conf
 dd if=/dev/zero of=/dev/vdb bs=64k count=4 2>/dev/null
@@ -61,6 +64,7 @@ func TestNFSServer(t *testing.T) {
 		t.Skip(fixtures.agentsErr)
 	}
 	l := startLabWith(t, ctx, func(o *Options) {
+		o.VIP = netip.Addr{}
 		o.Names, o.Distro, o.Modules = []string{"node1"}, &fixtures.agents, []string{"nfsd", "nfsv4", "dm_mod"}
 	})
 	m := l.Machines[0]

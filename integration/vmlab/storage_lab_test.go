@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -55,12 +56,14 @@ systemctl start iscsid
 // It removes the udev rules that take longest under TCG.
 const attachArray = `
 printf '_rpc:x:101:65534::/run/rpcbind:/usr/sbin/nologin\nstatd:x:102:65534::/var/lib/nfs:/usr/sbin/nologin\n' >> /etc/passwd
-echo disk:x:6: >> /etc/group
+gid=200; for g in disk dialout kmem input video render sgx audio lp cdrom tape kvm; do echo $g:x:$((gid+=1)):; done >> /etc/group
+ln -s which.debianutils /usr/bin/which
+cp /usr/share/nfs-common/conffiles/*.conf /etc
 touch /etc/exports /var/lib/nfs/etab /var/lib/nfs/rmtab
 test -d /sys/kernel/config/target || mount -t configfs none /sys/kernel/config
 printf 'defaults {\n find_multipaths greedy\n}\noverrides {\n path_grouping_policy multibus\n}\nblacklist {\n devnode "^vd"\n}\n' > /etc/multipath.conf
 printf 'node.conn[0].timeo.noop_out_interval = 0\nnode.conn[0].timeo.noop_out_timeout = 0\n' > /etc/iscsi/iscsid.conf
-rm /usr/lib/udev/rules.d/*-sg3_* /usr/lib/udev/rules.d/*kpartx*
+rm /usr/lib/udev/rules.d/*-sg3_* /usr/lib/udev/rules.d/*kpartx* /usr/lib/udev/rules.d/99-nfs.rules
 sed -i "s|/usr/sbin/multipath -U|/bin/true|" /usr/lib/udev/rules.d/*dm-mpath.rules
 systemctl start systemd-udevd multipathd
 name=` + iqn + `$(uname -n)` + startInitiator + `
@@ -83,6 +86,42 @@ func storageDistro(t *testing.T) *Distro {
 	}
 	return &distro
 }
+
+// compilePython compiles the modules of targetcli, as an installation would. A machine would take minutes to do that itself.
+func compilePython(t *testing.T, d *Distro) {
+	libs := d.Tree + "/usr/lib/x86_64-linux-gnu"
+	cmd := exec.CommandContext(t.Context(), libs+"/ld-linux-x86-64.so.2", "--library-path", libs,
+		d.Tree+"/usr/bin/python3", "-m", "compileall", "-q", "-e", d.Tree, d.Tree+"/usr/lib")
+	cmd.Env = []string{"PYTHONHOME=" + d.Tree + "/usr"}
+	if out, err := cmd.CombinedOutput(); err != nil { // The host may have another architecture.
+		t.Logf("cannot compile the Python modules: %v: %s", err, out)
+	}
+}
+
+// preloadTargetcli makes each run of targetcli a fork of one process that has imported its modules. The imports take
+// about 20 seconds under TCG, and the agents run the program 30 times in a test. Their lock keeps the runs apart.
+const preloadTargetcli = `
+cd /run; mkfifo targetcli.in targetcli.exit; mv /usr/bin/targetcli targetcli.real
+cat > /usr/bin/targetcli <<'E'
+#!/bin/sh
+echo "$*" > /run/targetcli.in; read code < /run/targetcli.exit; cat /run/targetcli.out; exit $code
+E
+chmod +x /usr/bin/targetcli
+python3 -u -c '
+import gc, os, runpy, sys
+gc.disable()
+main = runpy.run_path("targetcli.real")["main"]
+while True:
+    sys.argv[1:] = open("targetcli.in").read().split()
+    if os.fork() == 0:
+        out = open("targetcli.out", "w")
+        for fd in 1, 2: os.dup2(out.fileno(), fd)
+        try: main()
+        except SystemExit as e: os._exit(e.code)
+    code = os.waitstatus_to_exitcode(os.wait()[1])
+    with open("targetcli.exit", "w") as f: print(code, file=f)
+' > /dev/console 2>&1 &
+`
 
 // storageTest is a lab whose third machine is the storage array of the other two. Its group is named db.
 type storageTest struct{ *pairTest }

@@ -7,14 +7,13 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 )
 
 var storageFailovers = flag.Int("storage-failovers", 3, "how many failovers TestStorageFailover causes; the full run has 30")
-
-var storageHeads = flag.Bool("storage-heads", false, "run the tests of the NFS and iSCSI examples, which have not passed yet")
 
 var storageGroup = fmt.Sprintf(`groups:
   db:
@@ -71,28 +70,37 @@ func TestStorageFailover(t *testing.T) {
 	s.checkFilesystem(owner)
 }
 
-// TestStorageHeadNFS checks the example of an NFS server. The client's lock must move with the group.
+// TestStorageHeadNFS checks the example of an NFS server, with the guide's commands. The client's lock must move with the group.
 func TestStorageHeadNFS(t *testing.T) {
-	if !*storageHeads {
-		t.Skip("requires -storage-heads")
+	guide, err := os.ReadFile("../../docs/how-to/shared-storage.md")
+	_, section, found := strings.Cut(string(guide), "## Prepare an NFS server\n")
+	if !found {
+		t.Fatalf("the guide does not say how to prepare an NFS server: %v", err)
 	}
+	commands := strings.ReplaceAll(regexp.MustCompile(`(\n    .*)+`).FindString(section), "\n    ", "\n")
 	s := startStorageLab(t, "nfsd", "nfsv4")
+	for _, m := range s.l.Machines[:2] {
+		s.sh(m, commands)
+	}
 	s.checkHead("nfs-reserved-disks.yaml", "mount.nfs4 "+vip+`:/srv/nfs/export /webdata
 exec 9> /webdata/lock; flock 9; sleep 1d > /dev/null 2>&1 & echo $! >> /run/client-pids`,
-		`grep "WRITE.*:$(stat -c %i /srv/nfs/export/lock) " /proc/locks`)
+		`test -s /srv/nfs/clients/main.sqlite; grep "WRITE.*:$(stat -c %i /srv/nfs/export/lock) " /proc/locks`)
 }
 
 // TestStorageHeadISCSI checks the example of an iSCSI target. The client mounts the file system of the logical unit.
+// Its timeouts are longer than the defaults, because each run of targetcli takes seconds under TCG.
 func TestStorageHeadISCSI(t *testing.T) {
-	if !*storageHeads {
-		t.Skip("requires -storage-heads")
-	}
+	compilePython(t, storageDistro(t))
 	s := startStorageLab(t, "target_core_iblock")
+	for _, m := range s.l.Machines[:2] {
+		s.sh(m, preloadTargetcli)
+	}
 	s.checkHead("iscsi-reserved-disks.yaml", "name=iqn.2026-01.com.example:client"+startInitiator+`
 sed -i 's/replacement_timeout = .*/replacement_timeout = 300/' /etc/iscsi/iscsid.conf
 iscsiadm -m node -T iqn.2026-01.com.example:storage -p `+vip+` -o new
 iscsiadm -m node --login
 until test -b /dev/sda; do sleep 1; done
+echo 60 > /sys/block/sda/device/timeout
 mount -t ext4 /dev/sda /webdata`, "true")
 }
 
@@ -103,8 +111,8 @@ func (s storageTest) checkHead(example, attach, verify string) {
 	s.must(err)
 	_, group, _ := strings.Cut(string(text), "groups:\n  storage:\n")
 	const link = "/dev/disk/by-id/wwn-0x5000c500a0b1c2d"
-	group = strings.NewReplacer(link+"5", storageDisk(0), link+"6", storageDisk(1),
-		"        params:", "        start_timeout: 3m\n        stop_timeout: 3m\n        params:").Replace(group)
+	group = strings.NewReplacer(link+"5", storageDisk(0), link+"6", storageDisk(1)).Replace(group)
+	group = regexp.MustCompile(`- (ocf|systemd): .*\n`).ReplaceAllString(group, "$0        start_timeout: 3m\n        stop_timeout: 3m\n")
 	s.form(2, "--witness disk:"+storageDisk(2), "groups:\n  db:\n    start_timeout: 5m\n    stop_timeout: 5m\n"+group)
 	one, two, client := s.l.Machines[0], s.l.Machines[1], s.l.Machines[2]
 	s.sh(client, "mkdir -p /webdata\n"+attach)

@@ -89,7 +89,8 @@ var systemFiles = map[string]string{
 // system lacks, or add seconds to the boot of a slow machine.
 var enabledUnits = []string{"dbus.socket", "systemd-journald.service", "systemd-journald.socket", "systemd-journald-dev-log.socket"}
 
-// disableUnlistedUnits removes all units but enabledUnits from systemd's targets, and removes systemd's generators.
+// disableUnlistedUnits removes all units but enabledUnits from systemd's targets, and removes all generators but
+// rpc-pipefs-generator, without which nfsdcld cannot start.
 func disableUnlistedUnits() error {
 	links, err := filepath.Glob(newRoot + "/usr/lib/systemd/system/*.target.wants/*")
 	if err != nil {
@@ -102,7 +103,7 @@ func disableUnlistedUnits() error {
 		return err
 	}
 	for _, l := range append(links, generators...) {
-		if !slices.Contains(enabledUnits, filepath.Base(l)) {
+		if !slices.Contains(enabledUnits, filepath.Base(l)) && filepath.Base(l) != "rpc-pipefs-generator" {
 			err = errors.Join(err, os.Remove(l))
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -113,11 +112,7 @@ func (s *scenario) awaitTakeover(from string) {
 func TestAddressFilter(t *testing.T) {
 	s := startDeadlineLab(t, suiteWithTCX, func(o *Options, distro Distro) {
 		binary := filepath.Join(t.TempDir(), "test")
-		build := exec.Command("go", "test", "-c", "-tags", "integration", "-o", binary, "../../cmd/picket/internal/addrfilter")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		buildGuestTests(t, binary, "integration", "../../cmd/picket/internal/addrfilter")
 		o.Names, o.VIP, o.Files = []string{"node1"}, netip.Addr{}, map[string]string{"bin/addrfilter.test": binary}
 		o.Modules = []string{"veth", "tun", "nf_tables", "sch_ingress", "nft_chain_nat", "nft_nat", "nft_fib_inet", "nf_conntrack_netlink"}
 		for _, program := range []string{"usr/bin/ip", "usr/sbin/tc", "usr/sbin/nft", "usr/bin/unshare", "usr/bin/setpriv"} {

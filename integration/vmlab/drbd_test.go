@@ -250,6 +250,10 @@ func (s *pairTest) cutLinkAndUnplugPrimary(primary, peer *Machine) {
 	s.must(primary.UnplugPower())
 	var why []byte
 	s.waitUntil("the primary is proven dead, and the group waits", func() bool {
+		// Starting a command for each poll would slow the daemon down.
+		if b, _ := s.get(peer, "/v1/status"); !matches(b, "WAITS_FOR_NEWER") {
+			return false
+		}
 		why = runPicket(s, s.ctx, peer, "why", "db").Out
 		return matches(why, "WAITS_FOR_NEWER")
 	})

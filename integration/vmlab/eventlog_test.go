@@ -6,7 +6,6 @@ import (
 	"context"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -23,11 +22,7 @@ func TestEventLog(t *testing.T) {
 	defer cancel()
 	l := startLabWith(t, ctx, func(o *Options) {
 		tests := filepath.Join(t.TempDir(), "sel.test")
-		cmd := exec.Command("go", "test", "-c", "-tags", "vm", "-o", tests, "../../consensus/vote/sel")
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		buildGuestTests(t, tests, "vm", "../../consensus/vote/sel")
 		o.Names, o.InBand, o.VIP, o.Files = []string{"node1"}, true, netip.Addr{}, map[string]string{"bin/sel.test": tests}
 	})
 	m := l.Machines[0]

@@ -94,7 +94,7 @@ func buildBinaries(dir string) error {
 		if name == "picket" && prebuilt != "" {
 			continue
 		}
-		cmd := exec.Command("go", "build", "-o", filepath.Join(dir, name), pkg)
+		cmd := exec.Command("go", "build", "-ldflags=-s", "-o", filepath.Join(dir, name), pkg)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("build %s: %w: %s", name, err, out)
@@ -102,6 +102,16 @@ func buildBinaries(dir string) error {
 	}
 	fixtures.guest, fixtures.picket = filepath.Join(dir, "guest"), cmp.Or(prebuilt, filepath.Join(dir, "picket"))
 	return nil
+}
+
+// buildGuestTests compiles the tests of a package into a program for the machines. It omits the symbols, which every boot would have to copy.
+func buildGuestTests(t *testing.T, program, tags, pkg string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s", "-tags", tags, "-o", program, pkg)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build the tests of %s: %v: %s", pkg, err, out)
+	}
 }
 
 func startLab(t *testing.T, ctx context.Context) *Lab {

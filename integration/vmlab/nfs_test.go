@@ -5,6 +5,7 @@ package vmlab
 import (
 	"context"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,10 @@ groups:
 func TestNFS(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	l := startLabWith(t, ctx, func(o *Options) { o.Names, o.Modules = []string{"node1"}, []string{"nfs", "nfsv3"} })
+	l := startLabWith(t, ctx, func(o *Options) {
+		o.VIP = netip.Addr{}
+		o.Names, o.Modules = []string{"node1"}, []string{"nfs", "nfsv3"}
+	})
 	nas, err := l.network.addHost("nas", bridgeName(Public), "192.168.60.5")
 	if err != nil {
 		t.Fatal(err)

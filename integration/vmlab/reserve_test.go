@@ -5,8 +5,6 @@ package vmlab
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -114,11 +112,7 @@ func TestReservedPaths(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	program := filepath.Join(t.TempDir(), "reservation")
-	build := exec.CommandContext(ctx, "go", "test", "-c", "-o", program, "../../resources/reservation")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	buildGuestTests(t, program, "", "../../resources/reservation")
 	l := startISCSILab(t, ctx, program)
 	one, two, addr := l.Machines[0], l.Machines[1], Addr(2, Public).String()
 	mustExec(t, ctx, l.Machines[2], "sh", "-c", secondPathScript, "sh", addr)

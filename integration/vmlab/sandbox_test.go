@@ -4,6 +4,7 @@ package vmlab
 
 import (
 	"context"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -81,6 +82,7 @@ func TestServiceSandbox(t *testing.T) {
 		t.Skip(fixtures.agentsErr)
 	}
 	l := startLabWith(t, ctx, func(o *Options) {
+		o.VIP = netip.Addr{}
 		o.Names, o.Distro = []string{"node1"}, &fixtures.agents
 		o.Modules = []string{"sd_mod", "configfs", "target_core_iblock", "tcm_loop"}
 	})

@@ -442,7 +442,7 @@ func (s *scenario) stopDaemon(node string) {
 	s.Helper()
 	mustExec(s.T, s.ctx, s.node(node), "touch", "/run/no-picket")
 	mustExec(s.T, s.ctx, s.node(node), "kill", "-TERM", fmt.Sprint(s.daemonPID(node)))
-	for end := time.Now().Add(2 * time.Minute); s.daemonPID(node) != 0; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); s.daemonPID(node) != 0; time.Sleep(pollInterval) {
 		if time.Now().After(end) {
 			s.Fatalf("the daemon of %s does not end", node)
 		}

@@ -4,6 +4,7 @@ package vmlab
 
 import (
 	"context"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -60,7 +61,10 @@ func TestLoginSessions(t *testing.T) {
 	if fixtures.err == nil && fixtures.agentsErr != nil {
 		t.Skip(fixtures.agentsErr)
 	}
-	l := startLabWith(t, ctx, func(o *Options) { o.Names, o.Distro = []string{"node1"}, &fixtures.agents })
+	l := startLabWith(t, ctx, func(o *Options) {
+		o.VIP = netip.Addr{}
+		o.Names, o.Distro = []string{"node1"}, &fixtures.agents
+	})
 	m := l.Machines[0]
 	sh := func(line string) string {
 		t.Helper()

@@ -5,8 +5,7 @@ package vmlab
 import (
 	"context"
 	"maps"
-	"os"
-	"os/exec"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -75,15 +74,12 @@ func TestStorageKernel(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	l := startLabWith(t, ctx, func(o *Options) {
+		o.VIP = netip.Addr{}
 		o.Names, o.Files = []string{"node1"}, map[string]string{"bin/storage": filepath.Join(t.TempDir(), "storage")}
 		o.Lean = true
 		o.Picket = o.Files["bin/storage"] // No daemon runs here, and the real binary would not fit into memory.
 		o.Modules = []string{"sd_mod", "configfs", "target_core_file", "iscsi_tcp", "iscsi_target_mod", "dm_raid", "raid1", "dm_snapshot", "dm_thin_pool"}
-		build := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-tags", "vm", "-o", o.Files["bin/storage"], "../../resources/internal/storage")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		buildGuestTests(t, o.Files["bin/storage"], "vm", "../../resources/internal/storage")
 		for _, program := range []string{"usr/sbin/lvm", "usr/sbin/mke2fs", "usr/sbin/iscsistart"} {
 			files, err := storageDistro(t).ProgramFiles(program)
 			if err != nil {

@@ -5,8 +5,8 @@ package vmlab
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,11 +24,7 @@ func TestStores(t *testing.T) {
 		t.Skip(cmp.Or(fixtures.err, fixtures.fileServerErr))
 	}
 	program := filepath.Join(t.TempDir(), "stores.test")
-	build := exec.Command("go", "test", "-c", "-tags", "vm", "-ldflags=-s", "-o", program, "./stores")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	buildGuestTests(t, program, "vm", "./stores")
 	unit, err := os.ReadFile("../../packaging/picket.service")
 	_, limits, ok := strings.Cut(string(unit), "Environment=PICKET_CONFINED=1\n")
 	if !ok {
@@ -36,6 +32,7 @@ func TestStores(t *testing.T) {
 	}
 	limits, _, _ = strings.Cut(limits, "\n[")
 	l := startLabWith(t, ctx, func(o *Options) {
+		o.VIP = netip.Addr{}
 		o.Names, o.Distro, o.Spare = []string{"node1"}, &fixtures.fileServer, true
 		o.Picket = program // The test binary replaces picket, because no daemon runs here.
 		o.Modules = []string{"nfsd", "nfsv3", "nfsv4", "cifs", "nls_utf8", "cmac", "gcm", "ccm", "ctr", "ecb", "ghash_generic", "sha512_generic",

@@ -53,6 +53,9 @@ func (p *systemdTest) testRejectedUnits() {
 func (p *systemdTest) waitForFailure(why string) {
 	p.Helper()
 	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
+		if p.status().Group("web").State != "failed" && time.Now().Before(end) {
+			continue
+		}
 		a := runPicket(p, p.ctx, p.m, "why", "web")
 		if strings.Contains(strings.Join(strings.Fields(string(a.Out)), " "), why) && p.status().Group("web").State == "failed" {
 			return

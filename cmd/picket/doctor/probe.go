@@ -67,7 +67,7 @@ func GatherFacts(ctx context.Context, o Options) Facts {
 	}
 	f.TCP = probePaths(ctx, f.peerAddrs(o.StateDir), f.Links, f.Port)
 	f.Clock = probeClock()
-	f.FirewallCommand = findFirewallCommand()
+	f.FirewallCommand = findFirewallCommand(ufwConfigFile)
 	if f.Daemon != nil {
 		f.Inbound, f.NoInbound = queryInbound(ctx, client)
 	}

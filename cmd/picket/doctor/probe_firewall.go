@@ -2,7 +2,10 @@ package doctor
 
 import (
 	"context"
+	"os"
 	"os/exec"
+	"slices"
+	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
@@ -10,8 +13,17 @@ import (
 // The values of Facts.FirewallCommand.
 const firewalldCommand, ufwCommand = "firewall-cmd", "ufw"
 
-func findFirewallCommand() string {
-	for _, name := range []string{firewalldCommand, ufwCommand} {
+// ufwConfigFile records whether ufw is enabled.
+const ufwConfigFile = "/etc/ufw/ufw.conf"
+
+// findFirewallCommand returns the installed firewall program. If both are installed, it prefers ufw only if ufwConfig enables it.
+func findFirewallCommand(ufwConfig string) string {
+	names := []string{firewalldCommand, ufwCommand}
+	settings, _ := os.ReadFile(ufwConfig) // A missing file means that ufw is not enabled.
+	if slices.Contains(strings.Split(string(settings), "\n"), "ENABLED=yes") {
+		slices.Reverse(names)
+	}
+	for _, name := range names {
 		_, err := exec.LookPath(name)
 		if err == nil {
 			return name

@@ -166,7 +166,8 @@ func callJoinEndpoint(ctx context.Context, dial dialFunc, addrs []netip.AddrPort
 	if notPicketErr != nil {
 		return nil, notPicketErr
 	}
-	return nil, fmt.Errorf("join: %w (%s): check the address, that picket is running there, and that no firewall drops TCP port %d",
+	return nil, fmt.Errorf("join: %w (%s): check the address, that picket is running there, and that UDP and TCP port %d are open "+
+		"in the firewall of every node; see docs/how-to/install.md#open-the-firewall",
 		ErrUnreachable, strings.Join(dialErrors, "; "), addrs[0].Port())
 }
 

@@ -7,6 +7,7 @@
 package vmlab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,6 +89,8 @@ type Options struct {
 	Logger  *slog.Logger
 	// ProbePorts enables Machine.Answers. The observers then disregard a listed VIP while it is shown to be silent.
 	ProbePorts bool
+	// MemoryMB is the memory of each machine, 384 by default.
+	MemoryMB int
 	// Lean gives the machines a basic processor and fixed addresses for their programs, so that TCG has less to emulate and translate.
 	Lean bool
 }
@@ -105,6 +108,7 @@ type Lab struct {
 	spare         bool
 	lean          bool
 	inBand        bool
+	memoryMB      int
 	domain        string
 	executable    string
 	tscRateKHz    uint64 // 0 if unknown
@@ -149,6 +153,7 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 		spare:      o.Spare,
 		lean:       o.Lean,
 		inBand:     o.InBand,
+		memoryMB:   cmp.Or(o.MemoryMB, 384),
 		domain:     o.Domain,
 		kernel:     o.Kernel,
 		executable: self,

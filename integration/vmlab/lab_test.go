@@ -61,6 +61,7 @@ func runTests(m *testing.M) int {
 		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages, networkPackages, storagePackages} {
 			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
 		}
+		prepareHostProfiles(cache)
 	}
 	if err := ReexecInNamespaces(); err != nil {
 		fixtures.err = err

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -147,7 +148,7 @@ func (m *Machine) qemuArgs() []string {
 	if m.lab.lean {
 		cpu, layout = "qemu64", "nokaslr norandmaps init_on_alloc=0"
 	}
-	a := []string{"-name", m.Name, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", cpu, "-m", "384", "-smp", "1", "-nodefaults", "-no-user-config",
+	a := []string{"-name", m.Name, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", cpu, "-m", strconv.Itoa(m.lab.memoryMB), "-smp", "1", "-nodefaults", "-no-user-config",
 		"-display", "none", "-serial", "stdio", "-uuid", UUID(m.Index), "-kernel", k.Image, "-initrd", m.lab.initramfs,
 		"-qmp", "unix:" + filepath.Join(m.dir, "qmp") + ",server=on,wait=off",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci", "-device", "i6300esb",

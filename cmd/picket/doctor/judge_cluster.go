@@ -39,7 +39,7 @@ func (j *checker) checkClockSkew() {
 		}
 	}
 	if len(j.facts.Daemon.Peers) == 0 {
-		j.reportSkipped("clock skew was not checked, because there are no other nodes")
+		j.reportSkipped("clock skew was not checked, because this node knows no other nodes")
 	}
 	j.skipUnresponsivePeers("clock skew was")
 	j.reportOKIfNoFindings(fmt.Sprintf("the clocks of %d peer(s) are within one second of this node's clock", answered))
@@ -94,6 +94,11 @@ func (j *checker) checkVersions() {
 	j.reportOKIfNoFindings("all nodes run the same version")
 }
 
+// lacksClusterState reports whether no leader has reached this node since it joined, as happens behind a closed firewall.
+func (j *checker) lacksClusterState() bool {
+	return j.facts.Status != nil && !j.facts.Status.Quorum.OK && j.facts.Status.Quorum.Voters == 0
+}
+
 func (j *checker) checkQuorum() {
 	if j.facts.Status == nil {
 		j.reportSkipped("quorum: " + needsDaemonText)
@@ -101,6 +106,9 @@ func (j *checker) checkQuorum() {
 	}
 	q := j.facts.Status.Quorum
 	switch {
+	case j.lacksClusterState():
+		j.report("", Bad, "this node has not received the cluster's state yet, so it cannot vote or run groups",
+			fmt.Sprintf("if this persists, check that the other nodes are running and can connect to TCP port %d of this node", j.facts.Port))
 	case !q.OK:
 		j.report("", Bad, fmt.Sprintf("only %d of %d voters are reachable, so this node has no quorum and cannot run groups", q.Reachable, q.Voters),
 			"restore the failed nodes or links; to find them, run: picket status")

@@ -32,6 +32,10 @@ func (j *checker) checkFenceDevices() {
 		j.reportSkipped(j.facts.NoFence)
 		return
 	}
+	if j.lacksClusterState() {
+		j.reportSkipped("fence devices were not checked, because this node has not received the cluster configuration yet")
+		return
+	}
 	n := 0
 	for _, x := range j.facts.Fence {
 		if len(x.Devices) == 0 && !x.Watchdog && len(x.Held) > 0 {

@@ -71,3 +71,15 @@ func TestFirewallCommands(t *testing.T) {
 		}
 	}
 }
+
+// TestJoinedBehindFirewall checks that a node which no leader has reached does not take the cluster to be empty.
+func TestJoinedBehindFirewall(t *testing.T) {
+	f := healthyFacts()
+	f.Status.Quorum, f.Fence = control.Quorum{}, nil
+	for check, want := range map[string]Level{"quorum": Bad, "fence-devices": Skipped} {
+		got := findingsOf(f, check)
+		if len(got) != 1 || got[0].Level != want || !strings.Contains(got[0].Text, "has not received") {
+			t.Errorf("%s: got %+v, want %s because the state is missing", check, got, want)
+		}
+	}
+}

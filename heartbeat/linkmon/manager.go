@@ -58,11 +58,11 @@ func (m Manager) Remedy(nic string) string {
 	switch {
 	case m.Program == Networkd && !m.Keeps && m.NeedsDynamic:
 		return fmt.Sprintf("write the lines '[Network]' and 'KeepConfiguration=yes' to /etc/systemd/network/%s.d/keep.conf "+
-			"('static' does not keep expiring or IPv6 virtual IPs; 'yes' also keeps a DHCP address beyond its lease), "+
+			"(create the directory first; 'static' does not keep expiring or IPv6 virtual IPs; 'yes' also keeps a DHCP address beyond its lease), "+
 			"then run: networkctl reload", filepath.Base(m.File))
 	case m.Program == Networkd && !m.Keeps:
-		return fmt.Sprintf("add the lines '[Network]' and 'KeepConfiguration=static' to /etc/systemd/network/%s.d/keep.conf, "+
-			"then run: networkctl reload", filepath.Base(m.File))
+		return fmt.Sprintf("add the lines '[Network]' and 'KeepConfiguration=static' to /etc/systemd/network/%s.d/keep.conf "+
+			"(create the directory first), then run: networkctl reload", filepath.Base(m.File))
 	case m.Program == NetworkManager:
 		return fmt.Sprintf("NetworkManager removes addresses that it did not add when it activates or reapplies the connection of "+
 			"%s: do that only while the group runs on another node", nic)

@@ -25,7 +25,7 @@ func TestDetectManager(t *testing.T) {
 			name:   "networkd",
 			files:  map[string]string{links: state, file: "[Match]\nName=eth0\n[Network]\nAddress=10.0.0.1/24\n"},
 			want:   Manager{Program: Networkd, File: "/" + file},
-			remedy: "to /etc/systemd/network/10-eth0.network.d/keep.conf, then run: networkctl reload",
+			remedy: "to /etc/systemd/network/10-eth0.network.d/keep.conf (create the directory first), then run: networkctl reload",
 		},
 		{
 			name:  "networkd keeps them",

@@ -105,12 +105,18 @@ func (d *Detector) SetRouted(peerNICs map[Path]string) { d.routedTo = peerNICs }
 // monitored link. The caller must pass only heartbeats that a ReplayFilter has accepted, because no other
 // packet shows that its sender is alive.
 func (d *Detector) RecordBeat(now time.Duration, iface string, b Beat) bool {
+	return d.RecordQueuedBeat(now, now, iface, b)
+}
+
+// RecordQueuedBeat is like RecordBeat for a heartbeat that has waited since arrivedAt. Only the age of the link, which other nodes
+// read, includes the wait. Silence is measured from now, because later heartbeats may be waiting too.
+func (d *Detector) RecordQueuedBeat(now, arrivedAt time.Duration, iface string, b Beat) bool {
 	l := d.findLink(Path{Peer: b.From, Interface: iface})
 	p := d.findPeer(b.From)
 	if l == nil || p == nil {
 		return false
 	}
-	l.hasBeat, l.lastBeatAt, l.silentSince = true, max(now, l.lastBeatAt), max(now, l.silentSince)
+	l.hasBeat, l.lastBeatAt, l.silentSince = true, max(arrivedAt, l.lastBeatAt), max(now, l.silentSince)
 	if !d.isCarrierStillDown(now, iface) {
 		l.state, l.canRevert = LinkUp, false
 	}

@@ -54,6 +54,8 @@ type Proposed struct {
 type Beat struct {
 	Interface string
 	Beat      heartbeat.Beat
+	// QueuedAt is when the heartbeat began to wait for this step, or 0 if it did not wait.
+	QueuedAt time.Duration
 }
 
 // Carrier reports that a NIC has gained or lost its carrier.

@@ -125,9 +125,10 @@ func RankSuccessors(s state.State, nodes []ids.Node) []ids.Node {
 }
 
 // isIdleCandidate reports whether n is a fit successor and owns no group, which makes it a better leader than
-// an owner.
+// an owner. A node that is still stopping a group that has failed over has not recovered from its failure.
 func (d *leader) isIdleCandidate(n *state.Node) bool {
-	return len(d.st.OwningBoots(n.Name)) == 0 && d.st.Drain.Node != n.Name && d.isFitSuccessor(n)
+	isStopping := slices.ContainsFunc(d.st.FormerOwners, func(f state.FormerOwner) bool { return f.Owner.Node == n.Name })
+	return len(d.st.OwningBoots(n.Name)) == 0 && !isStopping && d.st.Drain.Node != n.Name && d.isFitSuccessor(n)
 }
 
 // isFitSuccessor reports whether n could lead as well as this node. It must be a voter that is up and caught

@@ -87,6 +87,18 @@ func TestLeadershipLeavesOwner(t *testing.T) {
 	}
 }
 
+func TestFormerOwnerIsNotIdle(t *testing.T) {
+	b := newOwningLeader(t)
+	n2 := b.s.Node("n2")
+	if !b.c.lead.isIdleCandidate(n2) {
+		t.Fatal("an idle node is no candidate for the leadership")
+	}
+	b.c.st.FormerOwners = []state.FormerOwner{{Group: "web", Owner: n2.Up}}
+	if b.c.lead.isIdleCandidate(n2) {
+		t.Error("a node with an unfinished stop is a candidate for the leadership")
+	}
+}
+
 // TestLeadershipStays checks that the leadership is not transferred to an unfit node, or while a change of
 // leader would delay something.
 func TestLeadershipStays(t *testing.T) {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sort"
@@ -160,7 +161,7 @@ func (p *peers) step() {
 // handleBeat processes a heartbeat, and reports whether the failure detector accepted it.
 func (p *peers) handleBeat(e Beat) bool {
 	was := p.view(e.Beat.From)
-	if !p.detector.RecordBeat(p.now, e.Interface, e.Beat) {
+	if !p.detector.RecordQueuedBeat(p.now, cmp.Or(e.QueuedAt, p.now), e.Interface, e.Beat) {
 		return false
 	}
 	if was.Silent || was.Beat.Boot != e.Beat.Boot || was.Beat.Leaving != e.Beat.Leaving ||

@@ -7,6 +7,7 @@ const beatQueueLen = 1024
 
 // PostHeartbeat queues a received heartbeat. It never blocks, and drops the heartbeat if the queue is full.
 func (d *Driver) PostHeartbeat(b core.Beat) {
+	b.QueuedAt = d.opts.Clock()
 	select {
 	case d.beats <- b:
 	default:

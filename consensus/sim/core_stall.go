@@ -82,7 +82,12 @@ func (p *process) queueIfStalled(ev core.Event) bool {
 	if !p.stall.active {
 		return false
 	}
-	if _, beat := ev.(core.Beat); !beat || len(p.stall.queued) < inboxLimit {
+	beat, isBeat := ev.(core.Beat)
+	if isBeat {
+		beat.QueuedAt = p.m.clock()
+		ev = beat
+	}
+	if !isBeat || len(p.stall.queued) < inboxLimit {
 		p.stall.queued = append(p.stall.queued, ev)
 	}
 	return true
@@ -96,14 +101,20 @@ func (p *process) isTooStalledToLead() bool {
 }
 
 // currentHeartbeat returns the heartbeat that the process would send now. As in the driver, a stalled core's
-// heartbeat keeps the content from before the stall, and loses its list of silent nodes after one second.
+// heartbeat keeps the content from before the stall except for the ages of the links, and loses its list of silent nodes after one second.
 func (p *process) currentHeartbeat() heartbeat.Beat {
 	if !p.stall.active {
 		return p.core.Heartbeat(p.m.clock())
 	}
 	b := p.core.Heartbeat(p.stall.clock)
-	if p.m.w.now-p.stall.since > time.Second {
+	stalledFor := p.m.w.now - p.stall.since
+	if stalledFor > time.Second {
 		b.Silent = nil
+	}
+	for i := range b.Links {
+		if b.Links[i].Age >= 0 {
+			b.Links[i].Age += stalledFor
+		}
 	}
 	return b
 }

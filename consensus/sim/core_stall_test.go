@@ -60,17 +60,18 @@ func TestStalledNodeDoesNotTakeOverAFailover(t *testing.T) {
 	w.start()
 	w.run(140 * time.Second) // By then the leadership has moved to an idle node.
 	leader, owner := w.leader(), w.machine(w.ledger.head.Groups[0].Owner.Node)
-	before, from := w.stats, len(w.trace)
+	from := len(w.trace)
 	owner.freeze()
 	for _, m := range w.machines {
 		if m != owner && m != leader.m {
 			m.proc.stallCore(3*w.timing().Dead, false)
 		}
 	}
-	w.run(20 * time.Second)
+	w.run(10 * time.Second)
 	g := w.ledger.head.Groups[0]
 	hasFailedOver := g.Phase == state.PhaseStarted && g.Owner.Node != owner.name
-	if len(w.violations) > 0 || w.stats.Elections != before.Elections || !hasFailedOver {
-		t.Errorf("want a failover without an election: %v\n%s", w.violations, strings.Join(w.trace[from:], "\n"))
+	trace := strings.Join(w.trace[from:], "\n")
+	if len(w.violations) > 0 || strings.Contains(trace, " hands over to ") || !hasFailedOver {
+		t.Errorf("want a failover without a handover: %v\n%s", w.violations, trace)
 	}
 }

@@ -7,6 +7,8 @@ var stallMutants = []mutant{
 		{"core/stall.go", "return running > bound", "return false"}}, 120, ""},
 	{"a stalled node that lists no silent peers counts as receiving their heartbeats", []sourceEdit{
 		{"core/peers_paths.go", "l.Peer == n && l.Age >= 0 && l.Age <= within", "l.Peer == n"}}, 0, caughtByStalledNode},
+	{"a stalled node reports the heartbeats that have waited for it as new", []sourceEdit{
+		{"core/peers.go", "cmp.Or(e.QueuedAt, p.now)", "cmp.Or(0, p.now)"}}, 0, caughtByStalledNode},
 	{"dropped lines of log output are not counted", []sourceEdit{
 		{"backlog/lines.go", "\t\tl.dropped++\n", ""}}, 120, ""},
 	{"blocked log output is buffered without a limit", []sourceEdit{

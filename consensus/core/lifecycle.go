@@ -235,16 +235,11 @@ func (n *lifecycle) setLinks(links []state.LinkAddr) {
 	n.reports.drop("links") // A pending report may contain the old addresses.
 }
 
-// hasNewLinks reports whether this node's addresses differ from those in the log.
-func (n *lifecycle) hasNewLinks() bool {
-	node := n.st.Node(n.opt.Self)
-	return node != nil && len(n.links) > 0 && !slices.Equal(node.Links, n.links)
-}
-
 // reportLinks reports this node's addresses if they differ from those in the log. Addresses that were refused
 // are reported again only when the log would accept them, for example because the node that had them has moved.
 func (n *lifecycle) reportLinks() {
-	if !n.hasNewLinks() || n.st.Node(n.opt.Self).Up != n.inc {
+	node := n.st.Node(n.opt.Self)
+	if node == nil || node.Up != n.inc || len(n.links) == 0 || slices.Equal(node.Links, n.links) {
 		return
 	}
 	cmd := state.NodeLinks{Inc: n.inc, Links: n.links}

@@ -64,8 +64,6 @@ type View struct {
 	// LeaveWaits is a comma-separated list of the groups on other nodes whose stop this node's shutdown is
 	// waiting for, or "" if there are none.
 	LeaveWaits string
-	// HasNewLinks is true if this node's addresses differ from those in State.
-	HasNewLinks bool
 }
 
 // LeaseView describes an owner's lease, measured on the owner's clock.
@@ -110,24 +108,23 @@ func (c *Core) ViewWithCachedPlan() View {
 		ticks[c.opt.Self] = own.Age
 	}
 	return View{
-		State:       c.st,
-		Plan:        last,
-		Facts:       facts,
-		stalePlan:   stale,
-		Leader:      c.leader,
-		Term:        c.term,
-		Leading:     c.lead.isReady(),
-		CaughtUp:    c.lifecycle.isCaughtUp(),
-		Inc:         c.inc,
-		Links:       c.peers.links(),
-		Peers:       c.peers.views(),
-		Servers:     append([]Server(nil), c.possibleVoters()...),
-		Vote:        c.witness.voteStatus(),
-		Ticks:       ticks,
-		Reach:       c.connectivity.localConnectivity(),
-		LeaveWaits:  c.lifecycle.formatAwaitedGroups(),
-		HasNewLinks: c.lifecycle.hasNewLinks(),
-		Lease:       own,
+		State:      c.st,
+		Plan:       last,
+		Facts:      facts,
+		stalePlan:  stale,
+		Leader:     c.leader,
+		Term:       c.term,
+		Leading:    c.lead.isReady(),
+		CaughtUp:   c.lifecycle.isCaughtUp(),
+		Inc:        c.inc,
+		Links:      c.peers.links(),
+		Peers:      c.peers.views(),
+		Servers:    append([]Server(nil), c.possibleVoters()...),
+		Vote:       c.witness.voteStatus(),
+		Ticks:      ticks,
+		Reach:      c.connectivity.localConnectivity(),
+		LeaveWaits: c.lifecycle.formatAwaitedGroups(),
+		Lease:      own,
 
 		AddressDeadline: c.owner.deadline.inEffect(),
 

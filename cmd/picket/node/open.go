@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts"
@@ -279,6 +280,11 @@ func (n *Node) createStatusComponents() error {
 		Fails:   n.reports.FailedStarts.StartError,
 		SetBack: func() bool { return len(n.trust.Votes.Conditions()) > 0 },
 		Tell:    n.report,
+		IsRenumbered: func() bool {
+			s := n.lastKnown.State()
+			self := s.Node(n.self)
+			return self != nil && !slices.Equal(self.Links, members.LinkAddrs(n.conf.Links))
+		},
 	}, n.handlers)
 	host, err := os.Hostname()
 	if err != nil {

@@ -59,6 +59,8 @@ type LeaderlessOptions struct {
 	Fails func(ids.Node) string
 	// SetBack reports whether this node's Raft store was found to have been restored from an older copy.
 	SetBack func() bool
+	// IsRenumbered, if not nil, reports whether this node's addresses differ from those in its Raft log.
+	IsRenumbered func() bool
 	// Tell reports a diagnosis about this node in the daemon's log and in the event log.
 	Tell func(reason.Reason)
 }
@@ -236,7 +238,7 @@ func (l *Leaderless) probeVoters(ctx context.Context) []voterProbe {
 	}
 	own, paths := l.localLogReport(), l.Mesh.Ways()
 	votes := slices.Contains(v.Servers, core.Server{Name: l.Self(), Voter: true})
-	out := []voterProbe{{name: l.Self(), isSelf: true, report: &own, isVoter: votes, isRenumbered: v.HasNewLinks}}
+	out := []voterProbe{{name: l.Self(), isSelf: true, report: &own, isVoter: votes, isRenumbered: l.IsRenumbered != nil && l.IsRenumbered()}}
 	for _, name := range l.Voters() {
 		x := voterProbe{name: name, isVoter: true, hasHeartbeats: HasHeartbeats(v, name), startError: l.Fails(name)}
 		x.neverSeen = !slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == name && p.Ever })

@@ -74,7 +74,12 @@ func readyStatus() resources.ReplicaStatus { return resources.ReplicaStatus{Is: 
 func busyStatus(why string) resources.ReplicaStatus {
 	return resources.ReplicaStatus{Is: state.CopyBusy, Why: why}
 }
+
+// failedStatus returns the status after a step has returned err. A creation that has outlasted its step has not failed.
 func failedStatus(err error) resources.ReplicaStatus {
+	if errors.Is(err, errStillCreating) {
+		return busyStatus(err.Error())
+	}
 	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 }
 

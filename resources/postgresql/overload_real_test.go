@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // TestStandbyIsNotTakenForAPrimary checks a server that has become a standby since its control data was read.
@@ -37,6 +39,9 @@ func TestCreationOutlastsItsStep(t *testing.T) {
 	err := p.b.db.standby.createPostgresCluster(timedOut, "5434")
 	if !errors.Is(err, errStillCreating) {
 		t.Fatalf("got %v, want %v", err, errStillCreating)
+	}
+	if got := p.b.db.Tend(timedOut, p.b.View()); got.Is != state.CopyBusy {
+		t.Errorf("during the creation, the replica is %s, want %s", got.Is, state.CopyBusy)
 	}
 	p.b.tend()
 	if p.b.db.lacksCluster() || p.b.db.localSettings["cluster_name"] == "" { // pg_createcluster adds its defaults last.

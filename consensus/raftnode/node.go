@@ -162,7 +162,7 @@ func (n *Node) CommitIndex() uint64 { return n.raft.CommitIndex() }
 // configurations) never reach the FSM and are skipped.
 func (n *Node) Committed() uint64 {
 	applied := n.fsm.applied.Load()
-	for i := n.raft.CommitIndex(); i > applied; i-- {
+	for i := n.store.internal.skip(n.raft.CommitIndex()); i > applied; i-- {
 		var l raft.Log
 		switch err := n.cache.GetLog(i, &l); {
 		case errors.Is(err, raft.ErrLogNotFound):

@@ -99,7 +99,7 @@ func (g *fatalGate) release() {
 func (n *Node) startRaft() error {
 	hl := &hclogAdapter{logger: n.log}
 	var err error
-	if n.cache, err = raft.NewLogCache(512, n.store); err != nil {
+	if n.cache, err = raft.NewLogCache(logCacheSize, n.store); err != nil {
 		return fmt.Errorf("create the Raft log cache: %w", err)
 	}
 	snaps, err := openSnapshots(n.opts.Dir, n.store, n.cache, hl)
@@ -117,6 +117,7 @@ func (n *Node) startRaft() error {
 	if n.lastCommandAtOpen, err = n.store.lastCommandIndex(n.lastIndexAtOpen); err != nil {
 		return fmt.Errorf("find the latest command in the Raft log: %w", err)
 	}
+	n.store.internal.runs = []indexRange{{n.lastCommandAtOpen + 1, n.lastIndexAtOpen}}
 	n.lastIndexAtOpen = max(n.lastIndexAtOpen, index)
 	if n.layer, err = newStreamLayer(n.opts.Mesh, n.opts.Name); err != nil {
 		return err

@@ -17,6 +17,9 @@ import (
 
 const crcLen = 4
 
+// logCacheSize is the number of recent entries that are read from memory instead of the store.
+const logCacheSize = 512
+
 // storeBackend is the storage that a store wraps. Outside tests, it is raft-boltdb's BoltStore.
 type storeBackend interface {
 	raft.LogStore
@@ -41,6 +44,7 @@ type store struct {
 	closed       atomic.Bool
 	calls        callTimer
 	highestTerm  maxTerm
+	internal     internalRuns
 	wrapBackend  func(storeBackend) storeBackend
 }
 
@@ -160,6 +164,7 @@ func (s *store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 // StoreLogs appends entries and syncs them to disk. It adds the checksums to copies, because Raft replicates
 // the same structures that it passes in.
 func (s *store) StoreLogs(ls []*raft.Log) error {
+	s.internal.record(ls)
 	out := make([]*raft.Log, len(ls))
 	for i, l := range ls {
 		c := *l

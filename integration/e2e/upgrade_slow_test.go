@@ -66,8 +66,10 @@ func TestUpgradeOfSnapshots(t *testing.T) {
 		tc.runScenario("a long log", func(s *scenario) {
 			const entries = 8192                                             // the largest SnapshotThreshold of any release
 			for st := s.before; st.Index <= entries; st = s.awaitHealthy() { // A busy daemon refuses some of the requests.
-				s.runOn(st.Leader, "curl", "-sSZ", "--parallel-max", "8", "--unix-socket", controlSocket,
-					"-d", `{"kind":"group-cleanup","group":"idle"}`, "http://picket/v1/operate?n=[1-1024]")
+				s.floodWithCommands(st.Leader, "idle", 384, 8)
+				// In 0.3.0, commands that change nothing do not advance st.Index, and a long run of them delays lease renewals.
+				s.runPicket(st.Leader, "group", "stop", "idle")
+				s.runPicket(st.Leader, "group", "start", "idle")
 			}
 		})
 		tc.runScenario("used", (*scenario).exerciseCluster)

@@ -312,6 +312,7 @@ func (c *Core) stepComponents() {
 func (c *Core) handleApplied(e Applied) {
 	before := c.st
 	c.st = e.State
+	c.recordCommand(e.Index)
 	c.lead.recordAppliedEntry(e)
 	c.lead.trackConfirmation()
 	c.lead.resetLeaseAgesIfManagedAgain(before, e)
@@ -342,7 +343,7 @@ func (c *Core) handleApplied(e Applied) {
 
 // handleRestored replaces the state with that of a snapshot.
 func (c *Core) handleRestored(s state.State) {
-	c.st = s
+	c.st, c.recentCommands = s, []uint64{s.Index}
 	c.checksums.onApplied(s.Index)
 	c.lead.trackConfirmation()
 	c.owner.markAllDirty()

@@ -141,7 +141,7 @@ func (d *leader) isFitSuccessor(n *state.Node) bool {
 		!p.Ever || p.Silent || p.Beat.Leaving || p.Beat.Boot != n.Up.Boot || p.Beat.Gen != n.Up.Gen,
 		d.st.IsMarkedForFencing(n.Name, n.Up.Boot),
 		p.Beat.DiskShort && !d.disk.Short, p.Beat.DiskFull && !d.disk.Full,
-		p.Beat.Applied+TransferLag < d.st.Index, !d.peers.isReplicating(n.Name), d.peers.isRefusingConnections(n.Name):
+		!d.isWithinTransferLag(p.Beat.Applied), !d.peers.isReplicating(n.Name), d.peers.isRefusingConnections(n.Name):
 		return false
 	}
 	for _, s := range p.Beat.Silent {

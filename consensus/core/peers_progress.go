@@ -125,3 +125,14 @@ func (p *peers) isReplicating(n ids.Node) bool {
 	f.Lag, f.Still = p.lag(n)
 	return p.isReachable(n) && f.IsReplicating(p.timing)
 }
+
+// recordCommand notes that the command at the given log index has been applied.
+func (s *shared) recordCommand(index uint64) {
+	s.recentCommands = append(s.recentCommands[max(0, len(s.recentCommands)-TransferLag):], index)
+}
+
+// isWithinTransferLag reports whether a node with the given applied index lacks at most TransferLag commands. The difference
+// between two indexes overstates that, because any number of barriers can lie between two commands.
+func (s *shared) isWithinTransferLag(applied uint64) bool {
+	return applied+TransferLag >= s.st.Index || len(s.recentCommands) > 0 && applied >= s.recentCommands[0]
+}

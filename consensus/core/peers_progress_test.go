@@ -141,3 +141,17 @@ func TestStalledVoterDoesNotCountForQuorum(t *testing.T) {
 		t.Error("the node does not count as needed for quorum although n2 is stalled and only n3 would remain")
 	}
 }
+
+// TestBarriersAreNotLag checks that a partner stays eligible for the witness vote and the leadership when a command follows
+// many barriers.
+func TestBarriersAreNotLag(t *testing.T) {
+	var s shared
+	const applied = 100
+	for lacking := range uint64(2 * TransferLag) {
+		s.st.Index = applied + 1000*lacking
+		s.recordCommand(s.st.Index)
+		if got, want := s.isWithinTransferLag(applied), lacking <= TransferLag; got != want {
+			t.Errorf("with %d commands missing, got %v, want %v", lacking, got, want)
+		}
+	}
+}

@@ -21,18 +21,19 @@ type shared struct {
 	raw    time.Duration // reading of CLOCK_MONOTONIC_RAW that corresponds to now
 	hasRaw bool          // the caller supplies raw; otherwise raw equals now
 
-	st            state.State
-	timing        state.Timing
-	inc           ids.Incarnation // this process's incarnation; Gen is zero until its NodeUp has been applied
-	stage         stage           // current stage of the node's lifecycle
-	disk          DiskSpace       // free space for this node's Raft log
-	startBlockers StartBlockers
-	repaired      []uint64         // log indexes of the failed starts whose cause is gone
-	inspection    *plan.Inspection // nil unless Options.Inspects is set
-	leader        ids.Node         // the current leader, or "" if none is known
-	term          uint64
-	servers       []Server
-	vote          vote.Vote // witness vote of a two-node cluster, or zero
+	st             state.State
+	recentCommands []uint64 // log indexes of the last commands in st, oldest first
+	timing         state.Timing
+	inc            ids.Incarnation // this process's incarnation; Gen is zero until its NodeUp has been applied
+	stage          stage           // current stage of the node's lifecycle
+	disk           DiskSpace       // free space for this node's Raft log
+	startBlockers  StartBlockers
+	repaired       []uint64         // log indexes of the failed starts whose cause is gone
+	inspection     *plan.Inspection // nil unless Options.Inspects is set
+	leader         ids.Node         // the current leader, or "" if none is known
+	term           uint64
+	servers        []Server
+	vote           vote.Vote // witness vote of a two-node cluster, or zero
 
 	actions         []Action
 	nextWake        time.Duration // when the next Step is due; see reachedOrWakeAt

@@ -302,7 +302,7 @@ func (v *witnessVoter) isPartnerCaughtUp() bool {
 	other := v.partner()
 	n, beat := v.st.Node(other), v.peers.view(other).Beat
 	return n != nil && v.peers.isReplicating(other) && n.Up.Boot == beat.Boot && n.Up.Gen == beat.Gen && !n.Left &&
-		!v.st.IsMarkedForFencing(other, beat.Boot) && beat.Applied+TransferLag >= v.st.Index
+		!v.st.IsMarkedForFencing(other, beat.Boot) && v.isWithinTransferLag(beat.Applied)
 }
 
 // bestPlace returns the place for the next vote, and false if no place is usable. The place must be usable by

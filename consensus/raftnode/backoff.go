@@ -14,14 +14,11 @@ import (
 // absence, a follower would receive nothing for that long, although a cluster that has since lost another node
 // needs it in order to commit. The transport therefore blocks requests to an unreachable follower instead of
 // failing them. Raft's heartbeats, which are never more than half a heartbeat timeout apart, detect the
-// follower's return and release the blocked requests immediately.
+// follower's return and release the blocked requests immediately. The wait has no time limit, because each
+// timeout would count as a failure.
 
-const (
-	// maxFollowerWait is the longest time that one request waits for an unreachable follower.
-	maxFollowerWait = 10 * time.Minute
-	// followerPollInterval is how often a blocked request checks whether it should give up.
-	followerPollInterval = 100 * time.Millisecond
-)
+// followerPollInterval is how often a blocked request checks whether it should give up.
+const followerPollInterval = 100 * time.Millisecond
 
 var errFollowerUnreachable = errors.New("the follower is not responding to Raft heartbeats")
 
@@ -44,7 +41,7 @@ func (t *transport) recordCallResult(id ids.Node, err error) (recovered bool) {
 
 // waitUntilReachable blocks while a follower is marked as unreachable, and returns nil as soon as it is not. It
 // returns an error if this node is no longer the leader in the given term, if the mesh no longer knows the
-// follower, if the transport stops, or after maxFollowerWait.
+// follower, or if the transport stops.
 func (t *transport) waitUntilReachable(id raft.ServerID, term uint64) error {
 	t.mu.Lock()
 	reachable := t.followerLocked(ids.Node(id)).reachable
@@ -54,7 +51,7 @@ func (t *transport) waitUntilReachable(id raft.ServerID, term uint64) error {
 	}
 	ticker := time.NewTicker(followerPollInterval)
 	defer ticker.Stop()
-	for deadline := time.Now().Add(maxFollowerWait); ; {
+	for {
 		select {
 		case <-reachable:
 			return nil
@@ -64,7 +61,7 @@ func (t *transport) waitUntilReachable(id raft.ServerID, term uint64) error {
 		}
 		links, _ := t.mesh.LinksTo(ids.Node(id))
 		r := t.raft.Load()
-		if r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || len(links) == 0 || time.Now().After(deadline) {
+		if r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || len(links) == 0 {
 			return errFollowerUnreachable
 		}
 	}

@@ -12,9 +12,10 @@ import (
 // fsmAdapter adapts an FSM to raft.FSM and tracks the index of the latest applied command. Raft's own applied
 // index runs ahead of that, because it includes entries that have been handed to the FSM but not yet applied.
 type fsmAdapter struct {
-	fsm     FSM
-	applied atomic.Uint64
-	fatal   func(error)
+	fsm         FSM
+	applied     atomic.Uint64
+	appliedTerm atomic.Uint64 // term of the latest command that was applied from the log
+	fatal       func(error)
 }
 
 var _ raft.BatchingFSM = (*fsmAdapter)(nil)
@@ -23,6 +24,7 @@ var _ raft.BatchingFSM = (*fsmAdapter)(nil)
 func (m *fsmAdapter) Apply(l *raft.Log) any {
 	r := m.fsm.Apply(l.Index, l.Term, l.Data)
 	m.applied.Store(l.Index)
+	m.appliedTerm.Store(l.Term)
 	return r
 }
 
@@ -54,6 +56,7 @@ func (m *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
 			}
 			results = append(results, fsm.ApplyAll(first.Index, first.Term, data)...)
 			m.applied.Store(logs[len(results)-1].Index)
+			m.appliedTerm.Store(first.Term)
 		}
 	}
 	return results

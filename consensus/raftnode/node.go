@@ -35,6 +35,7 @@ type Node struct {
 	starts            uint64
 	lastIndexAtOpen   uint64 // last log index when the store was opened
 	lastCommandAtOpen uint64 // index of the last command at that time
+	commandTermAtOpen uint64 // term of that command
 	pendingSlots      chan struct{}
 	// commits tracks the entries that this node has submitted to Raft.
 	commits  *commitMonitor
@@ -138,8 +139,10 @@ func (n *Node) OpenedAt() uint64 { return n.lastIndexAtOpen }
 // Replayed reports whether the FSM has applied every command that was on this node's disk when the store was
 // opened. Only a leader can tell the node which of those commands are committed, so until then the FSM knows
 // less than the previous process did. If the end of the log was never committed and is discarded, Replayed
-// becomes true with the next command.
-func (n *Node) Replayed() bool { return n.fsm.applied.Load() >= n.lastCommandAtOpen }
+// becomes true with the next command, which has a later term but may have a lower index.
+func (n *Node) Replayed() bool {
+	return n.fsm.applied.Load() >= n.lastCommandAtOpen || n.fsm.appliedTerm.Load() > n.commandTermAtOpen
+}
 
 // Stored calls f, in log order, for each command with an index greater than after that was on this node's disk
 // when the store was opened. The commands are not necessarily committed; only a leader can tell. Commands that

@@ -114,7 +114,7 @@ func (n *Node) startRaft() error {
 	if n.lastIndexAtOpen, err = n.store.LastIndex(); err != nil {
 		return fmt.Errorf("read the end of the Raft log: %w", err)
 	}
-	if n.lastCommandAtOpen, err = n.store.lastCommandIndex(n.lastIndexAtOpen); err != nil {
+	if n.lastCommandAtOpen, n.commandTermAtOpen, err = n.store.lastCommand(n.lastIndexAtOpen); err != nil {
 		return fmt.Errorf("find the latest command in the Raft log: %w", err)
 	}
 	n.store.internal.runs = []indexRange{{n.lastCommandAtOpen + 1, n.lastIndexAtOpen}}

@@ -1,8 +1,10 @@
 package raftnode
 
 import (
+	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/integration/wait"
@@ -87,6 +89,38 @@ func TestOpenWithNoCommandAfterSnapshotGap(t *testing.T) {
 		c.start(m)
 		if !m.node.Replayed() {
 			t.Error("the node waits for commands that its snapshot contains")
+		}
+	})
+}
+
+// TestReplayedAfterDiscardedCommands checks a node whose log ended in more uncommitted commands than the cluster has written since.
+func TestReplayedAfterDiscardedCommands(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.bootstrap()
+		old := c.waitForLeader()
+		others := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m == old })
+		c.propose("before")
+		c.waitForAgreement(1)
+		for _, m := range others {
+			c.stop(m)
+		}
+		for range 100 {
+			if _, err := old.node.Submit(t.Context(), []byte("lost")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		synctest.Wait()
+		c.stop(old)
+		for _, m := range others {
+			c.start(m)
+		}
+		c.propose("after")
+		c.start(old)
+		c.waitForAgreement(2)
+		synctest.Wait()
+		if n := old.node; !n.Replayed() || n.AppliedIndex() >= n.OpenedAt() {
+			t.Errorf("Replayed() = %v at index %d, want true before index %d", n.Replayed(), n.AppliedIndex(), n.OpenedAt())
 		}
 	})
 }

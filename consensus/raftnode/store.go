@@ -120,20 +120,20 @@ func (s *store) LastIndex() (i uint64, err error) {
 	return i, err
 }
 
-// lastCommandIndex returns the index of the latest command at or before index, or 0 if the log has none. The
+// lastCommand returns the index and term of the latest command at or before index, or 0 if the log has none. The
 // search ends at a gap: checkLog accepts a gap only where a snapshot has replaced the entries.
-func (s *store) lastCommandIndex(index uint64) (uint64, error) {
+func (s *store) lastCommand(index uint64) (uint64, uint64, error) {
 	first, err := s.FirstIndex()
 	for ; err == nil && first != 0 && index >= first; index-- {
 		var l raft.Log
 		if err = s.GetLog(index, &l); err == nil && l.Type == raft.LogCommand {
-			return index, nil
+			return index, l.Term, nil
 		}
 	}
 	if errors.Is(err, raft.ErrLogNotFound) {
-		return 0, nil
+		return 0, 0, nil
 	}
-	return 0, err
+	return 0, 0, err
 }
 
 // GetLog reads one entry and verifies its checksum.

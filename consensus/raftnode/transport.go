@@ -200,7 +200,7 @@ func (t *transport) connectedAddress(target raft.ServerAddress) raft.ServerAddre
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) (err error) {
 	if id == witnessVoteID {
-		resp.Term, err = t.awaitWitnessVote(args.Term, raft.Leader, maxFollowerWait)
+		resp.Term, err = t.awaitWitnessVote(args.Term, raft.Leader, wholeTerm)
 		resp.Success = err == nil
 		return err
 	}

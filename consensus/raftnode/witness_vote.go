@@ -130,6 +130,9 @@ func (t *transport) awaitWitnessVote(term uint64, role raft.RaftState, maxWait t
 	}
 }
 
+// wholeTerm makes awaitWitnessVote wait until the term ends, for the reason that backoff.go gives.
+const wholeTerm = 100 * 365 * 24 * time.Hour
+
 // witnessPollInterval is how often a request that is waiting for the witness vote checks whether it should give
 // up.
 const witnessPollInterval = 500 * time.Millisecond
@@ -138,7 +141,7 @@ const witnessPollInterval = 500 * time.Millisecond
 // the other node's last response, it acknowledges heartbeats even if this node does not hold the vote. That
 // keeps Raft from stepping down, but does not count in any verification round.
 func (t *transport) appendToWitness(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, heartbeat bool) (err error) {
-	maxWait := maxFollowerWait
+	maxWait := wholeTerm
 	if heartbeat {
 		time.Sleep(t.heartbeatDelay)
 		if maxWait = 0; !t.holdsWitnessVote() && len(t.responsivePeers(t.timing.Load().TwoNodeLeaderGrace())) > 0 {

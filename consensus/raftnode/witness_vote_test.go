@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/integration/wait"
 )
@@ -264,4 +266,22 @@ func TestOverruledInTurnAfterCompaction(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestWitnessRequestKeepsWaiting checks that Raft sees no failure while nobody holds the vote. It would sleep after each one,
+// eventually for 10 s, and commit nothing during that time even if this node had claimed the vote.
+func TestWitnessRequestKeepsWaiting(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c, _, _ := newTwoNodeCluster(t)
+		n := c.waitForLeader().node
+		result := make(chan error)
+		go func() {
+			result <- n.trans.appendToWitness(&raft.AppendEntriesRequest{Term: n.Term()}, new(raft.AppendEntriesResponse), false)
+		}()
+		time.Sleep(11 * time.Minute)
+		n.SetWitnessVotes([]vote.Vote{someVote}, 0)
+		if err := <-result; err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -2,8 +2,10 @@ package control
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
+	"syscall"
 )
 
 // LimitConnections returns a listener that keeps at most n connections open. When another connection arrives, it closes
@@ -50,6 +52,15 @@ type limitedConn[K comparable] struct {
 	// still being served or because Favour was called. It is guarded by listener.mu.
 	busy bool
 	once sync.Once
+}
+
+// SyscallConn gives access to the socket, which a write under a kernel deadline needs.
+func (c *limitedConn[K]) SyscallConn() (syscall.RawConn, error) {
+	socket, ok := c.Conn.(syscall.Conn)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return socket.SyscallConn()
 }
 
 // Accept waits for a connection. If the new connection exceeds a limit, Accept closes another one.

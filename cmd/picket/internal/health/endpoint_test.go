@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // pipeListener is a listener for in-memory connections, which work under the virtual clock of synctest.
@@ -276,4 +277,28 @@ func FuzzRequest(f *testing.F) {
 			}
 		})
 	})
+}
+
+// TestExpiringGroupIsAnsweredOnASocket checks that the real deadline can be used with the connections that Serve accepts.
+func TestExpiringGroupIsAnsweredOnASocket(t *testing.T) {
+	n := newNode("n1", service)
+	n.served.Expires, n.served.Until = true, deadline.Now()+time.Hour
+	e := New(Options{
+		Self: "n1", Session: 7, Clock: deadline.Now,
+		State:       func() state.State { return n.state },
+		WriteBefore: func(at time.Duration, c net.Conn, b []byte) bool { return deadline.WriteConn(at, c, b) == nil },
+	})
+	e.Publish(n.serving())
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go e.Serve(t.Context(), ln)
+	c, err := net.Dial("tcp", ln.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := exchange(c, "GET /groups/db HTTP/1.0\r\n\r\n"); statusOf(got) != 200 {
+		t.Errorf("got %q, want 200", got)
+	}
 }

@@ -7,7 +7,7 @@ import (
 
 // Batch delivers several events in one step. They are handled in order, and the components are then stepped once, so
 // that the cost of looking at every group is not paid for each event. The events must all be of one of the types
-// Proposed, Received and RunDone.
+// Beat, Proposed, Received and RunDone.
 type Batch []Event
 
 // AppliedBatch is like Batch for consecutive log entries of one term. It stands for one Applied event for each entry, and all of

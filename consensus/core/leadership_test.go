@@ -122,6 +122,9 @@ func TestLeadershipStays(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newOwningLeader(t)
+			for b.s.Index <= TransferLag { // Otherwise, the index of a node that lags would be negative.
+				b.commit("cleanup web")
+			}
 			b.advanceWithBeats(3*minLeadTime, change)
 			if to, _ := b.takeTransfers(); len(to) > 0 {
 				t.Errorf("the leadership was transferred to %v, want no transfer", to)

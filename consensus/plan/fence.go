@@ -144,7 +144,7 @@ func nextFenceOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fe
 		if s.Has(state.RuleTimedByEntries) {
 			ev.Waited = ff.SinceProof
 		}
-		if ff.SinceProof >= fe.Drain && isTargetQuiet(s, x, fe) && !survivedPowerOff(s, x, fe, ev.Attempt) {
+		if drainedFor(ff, x, fe) >= fe.Drain && isTargetQuiet(s, x, fe) && !survivedPowerOff(s, x, fe, ev.Attempt) {
 			return confirm(ev)
 		}
 		return nil
@@ -181,6 +181,15 @@ func powerOffEvidence(s state.State, ff FenceFact, x *nodeView, fe *state.Fence)
 	return state.Evidence{}, false
 }
 
+// drainedFor returns for how long the target is known to have issued no writes. A device can report "off" before it cuts the
+// power, so the time counts from the target's last heartbeat if that is later than the reading. x may be nil.
+func drainedFor(ff FenceFact, x *nodeView, fe *state.Fence) time.Duration {
+	if x != nil && x.fact.Ever && x.fact.Boot == fe.Target.Boot {
+		return min(ff.SinceProof, x.fact.Age)
+	}
+	return ff.SinceProof
+}
+
 // readOffWithoutCommand reports whether an attempt found the machine off without sending a command.
 func readOffWithoutCommand(a state.Attempt) bool {
 	return a.Report != nil && a.Report.Outcome == fencing.OutcomeOff && a.Report.Sent == 0
@@ -197,8 +206,11 @@ func isTargetQuiet(s state.State, x *nodeView, fe *state.Fence) bool {
 	if x.fact.Boot != fe.Target.Boot {
 		return true
 	}
-	return x.fact.Age >= 2*timingOf(s).Interval && !x.fact.Others
+	return x.fact.Age >= quietTime(s) && !x.fact.Others
 }
+
+// quietTime returns how long a node that is reported off must have sent no heartbeat.
+func quietTime(s state.State) time.Duration { return 2 * timingOf(s).Interval }
 
 // nextAttemptOps returns the operation that begins the next power-off attempt, or nil if none may begin now.
 // While an attempt is in progress and not overdue, only another device of the same level may be started. A new

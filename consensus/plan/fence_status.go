@@ -47,7 +47,7 @@ func fenceObstacle(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.
 			}
 			return reason.New(reason.FenceContradicted, "node", node)
 		}
-		return reason.New(reason.WaitsForDrain, "node", node, "left", formatDuration(max(0, fe.Drain-ff.SinceProof)))
+		return reason.New(reason.WaitsForDrain, "node", node, "left", formatDuration(max(0, fe.Drain-drainedFor(ff, x, fe))))
 	}
 	if x != nil && x.hasUnannouncedBoot() {
 		return x.rejoinReason() // The announcement of the new boot will prove that the old one has ended.

@@ -68,6 +68,7 @@ func newWorld(s state.State, f Facts, a Assumptions) *world {
 		x.SinceTick = 0 // stepFence sets this after the fence devices have been tried.
 		if x.SinceProof >= 0 {
 			x.SinceProof = maxAge
+			w.skipDrain(s.Fence(x.ID))
 		}
 		if x.SinceEnd >= 0 {
 			x.SinceEnd = maxAge
@@ -383,6 +384,19 @@ func (w *world) markPoweredOff(fe *state.Fence) {
 	if i >= 0 && n != nil && (n.Up.Boot != fe.Target.Boot || offs == 1) {
 		x := &w.f.Nodes[i]
 		x.Silent, x.Others, x.Answers, x.Age = true, false, false, max(x.Age, timingOf(w.s).Dead)
+	}
+	w.skipDrain(fe)
+}
+
+// skipDrain makes the last heartbeat of a fence's target as old as the drain time, unless the target is still sending.
+func (w *world) skipDrain(fe *state.Fence) {
+	if fe == nil || !fe.IsOpen() {
+		return
+	}
+	for i := range w.f.Nodes {
+		if x := &w.f.Nodes[i]; x.Name == fe.Target.Node && x.Age >= quietTime(w.s) {
+			x.Age = max(x.Age, fe.Drain)
+		}
 	}
 }
 

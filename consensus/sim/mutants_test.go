@@ -119,7 +119,7 @@ var safetyMutants = []mutant{
 	{"a power command is assumed to have no effect after its attempt has ended", []sourceEdit{
 		{"state/power.go", "return a.Settled == 0 && a.Report.Sent > 0 && a.Report.Outcome != done", "return done == \"\""}}, 1, ""},
 	{"heartbeats of the fenced boot do not contradict an off reading", []sourceEdit{
-		{"plan/fence.go", "return x.fact.Age >= 2*timingOf(s).Interval && !x.fact.Others", "return true"}}, 1, ""},
+		{"plan/fence.go", "return x.fact.Age >= quietTime(s) && !x.fact.Others", "return true"}}, 1, ""},
 	{"a witness node may own groups", []sourceEdit{
 		{"state/cmd_grant.go", "case n.Role != Member:\n		return deny(\"a \" + string(n.Role) + \" does not run groups\")\n	case !slices.Contains(gc.Nodes, cmd.To.Node):", "case false:"},
 		{"plan/placement.go", "order := slices.Clone(p.conf.Nodes)", "order := append([]ids.Node{\"node3\"}, p.conf.Nodes...)"},

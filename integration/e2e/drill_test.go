@@ -68,8 +68,8 @@ func TestDrill(t *testing.T) {
 		drillFaulty(s, n, bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started")
 		s.assertNoPowerCommands(n)
 	})
-	tc.runScenario("says-off-and-does-nothing", func(s *scenario) {
-		drillFaulty(s, s.otherMembers()[0], bmcsim.Faults{LieOff: true}, 1, "controls either no machine or a different one")
+	tc.runScenario("says-ok-and-does-nothing", func(s *scenario) {
+		drillFaulty(s, s.otherMembers()[0], bmcsim.Faults{LieOK: true}, 1, "did not cut the power of ")
 	})
 	// The previous command may still take effect, so quorum depends on both other nodes.
 	tc.runScenario("pending-command", func(s *scenario) {
@@ -77,8 +77,8 @@ func TestDrill(t *testing.T) {
 		drillFaulty(s, n, bmcsim.Faults{}, 4, "repeat the drill after two minutes")
 		s.assertNoPowerCommands(n)
 	})
-	tc.runScenario("says-ok-and-does-nothing", func(s *scenario) {
+	tc.runScenario("says-off-and-does-nothing", func(s *scenario) {
 		s.sleep(2 * time.Minute) // This follows the advice.
-		drillFaulty(s, s.otherMembers()[1], bmcsim.Faults{LieOK: true}, 1, "did not cut the power of ")
+		drillFaulty(s, s.otherMembers()[1], bmcsim.Faults{LieOff: true}, 1, "controls either no machine or a different one")
 	})
 }

@@ -34,7 +34,7 @@ web server.`,
 				return err
 			}
 			if s.Revision != 0 {
-				return control.Refused("", "this cluster already has a configuration, and applying a new one would remove its groups",
+				return control.Refused("", "this cluster already has a configuration, and applying a new one would replace it",
 					"edit the existing configuration instead: picket config show >cluster.yaml")
 			}
 			nets, err := localSubnets()

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -36,7 +37,8 @@ func (n *Node) createHealthEndpoint() {
 		State:   n.replica.State,
 		Replica: func(id ids.Resource) health.Replica { return n.resourceReplicas.Health(id) },
 		WriteBefore: func(at time.Duration, c net.Conn, b []byte) bool {
-			return !errors.Is(deadline.WriteConn(at, c, b), deadline.ErrLate)
+			err := deadline.WriteConn(at, c, b)
+			return err == nil || errors.Is(err, io.ErrShortWrite)
 		},
 	})
 }

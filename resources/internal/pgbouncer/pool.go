@@ -151,3 +151,5 @@ func (p *Pool) Examine(context.Context) *resources.Obstacle {
 	}
 	return nil
 }
+
+var _ resources.Pauser = (*Pool)(nil)

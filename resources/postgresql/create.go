@@ -1,13 +1,16 @@
 package postgresql
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -17,7 +20,10 @@ const rotatedLogSettings = "logging_collector = on\nlog_filename = 'postgresql-%
 // createTimeout limits the creation of an empty PostgreSQL cluster.
 const createTimeout = 5 * time.Minute
 
-var errStillCreating = errors.New("the PostgreSQL cluster is still being created")
+var (
+	errStillCreating       = errors.New("the PostgreSQL cluster is still being created")
+	errCreationInterrupted = errors.New("the creation of the PostgreSQL cluster did not finish")
+)
 
 // createPostgresCluster creates an empty PostgreSQL cluster on a node that has none. If ctx ends first, the creation continues in the
 // background, because a program that is killed leaves a cluster that looks complete but lacks settings.
@@ -26,9 +32,46 @@ func (sb *standby) createPostgresCluster(ctx context.Context, port string) error
 	sb.creation = startTask(sb.cluster, func(ctx context.Context) (struct{}, error) {
 		ctx, cancel := context.WithTimeout(ctx, createTimeout)
 		defer cancel()
-		return struct{}{}, disk.runCreation(ctx, port)
+		if disk.newCluster().hasNoUserData() { // Otherwise, pg_createcluster adopts the data.
+			if err := atomicfile.Write(disk.creationFile(), nil, 0o600); err != nil {
+				return struct{}{}, err
+			}
+		}
+		err := disk.runCreation(ctx, port)
+		if err == nil {
+			_ = os.Remove(disk.creationFile())
+		}
+		return struct{}{}, err
 	})
 	return sb.awaitCreation(ctx)
+}
+
+// creationFile returns the path of the file that exists from the beginning of a creation until it has succeeded.
+func (p instanceConfig) creationFile() string { return p.recordFile() + ".creating" }
+
+// newCluster returns s with the data directory that a creation uses. In Debian's layout, no setting names it until the end.
+func (s *diskState) newCluster() *diskState {
+	c := *s
+	c.dataDir = cmp.Or(s.dataDir, fmt.Sprintf("/var/lib/postgresql/%d/%s", s.Version, s.Name))
+	return &c
+}
+
+// checkCreationFinished returns an error if a creation has left an incomplete cluster, for example because the power failed. It
+// does not delete the files, because an administrator may have begun to restore a backup there.
+func (s *diskState) checkCreationFinished() error {
+	if !exists(s.creationFile()) {
+		return nil
+	}
+	c := s.newCluster()
+	hasFiles := exists(filepath.Join(c.dataDir, "PG_VERSION")) || s.debian && exists(filepath.Join(s.configDir, "postgresql.conf"))
+	if !hasFiles || s.isManaged() || c.hasUserObjects() {
+		return os.Remove(s.creationFile())
+	}
+	dirs := c.dataDir
+	if s.debian {
+		dirs += " and " + s.configDir
+	}
+	return fmt.Errorf("%w, and it has no tables; delete the contents of %s, and picket creates it again", errCreationInterrupted, dirs)
 }
 
 // awaitCreation waits for the creation that is in progress, if any, and loads the new cluster.

@@ -105,10 +105,14 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 	if c, working := d.standby.pollReinit(ctx, v); working {
 		return c
 	}
-	if err := d.load(ctx); errors.Is(err, errControlDamaged) {
-		return failedStatus(fmt.Errorf("%w; to rebuild the replica, run: %s", err, reinitAdvice(v)))
-	} else if err != nil {
+	loadErr := d.load(ctx)
+	if err := d.checkCreationFinished(); err != nil {
 		return failedStatus(err)
+	}
+	if errors.Is(loadErr, errControlDamaged) {
+		return failedStatus(fmt.Errorf("%w; to rebuild the replica, run: %s", loadErr, reinitAdvice(v)))
+	} else if loadErr != nil {
+		return failedStatus(loadErr)
 	}
 	if !v.Founded {
 		return d.reportInitialData(ctx, v)

@@ -120,15 +120,20 @@ func (s *diskState) hasNoUserData() bool {
 		list, _ := os.ReadDir(s.dataDir)
 		return len(list) == 0 || len(list) == 1 && list[0].Name() == "lost+found"
 	}
+	return !s.hasUserObjects()
+}
+
+// hasUserObjects reports whether the data directory contains a database, relation or tablespace that initdb does not create.
+func (s *diskState) hasUserObjects() bool {
 	for _, pattern := range []string{"base/*", "base/*/*", "pg_tblspc/*"} {
 		list, _ := fs.Glob(os.DirFS(s.dataDir), pattern)
 		for _, name := range list {
 			if parseInt(filepath.Base(name)) >= firstUserOID {
-				return false
+				return true
 			}
 		}
 	}
-	return true
+	return false
 }
 
 // isManaged reports whether the data directory contains the database that picket has recorded for it.

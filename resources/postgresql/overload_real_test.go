@@ -5,6 +5,8 @@ package postgresql
 import (
 	"context"
 	"errors"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/state"
@@ -46,5 +48,36 @@ func TestCreationOutlastsItsStep(t *testing.T) {
 	p.b.tend()
 	if p.b.db.lacksCluster() || p.b.db.localSettings["cluster_name"] == "" { // pg_createcluster adds its defaults last.
 		t.Errorf("the cluster is incomplete: %v", p.b.db.localSettings)
+	}
+}
+
+// TestInterruptedCreation checks that an incomplete cluster is not used, that the advice works, and that it never concerns a
+// cluster with tables.
+func TestInterruptedCreation(t *testing.T) {
+	p := newPair(t)
+	if p == nil {
+		return
+	}
+	db := p.b.db
+	isRefused := func() bool { return strings.Contains(db.Tend(p.ctx(), p.b.View()).Why, errCreationInterrupted.Error()) }
+	p.must(os.WriteFile(db.creationFile(), nil, 0o600))
+	for _, damage := range []string{"true", "sed -i /data_directory/d /etc/postgresql/$V/b/postgresql.conf", "rm -r /etc/postgresql/$V/b/*"} {
+		p.sh(damage)
+		if !isRefused() {
+			t.Errorf("after %q, the incomplete cluster is not reported", damage)
+		}
+	}
+	p.sh("rm -r /var/lib/postgresql/$V/b/*")
+	if isRefused() {
+		t.Error("the deleted cluster is still reported")
+	}
+	p.must(db.standby.createPostgresCluster(p.ctx(), "5434"))
+	if isRefused() || db.lacksCluster() {
+		t.Error("the cluster was not created again")
+	}
+	p.must(os.WriteFile(db.creationFile(), nil, 0o600))
+	p.sh("touch /var/lib/postgresql/$V/b/base/1/16384")
+	if isRefused() {
+		t.Error("the advice is to delete a cluster that has a table")
 	}
 }

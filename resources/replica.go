@@ -112,6 +112,8 @@ type View struct {
 	// Deposed is set once the cluster has begun to end the ownership without the owner's cooperation. A standby must
 	// then stop replicating from the owner, and report ReplicaStatus.Detached.
 	Deposed bool
+	// FormerPrimary is a node whose ownership has ended in that way and whose primary may still be running, or "".
+	FormerPrimary ids.Node
 	// Founded is set once the log has an in-sync set for the resource. Until then, no replica may be
 	// overwritten or demoted.
 	Founded bool

@@ -290,7 +290,7 @@ func (c *Core) handleOtherEvent(ev Event) {
 func (c *Core) stepComponents() {
 	c.peers.step()
 	c.lifecycle.resetIfFenced()
-	if c.resetting {
+	if c.resetting || c.lifecycle.resetIfDiskSuspended() {
 		return // A boot that is being reset does nothing more.
 	}
 	c.lifecycle.step()

@@ -273,6 +273,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		if phase == resources.PhaseStopped {
 			o.removeGroup(l.name)
 		} else if phase == resources.PhaseStopFailed {
+			l.stopFailure = l.runner.Failure()
 			o.emitRuns(l, l.runner.Stop(o.now))
 		}
 	case l.state.hasReturnedGrant():

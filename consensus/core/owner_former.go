@@ -29,7 +29,7 @@ func (o *owner) reportFormerGroupsStopped() {
 	var stopped []ids.Epoch
 	for i := range o.st.FormerOwners {
 		f := &o.st.FormerOwners[i]
-		if !f.Owner.SameBoot(o.inc) {
+		if !f.Owner.SameBoot(o.inc) || o.hasSuspendedPrimary(f) {
 			continue
 		}
 		if l := o.byName[f.Group]; l == nil || l.epoch != f.Epoch || l.isStopped() {
@@ -40,6 +40,16 @@ func (o *owner) reportFormerGroupsStopped() {
 		slices.Sort(stopped)
 		o.reports.enqueue("former", state.FormerOwnerStopped{Inc: o.inc, Epochs: stopped})
 	}
+}
+
+// hasSuspendedPrimary reports whether a replicated disk of f has yet to be seen as a secondary. A process that starts in maintenance mode and
+// without a record knows of no group that it must stop.
+func (o *owner) hasSuspendedPrimary(f *state.FormerOwner) bool {
+	return f.HasSuspendedDisk() && slices.ContainsFunc(f.Lasting, func(r ids.Resource) bool {
+		_, isTended := wantedReplica(&o.st, o.opt.Self, r)
+		c := o.st.LatestReplicaReport(r, o.opt.Self)
+		return isTended && c != nil && c.Primary
+	})
 }
 
 // unfinishedStops indexes the groups on this node whose ownership has ended, but that may still be running.

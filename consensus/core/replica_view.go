@@ -83,6 +83,11 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 		v.Leaving = h.Phase != state.PhaseGranted && h.Phase != state.PhaseStarted
 		v.Deposed = h.LapseAt != 0
 	}
+	for i := range s.FormerOwners {
+		if f := &s.FormerOwners[i]; slices.Contains(f.Lasting, id) {
+			v.FormerPrimary = f.Owner.Node
+		}
+	}
 	v.Founded, v.Version, v.Accepted = x.Version != 0, x.Version, x.Accepted
 	v.Stop, v.Revision = x.Stop, s.Revision
 	// A group that was added in the stopped state may still be run by another cluster manager.

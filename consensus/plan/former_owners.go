@@ -43,8 +43,12 @@ func formerOwnerConditions(s *state.State, f Facts) (out []Condition) {
 		switch {
 		case failed >= 0:
 			d := &f.Doings[failed]
-			out = append(out, Condition{group,
-				reason.New(reason.FormerOwnerStuck, "group", group, "node", node, "resource", string(d.Resource), "why", d.Why)})
+			why := reason.New(reason.FormerOwnerStuck, "group", group, "node", node, "resource", string(d.Resource), "why", d.Why)
+			if former.HasSuspendedDisk() {
+				why = why.WithRemedy(reason.Do("do not resume DRBD's writes; reset " + node + " if it does not reset itself " +
+					"(see 'Recover the former primary' in docs/how-to/drbd.md)"))
+			}
+			out = append(out, Condition{group, why})
 		case len(former.Lasting) > 0:
 			out = append(out, Condition{group,
 				reason.New(reason.FormerOwner, "group", group, "node", node, "resources", joinResources(former.Lasting))})

@@ -180,7 +180,7 @@ func (j *availabilityJudge) canEndOwnership(g *state.Group) bool {
 		return false
 	case proof.NeedsOnlyTime():
 		return true
-	case proof.Kind == state.ProofReplication && slices.ContainsFunc(j.machines, func(o *machine) bool { return o != m && j.canDetach(o) }):
+	case proof.Kind == state.ProofReplication && slices.ContainsFunc(j.machines, func(o *machine) bool { return o != m && j.canDetach(o, g) }):
 		return true
 	case m.takesPart():
 		return j.mayFenceForFailedStop(m, g)
@@ -206,7 +206,7 @@ func (m *machine) failsToStart(gc *state.GroupConfig) bool {
 
 func (m *machine) cannotStopAnyOf(list []state.ResourceConfig) bool {
 	return slices.ContainsFunc(list, func(r state.ResourceConfig) bool {
-		return m.running[r.ID] != nil && m.opFaults["stop "+string(r.ID)] != ""
+		return m.running[r.ID] != nil && m.opFaults["stop "+string(r.ID)] != "" || r.ID == drbdMount && m.isMountSuspended()
 	})
 }
 
@@ -227,8 +227,8 @@ func (j *availabilityJudge) mayFenceForFailedStop(m *machine, g *state.Group) bo
 	})
 }
 
-func (j *availabilityJudge) canDetach(m *machine) bool {
-	return m.takesPart() && j.isInSync(m) && !j.ledger.head.Node(m.name).Maintenance
+func (j *availabilityJudge) canDetach(m *machine, g *state.Group) bool {
+	return !m.lacksConfirmation(g.Epoch) && m.takesPart() && j.isInSync(m) && !j.ledger.head.Node(m.name).Maintenance
 }
 
 func (j *availabilityJudge) isInSync(m *machine) bool {

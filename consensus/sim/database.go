@@ -90,6 +90,8 @@ type dbServer struct {
 	upstream *primary // The primary that it follows, or nil.
 	copying  bool     // The replica is being reinitialized, and is incomplete until that ends.
 	primary  *primary // Set while it is the primary.
+	// confirmed is the epoch whose primary has confirmed that it waits for this DRBD secondary.
+	confirmed ids.Epoch
 }
 
 // primary represents one period during which a machine accepts writes.

@@ -31,8 +31,12 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 	case db.primary != nil || v.Passive:
 	case !v.Deposed:
 		m.followPrimary(v)
+	case m.lacksConfirmation(v.Epoch):
 	case m.w.now >= db.ignoresDetachUntil:
 		db.upstream, db.copying, detached = nil, false, true
+	}
+	if m.w.opt.DRBD {
+		m.tendDRBD(v)
 	}
 	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data)), Detached: detached}
 	if !db.unlabelled && db.damage == "" {
@@ -90,7 +94,7 @@ func (p *primary) stopPosition() state.Position {
 // followPrimary connects a standby to the owner's primary. It destroys data only while the node is outside the in-sync set.
 func (m *machine) followPrimary(v resources.View) {
 	db, owner := &m.db, m.w.machine(v.Owner)
-	if owner == nil || !m.w.canConnect(m, owner) || owner.frozen {
+	if owner == nil || !m.w.canConnect(m, owner) || owner.frozen || m.w.opt.DRBD && v.FormerPrimary != "" {
 		return
 	}
 	p := owner.db.primary

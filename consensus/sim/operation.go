@@ -104,6 +104,9 @@ func (p *process) runOp(a core.Run) {
 			mode = "hang"
 		}
 	}
+	if a.Request.Op == resources.OpStop && a.Request.Resource == drbdMount && m.isMountSuspended() {
+		mode = "hang"
+	}
 	if a.Request.Handover && w.pool.busy {
 		mode = "slow"
 	}

@@ -112,6 +112,8 @@ type Options struct {
 	SecondSite bool
 	// Detach gives the database's group 'proof: replication'. It requires Replicas and Expiry, and excludes Async.
 	Detach bool
+	// DRBD makes the standby detach only under the conditions of a DRBD secondary. It requires Detach.
+	DRBD bool
 	// Operator adds an operator who follows the advice of status, and who also uses the dangerous commands.
 	Operator bool
 	// Confirm adds configurations that are rolled back unless the operator confirms them in time.

@@ -161,6 +161,7 @@ func (w *World) checkNotMountedElsewhere(p *process, a core.Run) string {
 		for _, r := range m.runningResources() {
 			switch {
 			case disk == 0 || !m.isOn() || m.running[r].disk != disk || m == p.m && r == a.Resource.ID:
+			case r == drbdMount && (w.hasLapsed(m.running[r].epoch) || w.hasLapsed(a.Request.Epoch)): // Each node has its own copy.
 			case m == p.m:
 				return fmt.Sprintf("the disk is mounted as %s already", r)
 			default:

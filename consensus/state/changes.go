@@ -100,6 +100,8 @@ func describeGroupChanges(old, g *GroupConfig, runs bool) []string {
 		add("has changed resources: %s", describeResourceChanges(old.Resources, g.Resources))
 	case addsPromotable(old.Resources, g.Resources):
 		add("is restarted, because a replica is promoted only when the group starts: %s", describeResourceChanges(old.Resources, g.Resources))
+	case changesReplicatedDisks(old.Resources, g.Resources):
+		add("is restarted, because the proof of its DRBD resources changes: %s", describeResourceChanges(old.Resources, g.Resources))
 	case changesDisks(old.Resources, g.Resources):
 		add("is restarted, because disks are reserved only when the group starts: %s", describeResourceChanges(old.Resources, g.Resources))
 	case len(ResourcesToRestart(old.Resources, g.Resources, g.Parallel)) > 0:

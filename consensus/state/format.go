@@ -191,6 +191,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			if r.ProofLife != 0 {
 				needs(RuleFencingByReplication, "proof: replication")
 			}
+			if r.IsReplicatedDisk() {
+				needs(RuleReplicatedDisks, "'proof: replication' for DRBD")
+			}
 			if r.NetworkLife != 0 {
 				needs(RuleServiceDeadline, "deadline_covers")
 			}

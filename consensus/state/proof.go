@@ -15,7 +15,8 @@ const (
 	ProofFencing ProofKind = iota
 	// ProofReplication means that a standby must detach from the synchronous primary (rule 28).
 	ProofReplication
-	// ProofReservation means that the disk rejects the former owner, which can no longer register with it.
+	// ProofReservation means that the disk rejects the former owner, which can no longer register with it. On a replicated
+	// disk, the ProofReplication of that disk has the same effect.
 	ProofReservation
 	// ProofAddress means that the kernel removes the address when its lifetime ends.
 	ProofAddress

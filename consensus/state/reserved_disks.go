@@ -21,6 +21,8 @@ type ReservedDisks struct {
 	Devices []string `json:"devices"`
 	// Life is as for FilesystemResource.ReserveLife.
 	Life time.Duration `json:"life,omitempty"`
+	// Replicated is set if Devices holds the IDs of the replicated disks that precede the resource instead.
+	Replicated bool `json:"replicated,omitempty"`
 }
 
 // IsDisk reports whether the resource only reserves a disk, for the resources that follow it.
@@ -60,7 +62,7 @@ func diskResources(list []ResourceConfig) (out []ResourceConfig) {
 // changesDisks reports whether two lists of resources reserve different disks. Such a change needs a new grant, because a group
 // does not wait for a resource that is added while it runs, and nothing may use a disk until all of them are held.
 func changesDisks(old, now []ResourceConfig) bool {
-	return !slices.EqualFunc(diskResources(old), diskResources(now), SameParameters)
+	return !slices.EqualFunc(diskResources(old), diskResources(now), SameParameters) || changesReplicatedDisks(old, now)
 }
 
 // mustStopToFreeResources reports whether g holds something that gc no longer gives it, and that only a stop of the whole group can
@@ -84,6 +86,10 @@ func checkReservedDisks(g *GroupConfig) error {
 			}
 		case r.Disks == nil, r.IP != nil, r.Copies != "", r.OnFail == OnFailIgnore, g.Parallel, r.ReservesDisk() != r.IsDisk():
 			return fmt.Errorf("group %s: %s has settings that do not work with reserved disks", g.Name, r.ID)
+		case r.IsOnReplicatedDisks():
+			if err := checkOnReplicatedDisks(g, i); err != nil {
+				return err
+			}
 		case r.IsDisk() && len(r.Disks.Devices) == 1 && r.Disks.Life == disks[0].Disks.Life:
 			taken = append(taken, r.Device())
 		case r.IsDisk(), len(taken) < max(len(disks), 1), !slices.Equal(r.Disks.Devices, taken), r.Disks.Life != disks[0].Disks.Life:

@@ -217,6 +217,8 @@ const (
 	RuleNoDrainForOwnCopy Rule = 10
 	// RuleStorageStacks lets a group reserve disks for the resources that are stored on them.
 	RuleStorageStacks Rule = 10
+	// RuleReplicatedDisks allows 'proof: replication' for DRBD and for the resources that are stored on it.
+	RuleReplicatedDisks Rule = 10
 	// RulePoolPause lets a resource pause a connection pool during a switchover.
 	RulePoolPause Rule = 10
 	// RuleStructuredAlerts stores the parts of an alert item, and not only its sentences.

@@ -83,6 +83,27 @@ func (c config) checkSafety(name string, isV9 bool, program string) error {
 	return nil
 }
 
+// checkProof returns an error that lists the further changes that "proof: replication" needs, or nil if there are none.
+func (c config) checkProof(name string, isV9, startsAtBoot bool) error {
+	if isV9 || len(c.hosts) != 2 {
+		return fmt.Errorf("'proof: replication' requires DRBD 8.4 and two hosts for %s: remove 'proof' from the group, and configure fencing", name)
+	}
+	var fixes []string
+	if !c.isSetTo("on-no-data-accessible", "suspend-io") {
+		fixes = append(fixes, "set options { on-no-data-accessible suspend-io; } in /etc/drbd.d")
+	}
+	if !c.isUnsetOrOneOf("on-io-error", "detach", "call-local-io-error") {
+		fixes = append(fixes, "set disk { on-io-error detach; } in /etc/drbd.d")
+	}
+	if startsAtBoot {
+		fixes = append(fixes, "run 'systemctl disable drbd'")
+	}
+	if len(fixes) > 0 {
+		return fmt.Errorf("with 'proof: replication', a former primary of %s could acknowledge writes: %s", name, strings.Join(fixes, ", "))
+	}
+	return nil
+}
+
 // quorumWarning describes a DRBD 9 quorum setting that stops the resource when one host is lost. It returns ""
 // if there is none.
 func (c config) quorumWarning(name string) string {

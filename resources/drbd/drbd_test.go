@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/drbdtool"
 )
 
 // Shortened output of drbd-utils 9.22. The output for DRBD 9 was derived from the source code.
@@ -334,7 +335,7 @@ func TestDevicesInSysfs(t *testing.T) {
 	if err := checkNoDevices(fstest.MapFS{"sda/dev": {}}); err != nil {
 		t.Errorf("checkNoDevices without a DRBD device = %v, want nil", err)
 	}
-	if err := checkNoDevices(fstest.MapFS{"drbd0/dev": {}}); !errors.Is(err, errNoTools) {
-		t.Errorf("checkNoDevices with a DRBD device of unknown role = %v, want errNoTools", err)
+	if err := checkNoDevices(fstest.MapFS{"drbd0/dev": {}}); !errors.Is(err, drbdtool.ErrNotInstalled) {
+		t.Errorf("checkNoDevices with a DRBD device of unknown role = %v, want drbdtool.ErrNotInstalled", err)
 	}
 }

@@ -78,6 +78,9 @@ func (s snapshot) canRejoinInSyncSet() bool {
 // updateInSyncSet adds them again.
 func (r *replica) resumeIO(ctx context.Context, s snapshot) error {
 	r.suspendedSince = time.Now()
+	if r.isProof && !s.hasGoodData() {
+		return nil // The peer stays in the set, so nothing would authorize the command.
+	}
 	for _, p := range s.peersToExcludeForResume() {
 		r.excludedForResume[p.Name] = r.excludedForResume[p.Name] || p.Complete
 		if err := r.cluster.Exclude(ctx, p.Name, "DRBD is resuming suspended writes", 0); err != nil {
@@ -97,8 +100,15 @@ func (s snapshot) peersToExcludeForResume() []resources.Peer {
 }
 
 // Answer handles a call from a DRBD handler, whose name is the only argument. For fence-peer, it removes the
-// out-of-sync peers from the in-sync set before it lets writes resume. Any other handler only triggers Tend.
+// out-of-sync peers from the in-sync set before it lets writes resume. Any other handler only triggers Tend. Answer
+// also handles the confirmRequest of a secondary.
 func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
+	if from != "" && len(args) == 2 && args[0] == confirmRequest {
+		if err := r.checkWaitsFor(ctx, from, args[1]); err != nil {
+			return err.Error(), 0, nil
+		}
+		return confirmResponse, 0, nil
+	}
 	defer r.cluster.Wake()
 	if from != "" || !slices.Equal(args, []string{"fence-peer"}) {
 		return "", 0, nil

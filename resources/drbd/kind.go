@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/drbdtool"
 	"github.com/picket-ha/picket/resources/kind"
 )
 
@@ -21,6 +22,7 @@ var Kind = kind.Kind{
 	Read:      parseConfigEntry,
 	Programs:  true,
 	Adjusts:   true,
+	Detaches:  true,
 	Exclusive: func(state.ResourceConfig) bool { return true },
 	New:       func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) { return newReplica(c, on) },
 	Running: func(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
@@ -41,7 +43,7 @@ type options struct {
 	Name string `json:"name"`
 }
 
-func resourceID(name string) ids.Resource { return ids.Resource("drbd:" + name) }
+func resourceID(name string) ids.Resource { return ids.Resource(drbdtool.IDPrefix + name) }
 
 // A valid resource name matches namePattern but not reservedNamePattern. drbdadm gives "all" and "minor-N"
 // special meanings.

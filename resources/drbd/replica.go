@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/drbdtool"
 	"github.com/picket-ha/picket/resources/kind"
 )
 
@@ -40,6 +42,12 @@ type replica struct {
 	shadow  bool
 	conf    atomic.Pointer[config] // atomic because Answer also reads it
 
+	isProof   bool // the group has "proof: replication"
+	confirmed confirmation
+	// mayBeAhead is a deposed owner from which this node could not detach, until the two have compared their data.
+	mayBeAhead ids.Node
+	fakeTools  func(args []string) (string, error) // replaces drbd-utils in tests
+
 	configErr                             error  // why DRBD's files are unreadable or unsafe
 	appliedConfig                         string // the config text that the kernel is known to use
 	adjustErr                             error  // result of the last "drbdadm adjust"
@@ -64,6 +72,10 @@ func newReplica(c state.ResourceConfig, on kind.Node) (*replica, error) {
 	}
 	r := &replica{name: o.Name, cluster: on.Cluster, shadow: on.Shadow, excludedForResume: map[ids.Node]bool{}}
 	r.conf.Store(&config{})
+	r.isProof = c.IsFencedByReplication()
+	if on.RunDir != "" {
+		r.confirmed = confirmation(filepath.Join(on.RunDir, "drbd-confirmed", o.Name))
+	}
 	return r, nil
 }
 
@@ -87,7 +99,7 @@ func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
 	if warning := c.quorumWarning(r.name); warning != "" {
 		return &resources.Obstacle{Works: true, Text: warning}
 	}
-	if _, err := os.Lstat("/etc/systemd/system/multi-user.target.wants/drbd.service"); err == nil {
+	if isServiceEnabled() {
 		return &resources.Obstacle{Works: true, Text: "drbd.service delays every boot until the peers are reachable: " +
 			"run 'systemctl disable drbd'"}
 	}
@@ -100,7 +112,7 @@ func (r *replica) readStatusSnapshot(ctx context.Context, v resources.View) (s s
 	if s.status, err = r.readStatus(ctx); err != nil || s.disk != diskInconsistent && (v.Founded || !s.hasGoodData()) {
 		return s, err
 	}
-	text, err := runTool(ctx, "drbdadm", "get-gi", r.name)
+	text, err := r.run(ctx, "drbdadm", "get-gi", r.name)
 	if err == nil {
 		s.origin, err = parseCurrentUUIDs(text)
 	}
@@ -116,16 +128,32 @@ func (r *replica) reloadConfig(ctx context.Context) {
 	}
 }
 
-// runDrbdadmAdjust runs "drbdadm adjust", which brings the resource up and applies DRBD's files to the kernel. up says
-// whether the resource is already up.
-func (r *replica) runDrbdadmAdjust(ctx context.Context, up bool) error {
-	if r.lastAttemptAt = time.Now(); !up {
+// runDrbdadmAdjust runs "drbdadm adjust", which brings the resource up and applies DRBD's files to the kernel. While the
+// resource must stay disconnected, it only brings it up.
+func (r *replica) runDrbdadmAdjust(ctx context.Context, s snapshot) error {
+	r.lastAttemptAt = time.Now()
+	if mustStayDisconnected(s.view) {
+		r.adjustErr = nil
+		if !s.up {
+			r.appliedConfig, r.adjustErr = "", r.raiseDisconnected(ctx)
+		}
+		return r.adjustErr
+	}
+	if !s.up {
 		r.raisedAt, r.appliedConfig = r.lastAttemptAt, ""
 	}
-	if r.adjustErr = r.runDrbdadm(ctx, "adjust"); r.adjustErr == nil {
+	needed, err := r.prepareAdjust(ctx, s)
+	if errors.Is(err, errAdjustDeferred) {
+		return err
+	}
+	if needed && err == nil {
+		err = r.runDrbdadm(ctx, "adjust")
+	}
+	r.adjustErr = err
+	if err == nil {
 		r.appliedConfig = r.conf.Load().text
 	}
-	return r.adjustErr
+	return err
 }
 
 // Tend keeps the resource up and connected. On the owner, it also maintains the in-sync set.
@@ -149,6 +177,12 @@ func (r *replica) Tend(ctx context.Context, v resources.View) resources.ReplicaS
 	if err := cmp.Or(r.configErr, r.adjustErr); err != nil && !r.shadow && (c.Is != state.CopyLost || !s.primary) {
 		c.Is, c.Why = state.CopyFailed, err.Error()
 	}
+	if !r.shadow {
+		r.tendProof(ctx, s, &c)
+		r.awaitComparison(s, &c)
+		// The report is about the epoch of v, and s may have a newer view.
+		c.Detached = c.Detached && s.view.Epoch == v.Epoch
+	}
 	return c
 }
 
@@ -165,12 +199,17 @@ func (r *replica) reconcile(ctx context.Context, s snapshot) (snapshot, error) {
 		// The next call retries. Meanwhile, the status shows the in-sync set and that writes are suspended.
 		_ = r.updateInSyncSet(ctx, s)
 	}
+	if v.Deposed {
+		r.raisedAt = time.Now() // connectGrace begins when the resource may connect.
+	}
 	if v.Passive || r.configErr != nil || time.Since(r.lastAttemptAt) < retryDelay {
 		return s, nil
 	}
 	switch {
 	case !s.up || r.appliedConfig != s.conf.text:
-		_ = r.runDrbdadmAdjust(ctx, s.up) // The error is kept in r.adjustErr.
+		_ = r.runDrbdadmAdjust(ctx, s) // The error is kept in r.adjustErr.
+	case mustStayDisconnected(v):
+		return s, nil
 	case len(s.links) < len(s.conf.hosts)-1 || slices.ContainsFunc(s.links, func(l link) bool { return l.connection == "StandAlone" }):
 		r.reconnectPeers(ctx, s)
 	default:
@@ -205,8 +244,11 @@ func (r *replica) Halt(ctx context.Context) error {
 	if s.primary {
 		return fmt.Errorf("%s is the primary", r.name)
 	}
+	if err := r.confirmed.forget(); err != nil {
+		return err
+	}
 	r.lastAttemptAt = time.Time{}
-	_, err = runTool(ctx, "drbdsetup", "down", r.name)
+	_, err = r.run(ctx, "drbdsetup", "down", r.name)
 	return err
 }
 
@@ -224,7 +266,7 @@ func (r *replica) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		return r.configErr
 	}
 	if !s.up || r.appliedConfig != s.conf.text {
-		if err := r.runDrbdadmAdjust(ctx, s.up); err != nil {
+		if err := r.runDrbdadmAdjust(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -254,10 +296,10 @@ func (r *replica) emptyActivityLog(ctx context.Context, s snapshot) error {
 	for begin := time.Now(); ; sleep(ctx, 50*time.Millisecond) { // Retry, because udev reads from a new primary.
 		var err error
 		for _, minor := range s.minors {
-			_, refused := runTool(ctx, "drbdsetup", "disk-options", minor, "--al-extents="+size)
+			_, refused := r.run(ctx, "drbdsetup", "disk-options", minor, "--al-extents="+size)
 			err = cmp.Or(err, refused)
 		}
-		adjustErr := r.runDrbdadmAdjust(ctx, true) // This restores the configured options, so it runs even after an error.
+		adjustErr := r.runDrbdadmAdjust(ctx, s) // This restores the configured options, so it runs even after an error.
 		err = cmp.Or(err, adjustErr)
 		if err == nil || ctx.Err() != nil || time.Since(begin) > promoteRetryLimit {
 			return err
@@ -291,7 +333,7 @@ func (r *replica) promote(ctx context.Context) error {
 // is still in progress in the kernel.
 func (r *replica) Stop(ctx context.Context) error {
 	s, err := r.readStatus(ctx)
-	if errors.Is(err, errNoTools) {
+	if errors.Is(err, drbdtool.ErrNotInstalled) {
 		if r.shadow {
 			return nil
 		}
@@ -306,11 +348,14 @@ func (r *replica) Stop(ctx context.Context) error {
 	}
 	var refused error
 	for _, o := range objects {
-		_, err := runTool(ctx, "drbdsetup", "secondary", o)
+		_, err := r.run(ctx, "drbdsetup", "secondary", o)
 		refused = cmp.Or(refused, err)
 	}
 	if s, err = r.readStatus(ctx); err != nil || !s.primary {
 		return err
+	}
+	if r.isProof && s.suspendedForFencing {
+		return fmt.Errorf("%s is in use and its writes are suspended; do not resume them, and see 'Recover the former primary' in docs/how-to/drbd.md", r.name)
 	}
 	return cmp.Or(refused, fmt.Errorf("%s is still the primary after the demotion", r.name))
 }

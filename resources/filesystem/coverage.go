@@ -24,12 +24,12 @@ var (
 func CheckCoverable(fsType, options string) error {
 	const fix = "remove 'proof' from the group, so that it fails over only after fencing"
 	if !slices.Contains(coverableTypes, fsType) {
-		return clusterfile.NewValueError(fix, "picket cannot verify that a file system of type %s is stored only on the reserved disks", fsType)
+		return clusterfile.NewValueError(fix, "picket cannot verify that a file system of type %s is stored only on the group's disks", fsType)
 	}
 	for option := range strings.SplitSeq(options, ",") {
 		name, _, _ := strings.Cut(option, "=")
 		if slices.Contains(secondDeviceOptions, name) {
-			return clusterfile.NewValueError(fix, "picket cannot verify that the device in the option %s is on the reserved disks", name)
+			return clusterfile.NewValueError(fix, "picket cannot verify that the device in the option %s is on the group's disks", name)
 		}
 	}
 	return nil
@@ -55,6 +55,18 @@ func (f *Filesystem) checkCoverage(d device, readSuperblock bool) error {
 			return fmt.Errorf("the file system on %s also uses another device, for its journal or its data: move everything to one device", f.opt.Device)
 		}
 	}
+	return f.checkDeviceCovered(d)
+}
+
+// examineCoverage is checkCoverage for any node. The device of a DRBD secondary cannot be read.
+func (f *Filesystem) examineCoverage(d device) error {
+	if blockdev.AreReplicated(f.coveringDisks) {
+		return f.checkDeviceCovered(d)
+	}
+	return f.checkCoverage(d, true)
+}
+
+func (f *Filesystem) checkDeviceCovered(d device) error {
 	dev, err := blockdev.ByNumber(d.dev.String())
 	if err != nil {
 		return err

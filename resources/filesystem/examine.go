@@ -63,7 +63,7 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 		if _, err = f.currentDevice(table); err != nil {
 			return &resources.Obstacle{Text: err.Error(), Sure: true}
 		}
-		if o := blockdev.Obstacle(f.checkCoverage(device{dev, node}, true)); o != nil {
+		if o := blockdev.Obstacle(f.examineCoverage(device{dev, node})); o != nil {
 			return o
 		}
 		if o := f.reservationObstacle(dev); o != nil {

@@ -31,6 +31,7 @@ var sampleResources = []combination{
 	{label: "`filesystem` on NFS", resource: "filesystem: /srv/data, device: 'nas:/data', type: nfs"},
 	{label: "`filesystem` with `reserve: true`", resource: sampleFilesystem + ", reserve: true"},
 	{label: "`filesystem` after `disk`", resource: sampleFilesystem, before: "{" + sampleDisk + "}"},
+	{label: "`filesystem` after `drbd`", resource: "filesystem: /srv/data, device: /dev/drbd0, type: ext4", before: "{drbd: r0}"},
 	{label: "`disk`", resource: sampleDisk},
 	{label: "`lvm`", resource: "lvm: shared"},
 	{label: "`lvm` after `disk`", resource: "lvm: shared", before: "{" + sampleDisk + "}"},

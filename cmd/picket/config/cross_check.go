@@ -108,14 +108,19 @@ const maxGroupsInWarning = 4
 // warnUnfencedNodes warns about each node that has neither a fence device nor a watchdog, but can run a group
 // whose failover requires fencing.
 func (r *clusterReader) warnUnfencedNodes() {
-	groupsByNode, hasDatabase := map[ids.Node][]string{}, map[ids.Node]bool{}
+	groupsByNode, alternative := map[ids.Node][]string{}, map[ids.Node]string{}
 	for _, g := range r.cfg.Groups {
 		if !g.Proof().NeedsFencing() {
 			continue // This group fails over without fencing.
 		}
 		for _, n := range g.Nodes {
 			groupsByNode[n] = append(groupsByNode[n], string(g.Name))
-			hasDatabase[n] = hasDatabase[n] || slices.ContainsFunc(g.Resources, standbysCanFence)
+			switch {
+			case slices.ContainsFunc(g.Resources, isDRBD):
+				alternative[n] = "; for DRBD, see " + replicationProofGuide(&g)
+			case slices.ContainsFunc(g.Resources, standbysCanFence):
+				alternative[n] = "; for PostgreSQL, see " + replicationProofGuide(&g)
+			}
 		}
 	}
 	for _, n := range r.cfg.Nodes {
@@ -125,9 +130,7 @@ func (r *clusterReader) warnUnfencedNodes() {
 			}
 			fix := fmt.Sprintf("add one: 'fence: [{ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/%s.bmc}]'; "+
 				"or, for a group that stores no data, set 'proof: expiry'", n.Name)
-			if hasDatabase[n.Name] {
-				fix += "; for PostgreSQL, see docs/how-to/postgresql-without-fencing.md"
-			}
+			fix += alternative[n.Name]
 			r.warn(r.astNodes["node/"+string(n.Name)], fix,
 				"node %s has no fence device, so if it fails, its groups (%s) cannot fail over until an operator confirms that it is off",
 				n.Name, clip(strings.Join(groups, ", ")))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/kinds"
 )
@@ -54,10 +55,14 @@ func (r *clusterReader) checkDiskEntries() {
 			case res.ReservesDisk() && !res.IsDisk():
 				r.fail(at, "remove 'reserve', and give its disk a 'disk' entry", "%s has 'reserve: true', but group %s lists its disks", res.ID, g.Name)
 			case res.Disks != nil && res.OnFail == state.OnFailIgnore:
-				r.fail(at, "remove 'on_fail'", "the failures of %s cannot be ignored, because its health check verifies that the data is protected", res.ID)
+				r.failIgnoredCoverage(res.ID)
 			}
 		}
 	}
+}
+
+func (r *clusterReader) failIgnoredCoverage(id ids.Resource) {
+	r.fail(r.astNodes["id/"+string(id)], "remove 'on_fail'", "the failures of %s cannot be ignored, because its health check verifies that the data is protected", id)
 }
 
 // describeStackLimits returns the part of a warning that says what the group's reserved disks require of the administrator.

@@ -45,7 +45,7 @@ func (r *clusterReader) applyExpiryProof() {
 		if at == nil || r.rejectProofWithoutPrimary(g) || !g.Proof().NeedsFencing() { // A group that has only clones needs no proof.
 			continue
 		}
-		reserved, disks := slices.ContainsFunc(g.Resources, state.ResourceConfig.ReservesDisk), reservedDevices(g)
+		protected, disks := describeProtectedStorage(g), reservedDevices(g)
 		var overlapping, stateful []string
 		expiring := 0
 		g.Resources = slices.Clone(g.Resources)
@@ -63,9 +63,9 @@ func (r *clusterReader) applyExpiryProof() {
 				fs := *res.Filesystem
 				fs.ReserveLife = r.cfg.Timing.AddressLifetime()
 				res.Filesystem, expiring = &fs, expiring+1
-			case len(disks) > 0 && r.coverByDisks(g, j, disks):
+			case len(disks) > 0 && r.coverByDisks(g, j, disks), r.coverByDRBD(g, j):
 				expiring++
-			case res.IsStorage() || usesDiskDirectly(res) || !reserved && storesData(res):
+			case res.IsStorage() || usesDiskDirectly(res) || protected == "" && storesData(res):
 				r.failUnsafeOverlap(g.Name, res)
 			default:
 				res.Twice = true
@@ -76,7 +76,11 @@ func (r *clusterReader) applyExpiryProof() {
 			}
 		}
 		coverage := r.applyServiceDeadline(g) + describeStackLimits(g)
-		switch overlap := describeOverlap(overlapping, stateful, reserved) + coverage; {
+		switch overlap := describeOverlap(overlapping, stateful, protected) + coverage; {
+		case slices.ContainsFunc(g.Resources, state.ResourceConfig.IsReplicatedDisk):
+			r.warn(at, "see docs/how-to/drbd.md",
+				"group %s has 'proof: replication', so after a failover the old primary may still serve outdated reads, and "+
+					"resets itself to discard its suspended writes%s", g.Name, overlap)
 		case r.proofs[g.Name] == proofReplication && r.coversServices(g.Name):
 			r.warn(at, "see docs/how-to/postgresql-without-fencing.md",
 				"group %s has 'proof: replication', so a failover can lose commits that do not wait for a standby%s", g.Name, overlap)
@@ -125,20 +129,31 @@ func (r *clusterReader) failUnsafeOverlap(g ids.Group, res *state.ResourceConfig
 		"group %s has 'proof: %s', but %s stores data that would be destroyed if it ran on two nodes", g, r.proofs[g], res.ID)
 }
 
+// describeProtectedStorage names the storage of g to which a former active node cannot write, or returns "" if there is none.
+func describeProtectedStorage(g *state.GroupConfig) string {
+	switch {
+	case slices.ContainsFunc(g.Resources, state.ResourceConfig.ReservesDisk):
+		return "the group's reserved file system"
+	case slices.ContainsFunc(g.Resources, isDRBD):
+		return "the group's DRBD devices"
+	}
+	return ""
+}
+
 // describeOverlap returns the part of a warning that lists the resources that may briefly run on two nodes, and
-// the restriction that they must obey. stateful is the subset that stores data, and reserved is set if the
-// group has a reserved file system.
-func describeOverlap(overlapping, stateful []string, reserved bool) string {
+// the restriction that they must obey. stateful is the subset that stores data, and protected is the result of
+// describeProtectedStorage.
+func describeOverlap(overlapping, stateful []string, protected string) string {
 	if len(overlapping) == 0 {
 		return ""
 	}
 	list := func(l []string) string { return clip(strings.Join(l, ", ")) }
 	restriction := "must not write to shared storage"
-	if reserved {
-		restriction = "must not write to shared storage other than the group's reserved file system"
+	if protected != "" {
+		restriction = "must not write to shared storage other than " + protected
 	}
 	if len(stateful) > 0 {
-		restriction = "all data of " + list(stateful) + " must be stored on the group's reserved file system"
+		restriction = "all data of " + list(stateful) + " must be stored on " + protected
 	}
 	return fmt.Sprintf("; %s may briefly run on two nodes at once, and %s", list(overlapping), restriction)
 }

@@ -80,7 +80,7 @@ func groupJSONSchema() *jsonSchema {
 		"connectivity": jsonEnum("'ignore' prevents ping results and missing heartbeats on the client network from moving the group.",
 			state.ConnectivityIgnore),
 		"proof": jsonEnum("'expiry' allows failover without a fence device, after the group's virtual IPs and disk reservations have expired. "+
-			"'replication' allows it for PostgreSQL, after a synchronous standby has also detached from the old primary.",
+			"'replication' allows it for PostgreSQL and DRBD, after a synchronous standby has also detached from the old primary.",
 			proofExpiry, proofReplication),
 		"with":   constraint("Colocation: this group runs on the same node as the named groups."),
 		"apart":  constraint("Anti-colocation: this group never runs on the same node as the named groups, which have priority."),

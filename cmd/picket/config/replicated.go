@@ -100,7 +100,7 @@ func extendMonitorTimeoutsForDRBD(g *state.GroupConfig) {
 	afterDRBD := false
 	for i := range g.Resources {
 		res := &g.Resources[i]
-		if afterDRBD = afterDRBD || res.Kind() == "drbd"; afterDRBD && res.Filesystem != nil && res.MonitorTimeout == 0 {
+		if afterDRBD = afterDRBD || isDRBD(*res); afterDRBD && res.Filesystem != nil && res.MonitorTimeout == 0 {
 			res.MonitorTimeout = maxDRBDStall
 		}
 	}

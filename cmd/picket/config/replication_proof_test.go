@@ -10,6 +10,7 @@ import (
 // TestProofByReplication checks that "proof: replication" is accepted only where standbys can stop every write.
 func TestProofByReplication(t *testing.T) {
 	const db, ip, both = "{postgresql: 15/main}", ", {ip: 10.0.0.9/24, interface: eth0}", "node1, node2"
+	const drbd = "{drbd: r0}, {filesystem: /x, device: /dev/drbd0, type: ext4"
 	for _, c := range []struct {
 		proof, nodes, resources string
 		valid                   bool
@@ -21,7 +22,13 @@ func TestProofByReplication(t *testing.T) {
 		{"replication", both, "{postgresql: 15/main, max_loss: 1MB}", false, "set 'max_loss: 0'"},
 		{"replication", "node1", db, false, "no node for a standby"},
 		{"replication", both, ip[2:], false, "no postgresql resource"},
-		{"replication", both, db + ", {drbd: r0}", false, "drbd:r0 must never be a primary on two nodes"},
+		{"replication", both, drbd + "}, {systemd: redis}" + ip, true, "redis.service must be stored on the group's DRBD devices"},
+		{"replication", both, drbd + ", on_fail: ignore}", false, "cannot be ignored"},
+		{"replication", both, drbd + ", options: journal_path=/dev/sdb}", false, "journal_path"},
+		{"replication", both, drbd + "}, {filesystem: /y, device: /dev/sdb, type: ext4}", false, "/y is not a file system directly on a DRBD device"},
+		{"replication", both, drbd + "}, {filesystem: /y, device: /dev/sdb, type: ext4, reserve: true}", false, "cannot rely on both"},
+		{"replication", both, "{drbd: r0}, {lvm: data}", false, "lvm:data is not a file system directly on a DRBD device"},
+		{"expiry", both, drbd + "}" + ip, false, "write 'proof: replication'; see docs/how-to/drbd.md"},
 		{"replication", both, db + ", {systemd: redis}", false, "'proof: replication', but systemd:redis.service stores data"},
 		{"replication", both, db + ", {filesystem: /x, device: /dev/sdb, type: ext4}", false, "filesystem:/x stores data"},
 		{"expiry", both, db + ip, false, "write 'proof: replication'"},

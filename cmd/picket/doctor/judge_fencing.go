@@ -40,7 +40,7 @@ func (j *checker) checkFenceDevices() {
 	for _, x := range j.facts.Fence {
 		if len(x.Devices) == 0 && !x.Watchdog && len(x.Held) > 0 {
 			j.report(x.Node, Bad, x.Node+" has no fence device and no watchdog, so these groups cannot fail over automatically if it fails: "+strings.Join(x.Held, ", "),
-				"add a fence device or a watchdog to the cluster configuration, or set 'proof: expiry' on groups that have a virtual IP and no data, or 'proof: replication' on PostgreSQL groups; see docs/how-to/fencing.md")
+				"add a fence device or a watchdog to the cluster configuration, or set 'proof: expiry' on groups that have a virtual IP and no data, or 'proof: replication' on PostgreSQL and DRBD groups; see docs/how-to/fencing.md")
 		}
 		for _, d := range x.Devices {
 			n++

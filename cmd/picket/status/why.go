@@ -263,6 +263,9 @@ func heldResourceVerdict(v core.View, g *state.Group, r state.ResourceConfig) (v
 		}
 		return verdictWaits, text
 	case state.ProofReservation:
+		if r.IsOnReplicatedDisks() {
+			return verdictHarmless, "its writes cannot complete once the DRBD secondary has detached"
+		}
 		return verdictHarmless, "the disk is reserved against the previous node before the next node mounts it"
 	case state.ProofNone:
 		if r.IsCheck() {

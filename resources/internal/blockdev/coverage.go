@@ -1,12 +1,16 @@
 package blockdev
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/drbdtool"
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
@@ -20,12 +24,20 @@ var singleDiskLayouts = []string{"snapshot", "snapshot-origin", "snapshot-merge"
 // Cover is the set of disks that a group reserves.
 type Cover struct {
 	disks       []Device
+	replicated  bool // the disks are DRBD devices, which have no reservation
 	readMapping func(Device) (mapping, error)
 }
 
-// FindCover returns the Cover that consists of the disks with the given paths.
+// FindCover returns the Cover that consists of the disks with the given paths, or of the DRBD resources with the given IDs.
 func FindCover(paths []string) (Cover, error) {
-	c := Cover{readMapping: readMapping}
+	c := Cover{readMapping: readMapping, replicated: AreReplicated(paths)}
+	if c.replicated {
+		var err error
+		paths, err = drbdDevices(paths)
+		if err != nil {
+			return c, unsure(err)
+		}
+	}
 	for _, p := range paths {
 		d, err := ByPath(p)
 		if err != nil {
@@ -34,6 +46,24 @@ func FindCover(paths []string) (Cover, error) {
 		c.disks = append(c.disks, d)
 	}
 	return c, nil
+}
+
+// AreReplicated reports whether the result of state.ResourceConfig.CoveringDisks names DRBD resources.
+func AreReplicated(disks []string) bool {
+	return len(disks) > 0 && strings.HasPrefix(disks[0], drbdtool.IDPrefix)
+}
+
+func drbdDevices(resourceIDs []string) (all []string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for _, id := range resourceIDs {
+		paths, err := drbdtool.Devices(ctx, strings.TrimPrefix(id, drbdtool.IDPrefix))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, paths...)
+	}
+	return all, nil
 }
 
 // unsure marks an error that can result from a change that udev or LVM is making at this moment.
@@ -81,6 +111,8 @@ func (c Cover) Check(d Device) error {
 		return c.Check(Device(filepath.Dir(string(d))))
 	case d.Number() == "":
 		return unsure(fmt.Errorf("cannot inspect %s", d))
+	case c.replicated:
+		return fmt.Errorf("data is stored on %s, which does not belong to a DRBD resource that the group lists before it", d)
 	case d.read("md/level") != "":
 		return c.CheckLayout(d.String(), "software RAID")
 	case !d.isMapped() || d.isMultipath():
@@ -119,7 +151,7 @@ func CheckCovered(disks []string, starting bool, devices ...Device) error {
 			return err
 		}
 	}
-	if starting {
+	if starting && !c.replicated {
 		return c.CheckHeld()
 	}
 	return nil

@@ -48,7 +48,7 @@ func TestCoverage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := Cover{c.disks, func(d Device) (mapping, error) { return mapping{targets: strings.Fields(d.read("targets"))}, nil }}.Check(c.top)
+		got := Cover{disks: c.disks, readMapping: func(d Device) (mapping, error) { return mapping{targets: strings.Fields(d.read("targets"))}, nil }}.Check(c.top)
 		if (got == nil) != (c.want == "") || got != nil && !strings.Contains(got.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.top, got, c.want)
 		}

@@ -59,7 +59,7 @@ func CanCover(c state.ResourceConfig, before []state.ResourceConfig) (bool, erro
 			return false, nil
 		default:
 			return true, clusterfile.NewValueError("list the file system that contains it first",
-				"the directory %.80q is not on a file system of the group, so the reserved disks do not protect it", dir)
+				"the directory %.80q is not on a file system of the group, so the group's disks do not protect it", dir)
 		}
 	}
 	return len(dirs) > 0, nil
@@ -112,14 +112,14 @@ func (a *AgentCoverage) Check(ctx context.Context, starting bool) error {
 			return blockdev.CheckWritable(devices...)
 		})
 	}
-	return a.checks.Run(ctx, "check of the reserved disks", func(context.Context) error {
+	return a.checks.Run(ctx, "check of the group's disks", func(context.Context) error {
 		for _, p := range dataPaths(a.config.OCF) {
 			dev, err := a.findDevice(p)
 			if err == nil {
 				err = blockdev.CheckCovered(a.config.CoveringDisks(), starting, dev)
 			}
 			if err != nil {
-				return fmt.Errorf("the reserved disks do not protect %s: %w", p, err)
+				return fmt.Errorf("the group's disks do not protect %s: %w", p, err)
 			}
 		}
 		return nil

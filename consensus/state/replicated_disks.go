@@ -1,0 +1,46 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// This file lets a DRBD resource with 'proof: replication' take the place of a reserved disk (format 10). Once its secondary has
+// detached, the device completes no write, so the resources that are stored on it need no proof of their own.
+
+// IsReplicatedDisk reports whether the resource is a DRBD resource whose secondary can fence the primary.
+func (r ResourceConfig) IsReplicatedDisk() bool {
+	return r.ProofLife > 0 && slices.ContainsFunc(r.Claims(), func(c Claim) bool { return isDRBDClaim(c.What) })
+}
+
+func isDRBDClaim(what string) bool { return strings.HasPrefix(what, drbdPrefix) }
+
+// IsOnReplicatedDisks reports whether CoveringDisks returns the IDs of replicated disks, rather than the paths of reserved ones.
+func (r ResourceConfig) IsOnReplicatedDisks() bool { return r.Disks != nil && r.Disks.Replicated }
+
+// HasSuspendedDisk reports whether the former owner has a replicated disk. A stop cannot complete any write that is waiting there.
+func (f FormerOwner) HasSuspendedDisk() bool { return slices.ContainsFunc(f.Claims, isDRBDClaim) }
+
+// ReplicatedDisks returns the IDs of the replicated disks in list.
+func ReplicatedDisks(list []ResourceConfig) (disks []string) {
+	for i := range list {
+		if list[i].ProofLife > 0 && list[i].IsReplicatedDisk() { // The first test avoids a copy of each resource.
+			disks = append(disks, string(list[i].ID))
+		}
+	}
+	return disks
+}
+
+func changesReplicatedDisks(old, now []ResourceConfig) bool {
+	return !slices.Equal(ReplicatedDisks(old), ReplicatedDisks(now))
+}
+
+// checkOnReplicatedDisks checks that the group's i-th resource relies on exactly the replicated disks that precede it.
+func checkOnReplicatedDisks(g *GroupConfig, i int) error {
+	r, disks := &g.Resources[i], ReplicatedDisks(g.Resources[:i])
+	if len(disks) == 0 || !slices.Equal(r.Disks.Devices, disks) || r.ReservesDisk() {
+		return fmt.Errorf("group %s: %s does not follow and match the group's DRBD resources", g.Name, r.ID)
+	}
+	return nil
+}

@@ -90,6 +90,17 @@ func formCluster(t *testing.T, ctx context.Context, l *Lab) {
 // formClusterWith is like formCluster, but applies the given cluster configuration.
 func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
 	t.Helper()
+	joinMachines(t, ctx, l, config)
+	// Do not wait for the state ok, because status warns permanently about "watchdog_evidence: any" and about
+	// watchdogs that have not been drilled.
+	awaitMachineStatus(t, ctx, l.Machines[0], formTimeout, "web runs on node1", func(s cluster.Status) bool {
+		return s.Group("web").Owner == "node1" && s.Group("web").State == "running"
+	})
+}
+
+// joinMachines creates the cluster and applies the configuration, without waiting for its groups.
+func joinMachines(t *testing.T, ctx context.Context, l *Lab, config string) {
+	t.Helper()
 	one := l.Machines[0]
 	links := func(i int) []string {
 		return []string{"--link", "eth0=" + Addr(i, Public).String(), "--link", "eth1=" + Addr(i, Heartbeat).String(), "--no-start"}
@@ -145,9 +156,4 @@ func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
 		return s.Quorum.Voters == len(l.Machines) && s.Quorum.Reachable == len(l.Machines)
 	})
 	apply(config)
-	// Do not wait for the state ok, because status warns permanently about "watchdog_evidence: any" and about
-	// watchdogs that have not been drilled.
-	awaitMachineStatus(t, ctx, one, formTimeout, "web runs on node1", func(s cluster.Status) bool {
-		return s.Group("web").Owner == "node1" && s.Group("web").State == "running"
-	})
 }

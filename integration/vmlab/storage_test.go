@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var storageFailovers = flag.Int("storage-failovers", 3, "how many failovers TestStorageFailover causes; the full run has 30")
+var storageFailovers = flag.Int("storage-failovers", 3, "how many failovers TestStorageFailover and TestUnfencedDRBD cause; the full run has 30")
 
 var storageGroup = fmt.Sprintf(`groups:
   db:
@@ -30,6 +30,27 @@ var storageGroup = fmt.Sprintf(`groups:
         interface: eth0
 `, storageDisk(0), storageDisk(1), vip)
 
+type storageFault struct {
+	name         string
+	begin, clear func(*Machine) error
+}
+
+func (s storageTest) script(text string) func(*Machine) error {
+	return func(m *Machine) error { s.sh(m, text); return nil }
+}
+
+// machineFaults returns the faults after which a machine continues where it was.
+func (s storageTest) machineFaults() []storageFault {
+	return []storageFault{
+		{"paused machine", (*Machine).Pause, (*Machine).Resume},
+		{"partition",
+			func(m *Machine) error {
+				return errors.Join(s.l.Cut(m.Name, Public, Both), s.l.Cut(m.Name, Heartbeat, Both))
+			},
+			func(m *Machine) error { return errors.Join(s.l.Heal(m.Name, Public), s.l.Heal(m.Name, Heartbeat)) }},
+	}
+}
+
 // TestStorageFailover fails LVM on two multipath disks over without a fence device. The former owner keeps its paths to the disks,
 // and its writer keeps trying. No acknowledged row may be lost, and the file system must be intact.
 func TestStorageFailover(t *testing.T) {
@@ -37,20 +58,9 @@ func TestStorageFailover(t *testing.T) {
 	if out := s.form(3, "", storageGroup); strings.Count(strings.Join(strings.Fields(out), " "), "has rejected a test write") != 2 {
 		t.Error("apply has not verified both disks")
 	}
-	script := func(text string) func(*Machine) error { return func(m *Machine) error { s.sh(m, text); return nil } }
-	faults := []struct {
-		name         string
-		begin, clear func(*Machine) error
-	}{
-		{"paused machine", (*Machine).Pause, (*Machine).Resume},
-		{"partition",
-			func(m *Machine) error {
-				return errors.Join(s.l.Cut(m.Name, Public, Both), s.l.Cut(m.Name, Heartbeat, Both))
-			},
-			func(m *Machine) error { return errors.Join(s.l.Heal(m.Name, Public), s.l.Heal(m.Name, Heartbeat)) }},
-		// The writer keeps running while the disks change hands, and a new daemon then finds the stack in use.
-		{"frozen daemon", script("systemctl kill --kill-whom=main -s STOP plain-picket"), script("systemctl kill --kill-whom=main -s KILL plain-picket")},
-	}
+	// The writer keeps running while the disks change hands, and a new daemon then finds the stack in use.
+	faults := append(s.machineFaults(), storageFault{"frozen daemon",
+		s.script("systemctl kill --kill-whom=main -s STOP plain-picket"), s.script("systemctl kill --kill-whom=main -s KILL plain-picket")})
 	owner, standby := s.l.Machines[0], s.l.Machines[1]
 	s.write(owner)
 	for i := range *storageFailovers {

@@ -48,6 +48,40 @@ func (l *Log) NoteUnmanagedDRBD(file string, line int, device string) {
 		Printable(device))
 }
 
+// deviceUser matches the agents, units and scripts that use block devices in ways that picket cannot verify.
+var deviceUser = regexp.MustCompile(`(?i)(^|[:/])(filesystem|lvm|zfs|drbd|mdraid|raid|iscsi|scst|tgt|virtualdomain|libvirt|qemu|vdo|xen|sfex)[^:/]*$`)
+
+// DRBDCanProtect reports whether a group with the given resources keeps its data in file systems directly on DRBD, so that it can
+// have 'proof: replication'.
+func DRBDCanProtect(list []Resource) bool {
+	hasDRBD, hasFilesystem := false, false
+	for _, r := range list {
+		switch fs := r.Conf.Filesystem; {
+		case !r.IsImported():
+			return false
+		case r.Keys[0].Key == "drbd":
+			hasDRBD = true
+		case fs != nil:
+			isIgnored := slices.ContainsFunc(r.Keys, func(p Pair) bool { return p.Key == "on_fail" && p.Value == state.OnFailIgnore })
+			if !hasDRBD || isIgnored || !IsDRBDDevice(fs.Device) || !slices.Contains([]string{"ext2", "ext3", "ext4", "xfs", "btrfs"}, fs.Type) {
+				return false
+			}
+			hasFilesystem = true
+		case r.Conf.Copies != "", deviceUser.MatchString(r.Keys[0].Value):
+			return false
+		}
+	}
+	return hasFilesystem
+}
+
+// NoteDRBDProof records what the administrator must do for a group that has received 'proof: replication'.
+func (l *Log) NoteDRBDProof(file string, line int, group string) {
+	l.NoteTodo(file, line, "check that the group keeps all its data on DRBD and that /proc/drbd shows version 8.4, and set options { on-no-data-accessible "+
+		"suspend-io; } when you edit /etc/drbd.d. With DRBD 9, remove 'proof' and add fence devices (docs/how-to/drbd.md)",
+		"group %s has 'proof: replication', so it fails over without fencing, but only to an in-sync secondary: the failed node can no "+
+			"longer write, and its services may keep running until it resets itself", group)
+}
+
 // hasResourceKey reports whether any resource of the group has the given YAML key.
 func (g Group) hasResourceKey(key string) bool {
 	return slices.ContainsFunc(g.Resources, func(r Resource) bool {

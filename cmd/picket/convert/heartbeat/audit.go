@@ -73,7 +73,14 @@ func (im *importer) auditFencing() {
 		im.NoteUnsafe("ha.cf", 0, "",
 			"only some nodes had a STONITH device, and the others were assumed to be down when they were unreachable; %s", risk)
 	}
-	im.NoteUnfencedNodes("ha.cf", unfenced, len(im.cf.nodes))
+	for _, g := range im.groups {
+		if im.reliesOnDRBD(g) {
+			im.NoteDRBDProof("haresources", g.line, g.name)
+		}
+	}
+	if im.needsFencing() {
+		im.NoteUnfencedNodes("ha.cf", unfenced, len(im.cf.nodes))
+	}
 	if im.cf.watchdog == "" {
 		im.NoteUnsafe("ha.cf", 0, "add 'fence: [{watchdog: {}}]' to each node that has a hardware watchdog",
 			"there was no watchdog, so if the heartbeat daemon was killed, its resources kept running while the other "+

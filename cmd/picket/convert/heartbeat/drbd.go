@@ -49,3 +49,16 @@ func (im *importer) auditDRBD() {
 		}
 	}
 }
+
+// reliesOnDRBD reports whether g gets 'proof: replication', because it failed over without any fencing.
+func (im *importer) reliesOnDRBD(g *group) bool {
+	var list []convert.Resource
+	for _, r := range g.resources {
+		list = append(list, r.Resource)
+	}
+	return im.cf.stonithCount == 0 && im.cf.watchdog == "" && len(im.cf.nodes) == 2 && convert.DRBDCanProtect(list)
+}
+
+func (im *importer) needsFencing() bool {
+	return len(im.groups) == 0 || slices.ContainsFunc(im.groups, func(g *group) bool { return !im.reliesOnDRBD(g) })
+}

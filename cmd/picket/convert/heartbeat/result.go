@@ -16,7 +16,7 @@ func (im *importer) buildResult() convert.Result {
 		Source:  "Heartbeat's ha.cf and haresources",
 		Cluster: im.clusterName(),
 		Links:   im.linkNICs(),
-		Fencing: true,
+		Fencing: im.needsFencing(),
 		Stop: "on every node, starting with the passive one, run 'systemctl disable --now heartbeat'. The services are " +
 			"down until you apply the cluster configuration",
 	}
@@ -54,6 +54,9 @@ func (im *importer) buildResult() convert.Result {
 			}
 			group.Settings = append(group.Settings,
 				convert.Pair{Key: "start_timeout", Value: start}, convert.Pair{Key: "stop_timeout", Value: stop})
+		}
+		if im.reliesOnDRBD(g) {
+			group.Settings = append(group.Settings, convert.Pair{Key: "proof", Value: "replication", YAML: true})
 		}
 		r.Groups = append(r.Groups, group)
 	}

@@ -142,6 +142,7 @@ func (im *importer) auditFencing() {
 	case isFalse(p.takeIf(isBoolean, "fencing-enabled")):
 		im.noteUnsafe(line("fencing-enabled"), "",
 			"with stonith-enabled=false, an unreachable node was assumed to be down; %s", risk)
+		im.convertUnfencedDRBD(line("fencing-enabled"))
 	case len(im.fenceResources) == 0 && unfenced > 0 && len(p) > 0:
 		// without any properties, the input is probably only part of a configuration
 		im.noteUnsafe(0, "",

@@ -162,8 +162,9 @@ func (u *unit) resources() (out []convert.Resource) {
 	return out
 }
 
-// needsFencing reports whether the generated cluster needs fence devices, which it does unless reserved disks replace all of them.
+func (u *unit) hasProof() bool { return len(u.disks) > 0 || u.reliesOnDRBD }
+
+// needsFencing reports whether the generated cluster needs fence devices, which it does unless other proofs replace all of them.
 func (im *importer) needsFencing() bool {
-	return !slices.ContainsFunc(im.units, func(u *unit) bool { return len(u.disks) > 0 }) ||
-		slices.ContainsFunc(im.units, func(u *unit) bool { return len(u.disks) == 0 && !u.isCloned() })
+	return !slices.ContainsFunc(im.units, (*unit).hasProof) || slices.ContainsFunc(im.units, func(u *unit) bool { return !u.hasProof() && !u.isCloned() })
 }

@@ -104,6 +104,9 @@ func (im *importer) convertUnit(u *unit, hasPings bool) convert.Group {
 	if len(u.disks) > 0 {
 		set("proof", "expiry")
 	}
+	if u.reliesOnDRBD {
+		set("proof", "replication")
+	}
 	if hasPings && !u.usesPing {
 		set("connectivity", "ignore")
 	}

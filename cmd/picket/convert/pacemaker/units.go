@@ -24,7 +24,8 @@ type unit struct {
 	score        map[*node]int
 	apartPenalty map[*node]int // negative scores for the initial nodes of units that it prefers to avoid
 
-	disks []string // the disks that the unit reserves instead of relying on fencing
+	disks        []string // the disks that the unit reserves instead of relying on fencing
+	reliesOnDRBD bool     // the unit has 'proof: replication'
 
 	with, apart, after []*unit
 	clones             []*unit // units of clones that must run on its node

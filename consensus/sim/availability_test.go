@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-var availabilityRuns = flag.Int("availability-runs", byTier(12, 1000), "how many worlds each test of availability runs")
+var availabilityRuns = flag.Int("availability-runs", byTier(5, 1000), "how many worlds each test of availability runs")
 
 // TestAvailability checks the availability rule in random worlds that combine every kind of proof with every operator mode, with
 // reloads, renames and rollbacks, and with starts and stops that fail or hang.

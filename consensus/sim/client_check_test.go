@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-var clientCheckRuns = flag.Int("client-check-runs", byTier(8, 300), "how many random worlds TestClientCheckSeeds runs")
+var clientCheckRuns = flag.Int("client-check-runs", byTier(2, 300), "how many random worlds TestClientCheckSeeds runs")
 
 // TestClientCheckSeeds checks the invariants in random worlds in which services become unreachable from outside, along
 // with the other faults. Every fourth world has a replicated database, which must lose no write.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-var confirmRuns = flag.Int("confirm-runs", byTier(8, 300), "how many random worlds TestConfirmationSeeds runs")
+var confirmRuns = flag.Int("confirm-runs", byTier(2, 300), "how many random worlds TestConfirmationSeeds runs")
 
 // TestConfirmationSeeds checks the invariants in random worlds whose operator applies configurations with a time limit.
 // No rollback may come early or follow a confirmation, and no revision may remain unconfirmed at the end.

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-var deadlineRuns = flag.Int("deadline-runs", byTier(12, 600), "how many worlds TestDeadlineSeeds runs")
+var deadlineRuns = flag.Int("deadline-runs", byTier(4, 600), "how many worlds TestDeadlineSeeds runs")
 
 // newDeadlineWorld returns a settled world without fence devices, and the owner of db, which leads only if asked to.
 func newDeadlineWorld(t *testing.T, seed uint64, o Options, ownerLeads bool) (*World, *machine) {

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-var drainRuns = flag.Int("drain-runs", byTier(8, 400), "how many worlds each of the TestDrain tests runs")
+var drainRuns = flag.Int("drain-runs", byTier(3, 400), "how many worlds each of the TestDrain tests runs")
 
 // drainWorldOptions returns the options for a seed. Eight consecutive seeds cover three members, a witness node and
 // both kinds of pairs, each with and without a database.

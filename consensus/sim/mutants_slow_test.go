@@ -152,7 +152,7 @@ func (m mutant) run(n int, program string) (string, error) {
 	case m.suite == caughtByDivergence:
 		tries = [][]string{{"-test.run", "TestDivergence"}}
 	case m.suite == caughtByConfirmation:
-		tries = [][]string{{"-test.run", "TestConfirmation"}}
+		tries = [][]string{{"-test.run", "TestConfirmation", "-confirm-runs", "8"}}
 	case m.suite == caughtByReservedDisks:
 		tries = [][]string{{"-test.run", "TestReservedDisk"}}
 	case m.suite == caughtByUnreached:

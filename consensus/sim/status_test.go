@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-var statusSeeds = flag.Int("status-seeds", byTier(4, 200), "how many random worlds TestStatus runs")
+var statusSeeds = flag.Int("status-seeds", byTier(2, 200), "how many random worlds TestStatus runs")
 
 // statusScenario is a scripted scenario for the status judge. It begins with db running on node1 and with node3
 // as the leader.

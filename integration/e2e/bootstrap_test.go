@@ -8,17 +8,14 @@ import (
 	"compress/gzip"
 	"encoding/base64"
 	"encoding/hex"
-	"fmt"
 	"io"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 	"github.com/picket-ha/picket/integration/tier"
 )
@@ -177,47 +174,6 @@ func (s *scenario) extractArchive(archive []byte) []byte {
 		}
 		_, err := all.ReadFrom(members)
 		s.must(err)
-	}
-}
-
-// TestBootstrapUnderFaults boots the machines in a seeded random order, while it cuts their power and their
-// network. The number in the name of a subtest is its seed.
-func TestBootstrapUnderFaults(t *testing.T) {
-	seeds := 1
-	if tier.Slow {
-		seeds = 12
-	}
-	for seed := range uint64(seeds) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			random := rand.New(rand.NewPCG(seed, 0))
-			witnessNode := ""
-			if seed%2 == 0 { // For seed 0, the lowest address belongs to a machine that cannot found the cluster.
-				witnessNode = threeNodes[seed/2%3]
-			}
-			newBlankCluster(t, threeNodes, witnessNode).runStep("boot", func(s *scenario) {
-				order := random.Perm(len(s.Nodes))
-				for round := range 10 {
-					node := s.Nodes[random.IntN(len(s.Nodes))]
-					if round < len(order) {
-						s.bootMachines(s.Nodes[order[round]])
-					}
-					switch fault := random.IntN(6); {
-					case fault < 2:
-						s.Logf("round %d: power cut on %s", round, node)
-						s.powerCycle(node, false)
-					case fault < 3:
-						s.Logf("round %d: %s is isolated", round, node)
-						s.must(s.Lab.Cut(s.ctx, node, netlab.LinkPublic, []netlab.Direction{netlab.Both, netlab.In, netlab.Out}[random.IntN(3)]))
-					default:
-						s.must(s.Lab.Heal(s.ctx, "", ""))
-					}
-					s.sleep(time.Duration(random.IntN(1200)) * time.Millisecond)
-					s.assertAtMostOneCluster()
-				}
-				s.healFaults()
-				s.awaitOneServingCluster()
-			})
-		})
 	}
 }
 

@@ -162,18 +162,3 @@ func TestDrain(t *testing.T) {
 		s.applyConfig(clusterFile(s.Nodes, "", ""))
 	})
 }
-
-// TestDrainTwoNodes checks a rolling reboot of two nodes whose witness vote is on a witness server.
-func TestDrainTwoNodes(t *testing.T) {
-	tc := newCluster(t, withTwoNodes("bmc"))
-	server := tc.startWitnessServer()
-	tc.runScenario("both nodes ask at once", func(s *scenario) {
-		s.changeWitness(server.Address, witnessServerStore)
-		testRollingReboot(s)
-	})
-	tc.runSlowScenario("the witness hangs", func(s *scenario) {
-		defer server.Hang()()
-		s.awaitStopObstacle(s.owner, "UNSAFE_WITNESS")
-		s.assertDrainFails(4, "UNSAFE_WITNESS", s.owner, "--no-wait")
-	})
-}

@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && slow
 
 package e2e
 
@@ -12,7 +12,6 @@ import (
 
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/tier"
 )
 
 // These constants define the points in time at which a start, a stop or a join is killed. The points are spread
@@ -24,14 +23,6 @@ const (
 	joinPoints, joinSpan   = 30, 150 * time.Millisecond
 )
 
-// killPointCount returns how many kill points to use: all of them in the slow tier, and otherwise a tenth.
-func killPointCount(points int) int {
-	if tier.Slow {
-		return points
-	}
-	return points / 10
-}
-
 // TestKillAtAnyPoint sends SIGKILL at many points of a start, a clean stop and a join, and checks that the next
 // start copes with the state left behind. The daemon must adopt its resources or start afresh, and must not
 // report a damaged file. The observers check that no other node runs a resource that may still be running on
@@ -40,8 +31,8 @@ func TestKillAtAnyPoint(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) {
 		o.Lab.Nodes, o.Lab.Witness = []string{"node1", "node2", "node3"}, "node3"
 	})
-	tc.runScenario("start", func(s *scenario) { s.killAtEachPoint(killPointCount(startPoints), startSpan, s.killDuringStart) })
-	tc.runScenario("stop", func(s *scenario) { s.killAtEachPoint(killPointCount(stopPoints), stopSpan, s.killDuringStop) })
+	tc.runScenario("start", func(s *scenario) { s.killAtEachPoint(startPoints, startSpan, s.killDuringStart) })
+	tc.runScenario("stop", func(s *scenario) { s.killAtEachPoint(stopPoints, stopSpan, s.killDuringStop) })
 	tc.runScenario("join", func(s *scenario) { s.killDuringJoins() })
 }
 
@@ -146,8 +137,8 @@ func (s *scenario) killDuringJoins() {
 	}
 	leave()
 	completed := 0
-	for p := range killPointCount(joinPoints) {
-		join(fmt.Sprintf("& sleep %.3f; kill -9 $!; wait", (joinSpan * time.Duration(p) / time.Duration(killPointCount(joinPoints))).Seconds()))
+	for p := range joinPoints {
+		join(fmt.Sprintf("& sleep %.3f; kill -9 $!; wait", (joinSpan * time.Duration(p) / time.Duration(joinPoints)).Seconds()))
 		if _, err := os.Stat(file); err != nil {
 			continue // The machine is not a node yet. The next join must cope with the leftovers.
 		}
@@ -160,6 +151,6 @@ func (s *scenario) killDuringJoins() {
 	}
 	startAndAwaitOnline()
 	s.awaitHealthy()
-	s.Logf("%d joins were killed; %d had left a whole node", killPointCount(joinPoints), completed)
+	s.Logf("%d joins were killed; %d had left a whole node", joinPoints, completed)
 	s.assertNoDaemonErrors()
 }

@@ -196,3 +196,19 @@ func (tc *testCluster) testJitterOnAllLinks() {
 		})
 	}
 }
+
+// TestOneFaultyLink injects each link fault on the owner, the leader and the third node, and checks that the
+// other link sustains the cluster. There must be no election and no fencing, and the group may move only if its
+// owner is cut off from the clients. The status must identify the fault's direction and protocol layer.
+func TestOneFaultyLink(t *testing.T) {
+	tc := newCluster(t)
+	tc.runScenario("every-path-narrow", func(s *scenario) { s.testSmallMTUOnAllLinks() })
+	tc.runScenario("others-do-not-reach-each-other", func(s *scenario) { s.testFollowersDisconnected() })
+	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
+		for _, f := range linkFaults {
+			for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
+				tc.runScenario(fmt.Sprintf("%s-%s-%s", role, link, f.name), func(s *scenario) { s.testLinkFault(s.nodeWithRole(role), link, f) })
+			}
+		}
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/picket-ha/picket/integration/check"
@@ -63,27 +62,6 @@ var linkFaults = []linkFault{
 	{"tcp", netlab.Cut{What: netlab.FaultTCP}, []string{"LINK_TCP_BLOCKED"}},
 	{"udp", netlab.Cut{What: netlab.FaultUDP}, []string{"LINK_UDP_BLOCKED"}},
 	{"large", netlab.Cut{What: netlab.FaultLargePackets, Amount: 1000}, []string{"LINK_MTU"}},
-}
-
-// TestOneFaultyLink injects each link fault on the owner, the leader and the third node, and checks that the
-// other link sustains the cluster. There must be no election and no fencing, and the group may move only if its
-// owner is cut off from the clients. The status must identify the fault's direction and protocol layer.
-func TestOneFaultyLink(t *testing.T) {
-	tc := newCluster(t)
-	tc.runSlowScenario("every-path-narrow", func(s *scenario) { s.testSmallMTUOnAllLinks() })
-	tc.runSlowScenario("others-do-not-reach-each-other", func(s *scenario) { s.testFollowersDisconnected() })
-	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
-		for _, f := range linkFaults {
-			for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
-				// Most cases run only in the slow tier. The demo already cuts a link in both directions.
-				run, name := tc.runSlowScenario, fmt.Sprintf("%s-%s-%s", role, link, f.name)
-				if name == "other-eth0-in" {
-					run = tc.runScenario
-				}
-				run(name, func(s *scenario) { s.testLinkFault(s.nodeWithRole(role), link, f) })
-			}
-		}
-	}
 }
 
 // testSmallMTUOnAllLinks makes every link drop full-size frames, as after a migration to a tunnel. It checks

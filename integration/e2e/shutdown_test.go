@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && slow
 
 package e2e
 
@@ -49,7 +49,7 @@ func TestClusterShutdown(t *testing.T) {
 	if err := tc.Apply(t.Context(), clusterFile(tc.Nodes, "", "")+slowGroup); err != nil {
 		t.Fatal(err)
 	}
-	tc.runSlowScenario("one after the other", func(s *scenario) {
+	tc.runScenario("one after the other", func(s *scenario) {
 		s.testClusterShutdown(func(stop func(string)) {
 			for _, n := range s.Nodes {
 				stop(n)

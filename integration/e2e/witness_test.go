@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && slow
 
 package e2e
 
@@ -38,21 +38,21 @@ func TestSingleNICWitness(t *testing.T) {
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	tc.runSlowScenario("owner-isolated", func(s *scenario) {
+	tc.runScenario("owner-isolated", func(s *scenario) {
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	tc.testWitnessNeverOwns()
-	tc.runSlowScenario("witness-lost", func(s *scenario) {
+	tc.runScenario("witness-lost", func(s *scenario) {
 		s.must(s.Lab.SetPower(s.ctx, "node3", false))
 		s.awaitStatus("the witness is lost", func(st cluster.Status) bool { return st.NodeNamed("node3").State == "lost" })
 		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
 		s.assertNoFencing()
 		s.assertNoOutage()
 	})
-	tc.runSlowScenario("heartbeat-cable", func(s *scenario) {
+	tc.runScenario("heartbeat-cable", func(s *scenario) {
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkHeartbeat)
 		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.FindLinkFault(); return ok })
 		st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
@@ -61,7 +61,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.assertNoFencing()
 		s.assertNoOutage()
 	})
-	tc.runSlowScenario("public-net-of-the-owner", func(s *scenario) {
+	tc.runScenario("public-net-of-the-owner", func(s *scenario) {
 		// Only the owner's heartbeat link is left, so the two members still form a quorum without the witness.
 		// The witness can still reach the other member, which implies that the clients can too. The group must
 		// move there without fencing.
@@ -74,7 +74,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.must(s.Lab.Heal(s.ctx, "", ""))
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	tc.runSlowScenario("members-cut-from-each-other", func(s *scenario) {
+	tc.runScenario("members-cut-from-each-other", func(s *scenario) {
 		// Each member can reach the witness but not the other member.
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, s.owner, netlab.Cut{Link: l, Peer: s.otherMembers()[0]}))
@@ -84,14 +84,14 @@ func TestSingleNICWitness(t *testing.T) {
 		s.awaitStatus("it runs", isWebRunning)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	tc.runSlowScenario("witness-leads", func(s *scenario) {
+	tc.runScenario("witness-leads", func(s *scenario) {
 		s.makeWitnessLeader()
 		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	tc.runSlowScenario("witness-lost-then-owner-dies", func(s *scenario) {
+	tc.runScenario("witness-lost-then-owner-dies", func(s *scenario) {
 		s.must(s.Lab.SetPower(s.ctx, "node3", false))
 		s.awaitStatus("the witness is lost", func(st cluster.Status) bool { return st.NodeNamed("node3").State == "lost" })
 		s.must(s.Lab.SetPower(s.ctx, s.owner, false))

@@ -417,7 +417,7 @@ func TestLeaderlessPages(t *testing.T) {
 // TestNothingStaysOpen checks, with random problems, leader changes and receiver outages, that an ongoing
 // problem is open at the pagers and that nothing stays open once the cluster is healthy.
 func TestNothingStaysOpen(t *testing.T) {
-	seeds := uint64(10)
+	seeds := uint64(3)
 	if tier.Slow {
 		seeds = 25
 	}

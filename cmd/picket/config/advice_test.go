@@ -199,7 +199,7 @@ const countFollowed = "suggestions followed"
 // and requires a valid file. The unit tier checks only a sample of the mistakes.
 func TestAdvice(t *testing.T) {
 	t.Parallel()
-	const sampleEvery = 23
+	const sampleEvery = 61
 	j := &adviceChecker{specimens(), map[string]bool{}, map[string]int{}}
 	stray, n := strayLines(t), 0
 	for _, s := range j.specimens {

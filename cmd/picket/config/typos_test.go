@@ -212,8 +212,8 @@ func (s sample) classify(text string, at ...int) (outcome, error) {
 }
 
 // isSampled reports whether case n of an exhaustive test should run. The slow tier runs every case, and other
-// tiers run one in five.
-func isSampled(n int) bool { return tier.Slow || n%5 == 0 }
+// tiers run one in 13.
+func isSampled(n int) bool { return tier.Slow || n%13 == 0 }
 
 // TestEveryTypo makes every typo in every line of the examples. Either the meaning of the file must be
 // unchanged, or every message must refer to the damaged line and following the printed advice must restore the

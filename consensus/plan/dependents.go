@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -56,8 +57,10 @@ func dependsOn(c *state.Config, g *state.GroupConfig, other ids.Group) bool {
 	return seen[other]
 }
 
-// unmetCapacityCondition returns what a failback waits for if it would take a slot that a group which is down may need, or else an
-// empty string. The group's own dependents do not count, because the failback itself stops them, and neither does a group that
+// unmetCapacityCondition returns what a failback waits for if it would take a slot that a group may need because it is down or
+// must follow another group, or else an empty string.
+//
+// The group's own dependents do not count, because the failback itself stops them, and neither does a group that
 // can take the slot which the failback frees.
 func (c *situation) unmetCapacityCondition() string {
 	x := c.v.get(c.best.Node)
@@ -67,8 +70,11 @@ func (c *situation) unmetCapacityCondition() string {
 	count := x.groupCount
 	for i := range c.all {
 		o := &c.all[i]
-		lacksSlot := o.group.Epoch == 0 && !o.unwanted && (!o.placed || o.dormant)
-		needsThatNode := lacksSlot && isAllowedOn(o.conf, o.group, c.best.Node) && !isAllowedOn(o.conf, o.group, c.group.Owner.Node)
+		lacksSlot := i != c.at && o.group.Owner.Node != c.best.Node && !o.unwanted && (!o.placed || o.dormant)
+		if !lacksSlot || !isAllowedOn(o.conf, o.group, c.best.Node) {
+			continue
+		}
+		needsThatNode := o.group.Epoch == 0 && !isAllowedOn(o.conf, o.group, c.group.Owner.Node) || c.anchorNode(i) == c.best.Node
 		if !needsThatNode || dependsOn(&c.s.Config, o.conf, c.group.Name) {
 			continue
 		}
@@ -78,6 +84,15 @@ func (c *situation) unmetCapacityCondition() string {
 		}
 	}
 	return ""
+}
+
+// anchorNode returns the node to which colocation binds group i, as far as that is known yet, or "".
+func (c *situation) anchorNode(i int) ids.Node {
+	anchors := edgesOf(c.constraints.with, i)
+	if len(anchors) == 0 {
+		return ""
+	}
+	return cmp.Or(c.anchorNode(anchors[0]), c.all[anchors[0]].target())
 }
 
 // isPinned reports whether the group, or one that must stop before it, cannot be stopped.

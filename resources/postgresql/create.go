@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -32,18 +34,37 @@ func (sb *standby) createPostgresCluster(ctx context.Context, port string) error
 	sb.creation = startTask(sb.cluster, func(ctx context.Context) (struct{}, error) {
 		ctx, cancel := context.WithTimeout(ctx, createTimeout)
 		defer cancel()
-		if disk.newCluster().hasNoUserData() { // Otherwise, pg_createcluster adopts the data.
-			if err := atomicfile.Write(disk.creationFile(), nil, 0o600); err != nil {
-				return struct{}{}, err
-			}
-		}
-		err := disk.runCreation(ctx, port)
-		if err == nil {
-			_ = os.Remove(disk.creationFile())
-		}
-		return struct{}{}, err
+		return struct{}{}, disk.createWithMarker(ctx, port)
 	})
 	return sb.awaitCreation(ctx)
+}
+
+// createWithMarker runs a creation, and leaves its error in creationFile if it fails.
+func (s *diskState) createWithMarker(ctx context.Context, port string) error {
+	if !s.newCluster().hasNoUserData() { // pg_createcluster adopts the data.
+		return s.runCreation(ctx, port)
+	}
+	if err := atomicfile.Write(s.creationFile(), nil, 0o600); err != nil {
+		return err
+	}
+	err := s.runCreation(ctx, port)
+	if err == nil && s.debian {
+		err = syncFileSystem(s.configDir) // pg_createcluster writes the configuration files after initdb has synced the data.
+	}
+	if err != nil {
+		return errors.Join(err, atomicfile.Write(s.creationFile(), []byte(err.Error()), 0o600))
+	}
+	return os.Remove(s.creationFile())
+}
+
+// syncFileSystem flushes the file system that contains dir.
+func syncFileSystem(dir string) error {
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
 }
 
 // creationFile returns the path of the file that exists from the beginning of a creation until it has succeeded.
@@ -59,19 +80,24 @@ func (s *diskState) newCluster() *diskState {
 // checkCreationFinished returns an error if a creation has left an incomplete cluster, for example because the power failed. It
 // does not delete the files, because an administrator may have begun to restore a backup there.
 func (s *diskState) checkCreationFinished() error {
-	if !exists(s.creationFile()) {
+	cause, err := os.ReadFile(s.creationFile())
+	if err != nil {
 		return nil
 	}
 	c := s.newCluster()
 	hasFiles := exists(filepath.Join(c.dataDir, "PG_VERSION")) || s.debian && exists(filepath.Join(s.configDir, "postgresql.conf"))
-	if !hasFiles || s.isManaged() || c.hasUserObjects() {
+	if !hasFiles {
+		return nil // The marker remains, because the volume may not be mounted yet.
+	}
+	if s.isManaged() || c.hasUserObjects() {
 		return os.Remove(s.creationFile())
 	}
 	dirs := c.dataDir
 	if s.debian {
 		dirs += " and " + s.configDir
 	}
-	return fmt.Errorf("%w, and it has no tables; delete the contents of %s, and picket creates it again", errCreationInterrupted, dirs)
+	return fmt.Errorf("%w (%s), and it has no tables; delete the contents of %s, and picket creates it again",
+		errCreationInterrupted, cmp.Or(string(cause), "it was interrupted"), dirs)
 }
 
 // awaitCreation waits for the creation that is in progress, if any, and loads the new cluster.

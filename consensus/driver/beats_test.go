@@ -59,3 +59,13 @@ func TestPauseDuringHeartbeatsIsReportedFirst(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// TestFirstHeartbeatHasStartCounter checks the heartbeats that are sent before the loop has run. Without the counter, peers would
+// conclude that the node has been restored from a backup, and shut it out.
+func TestFirstHeartbeatHasStartCounter(t *testing.T) {
+	w := newFakeEnv(t)
+	w.d.SetStartCounterAndIndex(4, 100)
+	if got := w.d.HeartbeatContent().Start; got != 4 {
+		t.Errorf("the start counter is %d, want 4", got)
+	}
+}

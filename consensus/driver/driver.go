@@ -97,6 +97,7 @@ type Driver struct {
 	watchdog       *watchdogLoop // nil if there is no watchdog
 
 	heartbeat          atomic.Pointer[heartbeatSnapshot]
+	startCounter       atomic.Uint64 // for the heartbeats before the first snapshot
 	heartbeatIsCurrent bool          // no step has run since heartbeat was built
 	wakeAt             time.Duration // when the next iteration is due at the latest
 	leader             core.Leadership
@@ -148,7 +149,10 @@ func New(o Options) *Driver {
 
 // SetStartCounterAndIndex gives the core the start counter of the state directory and the last index of the stored log. It
 // must be called before Start.
-func (d *Driver) SetStartCounterAndIndex(n, stored uint64) { d.core.SetStartCounterAndIndex(n, stored) }
+func (d *Driver) SetStartCounterAndIndex(n, stored uint64) {
+	d.core.SetStartCounterAndIndex(n, stored)
+	d.startCounter.Store(n)
+}
 
 // heartbeatSnapshot is the content of outgoing heartbeats as of a certain time.
 type heartbeatSnapshot struct {
@@ -173,7 +177,7 @@ func (d *Driver) HeartbeatContent() heartbeat.Beat {
 		}
 		return b
 	}
-	return heartbeat.Beat{From: d.opts.Core.Self, Boot: d.opts.Core.Boot, Session: d.opts.Core.Session}
+	return heartbeat.Beat{From: d.opts.Core.Self, Boot: d.opts.Core.Boot, Session: d.opts.Core.Session, Start: d.startCounter.Load()}
 }
 
 // Start starts the event loop. The log must be open. Events that arrive before Start are queued.

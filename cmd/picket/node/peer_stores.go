@@ -49,6 +49,12 @@ func (p peerProgress) isConsistentWith(start, session, last uint64) bool {
 	return start > p.Start || p.Session == 0 || session == p.Session
 }
 
+// lacksOnlyStartCounter reports whether a heartbeat has no start counter and shows no loss of entries. Versions before 0.4.0 send
+// such heartbeats until their event loop has run, which can take seconds on a busy machine.
+func (p peerProgress) lacksOnlyStartCounter(b heartbeat.Beat) bool {
+	return b.Start == 0 && b.LastIndex >= p.Applied
+}
+
 // isConsistentWithOpenedStore is like isConsistentWith, but last is the index at which the process's log ended when
 // it was opened. While a starting node waits for this answer, the leader is already replicating entries to it,
 // and its heartbeats report them. Entries that this same process has applied are therefore no evidence against
@@ -109,6 +115,9 @@ func (t *peerStoreTracker) ObserveHeartbeat(admitted uint64, key string, b heart
 		return
 	}
 	t.newest[b.From] = b
+	if p.lacksOnlyStartCounter(b) {
+		return
+	}
 	if p.isConsistentWith(b.Start, b.Session, b.LastIndex) {
 		if d := t.suspicions[b.From]; d.session != b.Session || b.Seq > d.firstSeq {
 			delete(t.suspicions, b.From)
@@ -132,7 +141,7 @@ func (t *peerStoreTracker) ObserveHeartbeat(admitted uint64, key string, b heart
 func (t *peerStoreTracker) ObserveRolledBackHeartbeat(admitted uint64, b heartbeat.Beat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p := t.peers[b.From]; p.Admitted == admitted && !p.isConsistentWith(b.Start, b.Session, b.LastIndex) {
+	if p := t.peers[b.From]; p.Admitted == admitted && !p.lacksOnlyStartCounter(b) && !p.isConsistentWith(b.Start, b.Session, b.LastIndex) {
 		t.recordSuspectHeartbeat(p, b)
 	}
 }

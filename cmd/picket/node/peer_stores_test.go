@@ -43,6 +43,7 @@ func TestRestoredBackup(t *testing.T) {
 		{"first heard", 1, 10, 9, false},
 		{"goes on", 1, 50, 50, false},
 		{"an uncommitted end of the log is cut off", 1, 50, 50, false},
+		{"an older version is starting slowly", 0, 50, 0, false},
 		{"restarted: nothing applied yet, the log is there", 2, 50, 0, false},
 		{"the backup: fewer starts", 1, 30, 0, true},
 	} {

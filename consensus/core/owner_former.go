@@ -48,7 +48,7 @@ func (o *owner) hasSuspendedPrimary(f *state.FormerOwner) bool {
 	return f.HasSuspendedDisk() && slices.ContainsFunc(f.Lasting, func(r ids.Resource) bool {
 		_, isTended := wantedReplica(&o.st, o.opt.Self, r)
 		c := o.st.LatestReplicaReport(r, o.opt.Self)
-		return isTended && c != nil && c.Primary
+		return isTended && (c == nil || c.Primary || c.Is == state.CopyFailed)
 	})
 }
 

@@ -82,6 +82,9 @@ func detachWaitReason(s state.State, f Facts, v nodeViews, g *state.Group) reaso
 		if fence.Code != reason.FenceNoDevice && fence.Code != reason.FenceUnproven {
 			return fence
 		}
+		if len(state.ReplicatedDisks(g.Held)) > 0 {
+			why += "; the DRBD secondary may lack its last writes"
+		}
 		remedy := fence.Remedy()
 		remedy[0].Text = "bring " + owner + " back, or " + remedy[0].Text
 		return reason.New(reason.NoStandbyProof, "group", string(g.Name), "node", owner, "why", why).WithRemedy(remedy...)

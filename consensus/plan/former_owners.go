@@ -24,12 +24,32 @@ func (x *nodeView) unfinishedStopExclusion(s *state.State, conf *state.GroupConf
 	if former == nil {
 		return reason.Reason{}
 	}
-	return reason.New(reason.FormerOwnerStopping, "node", string(x.node.Name), "group", string(former.Group))
+	return stoppingReason(former)
+}
+
+func stoppingReason(former *state.FormerOwner) reason.Reason {
+	return withStopAdvice(reason.New(reason.FormerOwnerStopping, "node", string(former.Owner.Node), "group", string(former.Group)), former)
+}
+
+// withStopAdvice replaces the advice to finish a stop manually where that would acknowledge suspended writes.
+func withStopAdvice(why reason.Reason, former *state.FormerOwner) reason.Reason {
+	if !former.HasSuspendedDisk() {
+		return why
+	}
+	return why.WithRemedy(reason.Do("do not resume DRBD's writes; reset " + string(former.Owner.Node) + " if it does not reset itself " +
+		"(see 'Recover the former primary' in docs/how-to/drbd.md)"))
 }
 
 func (c *situation) excludeUnfinishedStop(n ids.Node) reason.Reason {
 	if c.group.Owner.Node == n {
 		return reason.Reason{}
+	}
+	if c.conf.Failback && c.group.Phase == state.PhaseStarted { // A group that failed back would keep the node from resetting itself.
+		for i := range c.s.FormerOwners {
+			if former := &c.s.FormerOwners[i]; former.Owner.Node == n && former.HasSuspendedDisk() {
+				return stoppingReason(former)
+			}
+		}
 	}
 	return c.v.get(n).unfinishedStopExclusion(&c.s, c.conf)
 }
@@ -44,11 +64,7 @@ func formerOwnerConditions(s *state.State, f Facts) (out []Condition) {
 		case failed >= 0:
 			d := &f.Doings[failed]
 			why := reason.New(reason.FormerOwnerStuck, "group", group, "node", node, "resource", string(d.Resource), "why", d.Why)
-			if former.HasSuspendedDisk() {
-				why = why.WithRemedy(reason.Do("do not resume DRBD's writes; reset " + node + " if it does not reset itself " +
-					"(see 'Recover the former primary' in docs/how-to/drbd.md)"))
-			}
-			out = append(out, Condition{group, why})
+			out = append(out, Condition{group, withStopAdvice(why, former)})
 		case len(former.Lasting) > 0:
 			out = append(out, Condition{group,
 				reason.New(reason.FormerOwner, "group", group, "node", node, "resources", joinResources(former.Lasting))})

@@ -37,6 +37,7 @@ func TestFencingByReplicationOfDRBD(t *testing.T) {
 		if on {
 			c.Groups[0].OnStopFail = state.OnStopFailBlock
 		}
+		sortGroups(&c)
 		w.applyConfig(c)
 	}
 	for name, prevent := range map[string]func(w *World, on bool){
@@ -47,7 +48,7 @@ func TestFencingByReplicationOfDRBD(t *testing.T) {
 				w.submitOperatorCommand(state.NodeMode{Node: "node1", Operator: "root"})
 			}
 		},
-		"a renamed group with on_stop_fail: block": func(w *World, on bool) { block(w, "renamed", on) },
+		"a renamed group with on_stop_fail: block": func(w *World, on bool) { block(w, "db-new", on) },
 		pair: func(w *World, on bool) { w.witnessStoreAt(defaultStore).unavailable = on },
 		"on_stop_fail: block, and a daemon without a record": func(w *World, on bool) {
 			m := w.machine("node1")
@@ -63,7 +64,11 @@ func TestFencingByReplicationOfDRBD(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := Options{Groups: 1, Expiry: true, NoFence: true, Replicas: true, Detach: true, DRBD: true, Adjust: addDRBD}
+			o := Options{Groups: 2, Failback: true, Expiry: true, NoFence: true, Replicas: true, Detach: true, DRBD: true}
+			o.Adjust = func(c *state.Config) {
+				addDRBD(c)
+				c.Groups[1].Nodes = c.Groups[0].Nodes // This group would fail back to the former primary.
+			}
 			if name == pair {
 				o.Pair = defaultStore
 			}

@@ -19,25 +19,25 @@ import (
 // confirmRequest, followed by an epoch, asks the owner whether its writes wait for the sender. confirmResponse says that they do.
 const confirmRequest, confirmResponse = "confirm", "writes wait"
 
-// confirmation is the path of a file that holds the epoch whose primary has confirmed that it waits for this secondary. The file
-// survives a restart of the daemon, but not a reboot.
-type confirmation string
+// memo is the path of a file that holds one value. It survives a restart of the daemon, but not a reboot.
+type memo string
 
-func (c confirmation) covers(e ids.Epoch) bool {
-	text, err := os.ReadFile(string(c))
-	return err == nil && string(text) == fmt.Sprintln(uint64(e))
+func (m memo) read() string {
+	text, _ := os.ReadFile(string(m)) // A missing file holds no value.
+	return string(text)
 }
 
-func (c confirmation) record(e ids.Epoch) error {
-	if err := os.MkdirAll(filepath.Dir(string(c)), 0o700); err != nil {
+func (m memo) covers(e ids.Epoch) bool { return m.read() == fmt.Sprint(uint64(e)) }
+
+func (m memo) record(value any) error {
+	if err := os.MkdirAll(filepath.Dir(string(m)), 0o700); err != nil {
 		return err
 	}
-	return os.WriteFile(string(c), fmt.Appendln(nil, uint64(e)), 0o600)
+	return os.WriteFile(string(m), fmt.Append(nil, value), 0o600)
 }
 
-// forget must succeed before any command that may attach the disk or disconnect gracefully.
-func (c confirmation) forget() error {
-	if err := os.Remove(string(c)); !errors.Is(err, os.ErrNotExist) {
+func (m memo) forget() error {
+	if err := os.Remove(string(m)); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -71,13 +71,22 @@ func (r *replica) tendProof(ctx context.Context, s snapshot, c *resources.Replic
 
 // awaitComparison keeps a secondary that could not detach from being promoted while the former owner is back and may have newer data.
 func (r *replica) awaitComparison(s snapshot, c *resources.ReplicaStatus) {
-	switch v, former := s.view, s.view.Node(r.mayBeAhead); {
+	var err error
+	switch v, former := s.view, s.view.Node(ids.Node(r.mayBeAhead.read())); {
 	case v.Deposed && v.Owner != v.Self && !c.Detached:
-		r.mayBeAhead = v.Owner
+		if former.Name != v.Owner {
+			err = r.mayBeAhead.record(v.Owner)
+		}
 	case c.Detached || !former.Complete || s.linkTo(former.Name).isInSync():
-		r.mayBeAhead = ""
-	case former.Up && c.Is == state.CopyReady && !s.primary:
+		err = r.mayBeAhead.forget()
+	case !former.Up || c.Is != state.CopyReady || s.primary:
+	case former.Copy.Is == state.CopyFailed || former.Copy.Is == state.CopyStopped:
+		c.Is, c.Why = state.CopyFailed, string(former.Name)+" may have newer data: bring DRBD up there, or stop picket there to continue without its last writes"
+	default:
 		c.Is, c.Why = state.CopyBusy, "DRBD is connecting to "+string(former.Name)+", which may have newer data"
+	}
+	if err != nil && c.Is == state.CopyReady {
+		c.Is, c.Why = state.CopyFailed, err.Error()
 	}
 }
 
@@ -96,7 +105,7 @@ func (r *replica) requestConfirmation(ctx context.Context, s snapshot) error {
 	response, err := r.cluster.Ask(ctx, v.Owner, confirmRequest, fmt.Sprint(uint64(v.Epoch)))
 	switch {
 	case err == nil && response == confirmResponse:
-		return r.confirmed.record(v.Epoch)
+		return r.confirmed.record(uint64(v.Epoch))
 	case !v.Node(v.Self).Complete: // The owner may not have seen the end of the resynchronization yet.
 		return nil
 	case err != nil || response == "":

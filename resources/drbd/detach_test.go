@@ -34,12 +34,12 @@ func newSecondary(t *testing.T) *proofNode {
 		options: "{ on-no-data-accessible\tsuspend-io;\n protocol   \tC; # default\n fencing  \tresource-and-stonith;\n}",
 	}
 	n.view.Owner, n.view.Epoch, n.view.Nodes[1].Up = "b", 7, true
-	n.startDaemon(confirmation(filepath.Join(t.TempDir(), "r0")))
+	n.startDaemon(memo(filepath.Join(t.TempDir(), "r0")))
 	return n
 }
 
-func (n *proofNode) startDaemon(c confirmation) {
-	n.r = &replica{name: "r0", cluster: n, isProof: true, confirmed: c, fakeTools: n.run, stopWatching: func() {}}
+func (n *proofNode) startDaemon(c memo) {
+	n.r = &replica{name: "r0", cluster: n, isProof: true, confirmed: c, mayBeAhead: c + "-ahead", fakeTools: n.run, stopWatching: func() {}}
 	n.r.conf.Store(new(parseConfig(configXML)))
 }
 
@@ -115,7 +115,12 @@ func TestUnconfirmedSecondaryWaitsForReturnedOwner(t *testing.T) {
 	n.view.Deposed, n.view.Owner, n.view.Nodes[1].Up = false, "", false
 	fenced := n.tend().Is
 	n.view.Nodes[1].Up = true
+	n.startDaemon(n.r.confirmed)
 	returned := n.tend().Is
+	n.view.Nodes[1].Copy.Is = state.CopyFailed
+	if got := n.tend(); got.Is != state.CopyFailed {
+		t.Errorf("with a broken replica on the owner: %+v", got)
+	}
 	n.change("Connecting", "Connected")
 	connected := n.tend().Is
 	if fenced != state.CopyReady || returned != state.CopyBusy || connected != state.CopyReady {

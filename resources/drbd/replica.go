@@ -42,10 +42,12 @@ type replica struct {
 	shadow  bool
 	conf    atomic.Pointer[config] // atomic because Answer also reads it
 
-	isProof   bool // the group has "proof: replication"
-	confirmed confirmation
-	// mayBeAhead is a deposed owner from which this node could not detach, until the two have compared their data.
-	mayBeAhead ids.Node
+	isProof bool // the group has "proof: replication"
+	// confirmed holds the epoch whose primary has confirmed that it waits for this secondary. It must be forgotten before any
+	// command that may attach the disk or disconnect gracefully.
+	confirmed memo
+	// mayBeAhead holds a deposed owner from which this node could not detach, until the two have compared their data.
+	mayBeAhead memo
 	fakeTools  func(args []string) (string, error) // replaces drbd-utils in tests
 
 	configErr                             error  // why DRBD's files are unreadable or unsafe
@@ -74,7 +76,8 @@ func newReplica(c state.ResourceConfig, on kind.Node) (*replica, error) {
 	r.conf.Store(&config{})
 	r.isProof = c.IsFencedByReplication()
 	if on.RunDir != "" {
-		r.confirmed = confirmation(filepath.Join(on.RunDir, "drbd-confirmed", o.Name))
+		r.mayBeAhead = memo(filepath.Join(on.RunDir, "drbd-ahead", o.Name))
+		r.confirmed = memo(filepath.Join(on.RunDir, "drbd-confirmed", o.Name))
 	}
 	return r, nil
 }

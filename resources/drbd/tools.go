@@ -90,10 +90,14 @@ func (r *replica) readConfig(ctx context.Context) (config, error) {
 	c := parseConfig(text)
 	program, _ := os.Executable()
 	err = c.checkSafety(r.name, isV9, cmp.Or(program, "/usr/bin/picket"))
-	if err == nil && r.isProof {
-		err = c.checkProof(r.name, isV9, isServiceEnabled())
+	if !r.isProof {
+		return c, err
 	}
-	return c, err
+	proofErr := c.checkProof(r.name, isV9, isServiceEnabled())
+	if err != nil && proofErr != nil { // Before a migration, the first error is expected and must not hide the second.
+		return c, fmt.Errorf("%w; %w", proofErr, err)
+	}
+	return c, cmp.Or(err, proofErr)
 }
 
 // wakeWriter is an io.Writer that calls itself on every write and discards the data.

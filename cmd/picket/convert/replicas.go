@@ -110,6 +110,11 @@ func (r Result) replicationSteps() (before, after []string) {
 		after = append(after, drbdConfigStep, "on every node, run 'systemctl disable drbd' (without --now), because picket "+
 			"brings up DRBD itself")
 	}
+	isReplicationProof := func(p Pair) bool { return p.Key == "proof" && p.Value == "replication" }
+	if slices.ContainsFunc(r.Groups, func(g Group) bool { return slices.ContainsFunc(g.Settings, isReplicationProof) }) {
+		before = append(before, "on every node, check that /proc/drbd shows version 8.4, which 'proof: replication' requires")
+		after = append(after, "on every node, also set options { on-no-data-accessible suspend-io; } in /etc/drbd.d")
+	}
 	if r.hasResourceKey("postgresql") { // These settings come after the line that includes picket's file, so they override it.
 		after = append(after, "on every node, remove primary_conninfo, synchronous_standby_names and the lines that "+
 			"end in 'added by pgsql RA' from postgresql.conf, because they would override picket's settings. Do not "+

@@ -58,7 +58,7 @@ func CanCover(c state.ResourceConfig, before []state.ResourceConfig) (bool, erro
 		case len(dirs) == 1 && (fsid == "0" || fsid == "root"): // The root of an NFSv4 tree usually holds only mount points.
 			return false, nil
 		default:
-			return true, clusterfile.NewValueError("list the file system that contains it first",
+			return true, clusterfile.NewValueError("list the file system that contains it first, or remove 'proof' from the group",
 				"the directory %.80q is not on a file system of the group, so the group's disks do not protect it", dir)
 		}
 	}

@@ -194,7 +194,9 @@ func (j *availabilityJudge) canBelieveOff(b *bmc) bool {
 		if !m.takesPart() {
 			return false
 		}
-		_, hasSeenOn := m.proc.lastSeenOn[b]
+		seenOn, hasSeenOn := m.proc.lastSeenOn[b]
+		// A reading expires, but picket has no excuse if it was still valid when the time that the rule allows began.
+		hasSeenOn = hasSeenOn && m.clock()-seenOn <= seenOnValidity+availabilityBound
 		since, answers := m.proc.answeringSince[b]
 		return hasSeenOn || answers && m.clock()-since >= minAnsweringTime
 	})

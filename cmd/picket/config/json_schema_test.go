@@ -177,7 +177,7 @@ func TestJSONSchemaAgreesWithParser(t *testing.T) {
 		lines := splitLines(s.head + s.body + s.tail)
 		fileType := DetectFileType([]byte(s.head + s.body))
 		compare := func(label string, lines []string) {
-			if compared++; !tier.Slow && label != unchanged && compared%13 != 0 {
+			if compared++; !tier.Slow && label != unchanged && compared%5 != 0 {
 				return
 			}
 			text := strings.Join(lines, "\n") + "\n"

@@ -20,7 +20,7 @@ func (m *machine) isMountSuspended() bool {
 	return run != nil && (m.w.hasLapsed(run.epoch) || p != nil && slices.ContainsFunc(m.w.machines, waitsFor))
 }
 
-// tendDRBD tracks the primary's confirmation. It also checks that a node which has detached is never told that it may connect while
+// tendDRBD tracks the primary's confirmation. It also checks that the view never permits a detached node to connect while
 // the former primary has suspended writes, because a connection would complete them.
 func (m *machine) tendDRBD(v resources.View) {
 	db := &m.db

@@ -78,7 +78,7 @@ func testPowerUnplugged(s *scenario) {
 		s.Error("nobody tried node1's BMC")
 	}
 	for _, a := range f.Attempts {
-		if a.Outcome == "ok" || a.Outcome == "off" {
+		if a.Outcome == "on" || a.Outcome == "off" {
 			s.Errorf("an attempt says that it worked, against a BMC without power: %+v", a)
 		}
 	}

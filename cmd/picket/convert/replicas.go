@@ -53,29 +53,47 @@ var deviceUser = regexp.MustCompile(`(?i)(^|[:/])(filesystem|lvm|zfs|drbd|mdraid
 
 // DRBDCanProtect reports whether a group with the given resources keeps its data in file systems directly on DRBD, so that it can
 // have 'proof: replication'.
-func DRBDCanProtect(list []Resource) bool {
+func DRBDCanProtect(list []Resource) bool { return drbdProofObstacle(list) == "" }
+
+// drbdProofObstacle explains why DRBDCanProtect is false, or returns "". The validation of the result finds the mistakes that an
+// administrator can correct, such as an export outside the group's file systems.
+func drbdProofObstacle(list []Resource) string {
 	hasDRBD, hasFilesystem := false, false
 	for _, r := range list {
 		switch fs := r.Conf.Filesystem; {
 		case !r.IsImported():
-			return false
+			return "one of its resources was not imported"
 		case r.Keys[0].Key == "drbd":
 			hasDRBD = true
 		case fs != nil:
-			isIgnored := slices.ContainsFunc(r.Keys, func(p Pair) bool { return p.Key == "on_fail" && p.Value == state.OnFailIgnore })
-			if !hasDRBD || isIgnored || !IsDRBDDevice(fs.Device) || !slices.Contains([]string{"ext2", "ext3", "ext4", "xfs", "btrfs"}, fs.Type) {
-				return false
+			if !hasDRBD || !IsDRBDDevice(fs.Device) || !slices.Contains([]string{"ext2", "ext3", "ext4", "xfs", "btrfs"}, fs.Type) {
+				return Printable(fs.Mount) + " is not declared as ext2, ext3, ext4, XFS or Btrfs directly on its DRBD device"
+			}
+			if slices.ContainsFunc(r.Keys, func(p Pair) bool { return p.Key == "on_fail" && p.Value == state.OnFailIgnore }) {
+				return "the failures of " + Printable(fs.Mount) + " are ignored"
 			}
 			hasFilesystem = true
 		case r.Conf.Copies != "", deviceUser.MatchString(r.Keys[0].Value):
-			return false
+			return "picket cannot verify that DRBD protects " + Printable(r.Keys[0].Value)
 		}
 	}
-	return hasFilesystem
+	if !hasFilesystem {
+		return "it has no file system on DRBD"
+	}
+	return ""
 }
 
-// NoteDRBDProof records what the administrator must do for a group that has received 'proof: replication'.
-func (l *Log) NoteDRBDProof(file string, line int, group string) {
+// NoteUnfencedDRBD reports on a group that failed over without fencing, if it uses DRBD. It says what the administrator must do for
+// 'proof: replication', or why the group does not get it.
+func (l *Log) NoteUnfencedDRBD(file string, line int, group string, list []Resource) {
+	if !(Group{Resources: list}).hasResourceKey("drbd") {
+		return
+	}
+	if obstacle := drbdProofObstacle(list); obstacle != "" {
+		l.NoteTodo(file, line, "give its nodes fence devices, or see 'proof: replication' in docs/how-to/drbd.md",
+			"group %s does not fail over without fencing, because %s", group, obstacle)
+		return
+	}
 	l.NoteTodo(file, line, "check that the group keeps all its data on DRBD and that /proc/drbd shows version 8.4, and set options { on-no-data-accessible "+
 		"suspend-io; } when you edit /etc/drbd.d. With DRBD 9, remove 'proof' and add fence devices (docs/how-to/drbd.md)",
 		"group %s has 'proof: replication', so it fails over without fencing, but only to an in-sync secondary: the failed node can no "+

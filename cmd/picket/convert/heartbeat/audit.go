@@ -73,9 +73,9 @@ func (im *importer) auditFencing() {
 		im.NoteUnsafe("ha.cf", 0, "",
 			"only some nodes had a STONITH device, and the others were assumed to be down when they were unreachable; %s", risk)
 	}
-	for _, g := range im.groups {
-		if im.reliesOnDRBD(g) {
-			im.NoteDRBDProof("haresources", g.line, g.name)
+	if im.isUnfencedPair() {
+		for _, g := range im.groups {
+			im.NoteUnfencedDRBD("haresources", g.line, g.name, g.convertedResources())
 		}
 	}
 	if im.needsFencing() {

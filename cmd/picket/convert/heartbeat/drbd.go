@@ -52,11 +52,18 @@ func (im *importer) auditDRBD() {
 
 // reliesOnDRBD reports whether g gets 'proof: replication', because it failed over without any fencing.
 func (im *importer) reliesOnDRBD(g *group) bool {
-	var list []convert.Resource
+	return im.isUnfencedPair() && convert.DRBDCanProtect(g.convertedResources())
+}
+
+func (im *importer) isUnfencedPair() bool {
+	return im.cf.stonithCount == 0 && im.cf.watchdog == "" && len(im.cf.nodes) == 2
+}
+
+func (g *group) convertedResources() (list []convert.Resource) {
 	for _, r := range g.resources {
 		list = append(list, r.Resource)
 	}
-	return im.cf.stonithCount == 0 && im.cf.watchdog == "" && len(im.cf.nodes) == 2 && convert.DRBDCanProtect(list)
+	return list
 }
 
 func (im *importer) needsFencing() bool {

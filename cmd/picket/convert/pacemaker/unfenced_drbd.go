@@ -12,10 +12,10 @@ func (im *importer) convertUnfencedDRBD(line int) {
 	for _, u := range im.units {
 		nodes := im.preferredNodes(u)
 		isFenced := slices.ContainsFunc(nodes, func(n *node) bool { return len(n.fenceDevices) > 0 || n.watchdog })
-		if isFenced || len(nodes) != 2 || im.isParallel(u) || !convert.DRBDCanProtect(u.resources()) {
+		if isFenced || len(nodes) != 2 || im.isParallel(u) {
 			continue
 		}
-		u.reliesOnDRBD = true
-		im.NoteDRBDProof("", line, u.name)
+		u.reliesOnDRBD = convert.DRBDCanProtect(u.resources())
+		im.NoteUnfencedDRBD("", line, u.name, u.resources())
 	}
 }

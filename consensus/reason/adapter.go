@@ -25,10 +25,25 @@ func ParseResourceError(message string) (cause, fix string) {
 	}
 	for _, v := range remedyPrefixes {
 		if i := strings.LastIndex(cause, ": "+v); i > 0 {
-			return cause[:i], cause[i+2:]
+			return moveIntroduction(cause[:i], cause[i+2:])
 		}
 	}
 	return cause, ""
+}
+
+// moveIntroduction takes the clause that introduces a command off the end of cause. A condition stays with the command.
+func moveIntroduction(cause, command string) (string, string) {
+	i := strings.LastIndex(cause, "; ")
+	if i < 0 {
+		return cause, command
+	}
+	switch clause := cause[i+2:]; {
+	case clause == "run", clause == "run on each node":
+		return cause[:i], command
+	case strings.HasSuffix(clause, ", run"):
+		return cause[:i], clause + " " + command
+	}
+	return cause, command
 }
 
 // NameNode rewrites an error that a resource or a fence device has reported on the given node for a reader on another node.

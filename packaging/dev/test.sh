@@ -77,8 +77,8 @@ for tier; do
 		qemu=$(command -v qemu-s390x-static || command -v qemu-s390x) || qemu=qemu-s390x-static
 		GOARCH=s390x go_test "" "$encodings" -vet=off -exec "$qemu" -timeout 1h
 		;;
-	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 3h ;;
-	vm) go_test vm ./integration/vmlab -timeout 2h ;;
+	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 8h ;;
+	vm) go_test vm ./integration/vmlab -timeout 6h ;;
 	*) echo "usage: test.sh [--resume|--release] checks|unit|integration|cluster|race|big-endian|slow|vm..." >&2; exit 2 ;;
 	esac
 	files+=("$OUT/$tier.json")

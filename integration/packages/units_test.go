@@ -155,8 +155,8 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 			t.Errorf("the upgrade modified the edited unit file, or did not mention it exactly once:\n%s", output)
 		}
 		s.assertRunsUnder(copiedUnit)
-		m.awaitOutput("hides "+packagedUnit, "picket doctor --json")
-		s.runRemedy(output, "then: ")
+		m.awaitOutput("overrides "+packagedUnit, "picket doctor --json")
+		s.runRemedy(output, "then run: ")
 		if m.mustRun("cat", "/root/picket.service") != edited {
 			t.Error("the suggested command did not preserve the edited unit file")
 		}
@@ -198,7 +198,7 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		copyProgram(m, next, "/usr/bin/picket")
 		s := startCluster(m, "picket")
 		m.mustRun("sh", "-c", "echo '# mine' >>"+copiedUnit+" && systemctl daemon-reload")
-		s.runRemedy(m.mustRun("picket", "reload"), "then: ")
+		s.runRemedy(m.mustRun("picket", "reload"), "then run: ")
 		s.assertRunsUnder(copiedUnit)
 		m.mustRun("dpkg", "-i", next)
 		s.assertOnlyPackagedUnits()

@@ -16,13 +16,16 @@ func TestAlreadyOffResetOrHibernation(t *testing.T) {
 		login time.Duration
 		dead  time.Duration
 		left  bool
+		why   string // the reason for the fence
 	}{
-		"heard":                            {50 * time.Millisecond, secs, secs, false},
-		"silent":                           {2 * secs, 0, secs, true},
-		"the BMC answers late":             {50 * time.Millisecond, 4 * secs, secs, true},
-		"silence is called so late":        {5 * secs, 0, 10 * secs, true},
-		"and both together take too long":  {2 * secs, 2 * secs, 10 * secs, true},
-		"or not, though nobody is so slow": {secs, secs, 10 * secs, false},
+		"heard":                            {50 * time.Millisecond, secs, secs, false, "STOP_FAILED"},
+		"silent":                           {2 * secs, 0, secs, true, "LOST_SILENT"},
+		"silent since its reset":           {2 * secs, 0, secs, false, "STOP_FAILED"},
+		"silent for too long after that":   {3 * secs, 0, secs, true, "STOP_FAILED"},
+		"the BMC answers late":             {50 * time.Millisecond, 4 * secs, secs, true, "STOP_FAILED"},
+		"silence is called so late":        {5 * secs, 0, 10 * secs, true, "STOP_FAILED"},
+		"and both together take too long":  {2 * secs, 2 * secs, 10 * secs, true, "STOP_FAILED"},
+		"or not, though nobody is so slow": {secs, secs, 10 * secs, false, "STOP_FAILED"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "grant web n2")
@@ -32,7 +35,7 @@ func TestAlreadyOffResetOrHibernation(t *testing.T) {
 			b.commitReports()
 			b.advance(secs, "n2", "n3")
 			b.advance(c.quiet, "n3")
-			b.commit("intent n2 why=STOP_FAILED")
+			b.commit("intent n2 why=" + c.why)
 			b.commit("begin n2 exec=n1 dev=ipmi-1")
 			b.step(Tick{})
 			f := b.s.Fences[0].ID

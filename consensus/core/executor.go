@@ -40,7 +40,7 @@ const (
 	// targetSilent means that the newest heartbeat came from the target, but that the node counted as unreachable.
 	targetSilent
 
-	// targetAlive means that the target was still sending heartbeats.
+	// targetAlive means that the target was still sending heartbeats, or that its own reset explains their end.
 	targetAlive
 )
 
@@ -57,6 +57,13 @@ const assumedLoginTime = 500 * time.Millisecond
 // then keeps the machine off. The machine was running a moment earlier, so it cannot be hibernating.
 func (a *attempt) targetWasResetting(r fencing.Report) bool {
 	return a.target == targetAlive && r.Sent > 0 && a.targetWasRecentlyAlive(r.Login)
+}
+
+// expectsSelfReset reports whether f was opened for a boot that could still learn of it. Such a boot resets itself at once, so it may
+// count as unreachable by the time an attempt begins, for example after an election.
+func expectsSelfReset(f *state.Fence) bool {
+	isRequested := f.Operator != "" && f.Drill == ""
+	return isRequested || f.IsForGroupFailure()
 }
 
 // targetWasRecentlyAlive reports whether the target sent a heartbeat less than minHibernateTime before the end of a login
@@ -132,7 +139,7 @@ func (x *executor) step() {
 			target := targetAlive
 			if !peer.Ever || peer.Beat.Boot != f.Target.Boot {
 				target = targetUnknown
-			} else if peer.Silent {
+			} else if peer.Silent && !expectsSelfReset(f) {
 				target = targetSilent
 			}
 			x.attempts[k] = &attempt{deadline: a.Deadline, target: target, heartbeatAge: peer.Age}

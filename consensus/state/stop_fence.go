@@ -21,11 +21,15 @@ type StopFence struct {
 	Why   string   `json:"why"`
 }
 
+// IsForGroupFailure reports whether a failed stop, or the policy "on_fail: fence", was the reason for the fence.
+func (f *Fence) IsForGroupFailure() bool {
+	return f.Reason.Code == reason.StopFailed || f.Reason.Code == reason.FailedFence
+}
+
 // markFencedByOwnFailure sets g.Fenced if g's own failed stop, or its "on_fail: fence" policy, was the reason for the
 // confirmed fence f.
 func (c applyContext) markFencedByOwnFailure(f *Fence, g *Group) {
-	if !c.has(RuleStopFailurePolicy) || (f.Reason.Code != reason.StopFailed && f.Reason.Code != reason.FailedFence) ||
-		f.Reason.Get("group") != string(g.Name) {
+	if !c.has(RuleStopFailurePolicy) || !f.IsForGroupFailure() || f.Reason.Get("group") != string(g.Name) {
 		return
 	}
 	g.Fenced = &StopFence{Fence: f.ID, Node: f.Target.Node, Why: clip(f.Reason.Get("why"))}

@@ -22,7 +22,7 @@ type nodeBMC struct {
 // chassis lets a simulated BMC switch a machine on and off.
 type chassis struct{ m *machine }
 
-// IsOn reports whether any process of the node may still be running.
+// IsOn reports whether the node has power.
 func (c chassis) IsOn() bool { return c.m.isOn() }
 
 // PowerOff kills the node and returns when all of its processes have been reaped.

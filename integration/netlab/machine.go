@@ -42,6 +42,7 @@ type machine struct {
 	mu            sync.Mutex
 	instance      *instance // nil while the machine is off
 	poweringOff   bool      // the lab is killing the instance
+	resetAt       time.Time // when the reset in progress began, or zero
 	plugged       bool
 	daemonEnabled bool // start the daemon at boot
 	daemon        *task
@@ -91,11 +92,20 @@ func (m *machine) cables() []cable {
 	return out
 }
 
-// isOn reports whether any process of the machine may still be running.
+// maxResetPowerCut limits how long a reset appears to cut the power. On a real board, that time does not depend on any load.
+const maxResetPowerCut = time.Second
+
+// isOn reports whether the machine has power. It is true while any of its processes may still be running.
 func (m *machine) isOn() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.instance != nil
+	return m.instance != nil || !m.resetAt.IsZero() && time.Since(m.resetAt) > maxResetPowerCut
+}
+
+func (m *machine) setResetTime(t time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.resetAt = t
 }
 
 // currentInstance returns the running instance. If the machine is off, the error explains how to power it on.
@@ -280,6 +290,8 @@ func (m *machine) handleSelfShutdown(l *instance) {
 	kind := check.KindHalt
 	if reboot {
 		kind = check.KindReset
+		m.setResetTime(time.Now())
+		defer m.setResetTime(time.Time{})
 	}
 	l.kill()
 	err := m.removeSwitchPorts()

@@ -27,7 +27,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, 
 		}
 	}
 	out = append(out, groupConditions(s, f)...)
-	out = append(out, formerOwnerConditions(&s, f)...)
+	out = append(out, formerOwnerConditions(&s, f, v)...)
 	out = append(out, clientCheckConditions(&s, f, placements)...)
 	out = append(out, minStandbysConditions(&s)...)
 	out = append(out, replicaConditions(&s, v)...)

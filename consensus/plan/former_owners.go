@@ -24,20 +24,52 @@ func (x *nodeView) unfinishedStopExclusion(s *state.State, conf *state.GroupConf
 	if former == nil {
 		return reason.Reason{}
 	}
-	return stoppingReason(former)
+	return x.stoppingReason(former)
 }
 
-func stoppingReason(former *state.FormerOwner) reason.Reason {
-	return withStopAdvice(reason.New(reason.FormerOwnerStopping, "node", string(former.Owner.Node), "group", string(former.Group)), former)
+func (x *nodeView) stoppingReason(former *state.FormerOwner) reason.Reason {
+	return x.withResetAdvice(reason.New(reason.FormerOwnerStopping, "node", string(former.Owner.Node), "group", string(former.Group)))
 }
 
-// withStopAdvice replaces the advice to finish a stop manually where that would acknowledge suspended writes.
-func withStopAdvice(why reason.Reason, former *state.FormerOwner) reason.Reason {
-	if !former.HasSuspendedDisk() {
+// withResetAdvice replaces the advice to finish a stop manually on a node where that could acknowledge suspended writes. x may be nil.
+func (x *nodeView) withResetAdvice(why reason.Reason) reason.Reason {
+	if x == nil || x.resetAdvice == nil {
 		return why
 	}
-	return why.WithRemedy(reason.Do("do not resume DRBD's writes; reset " + string(former.Owner.Node) + " if it does not reset itself " +
-		"(see 'Recover the former primary' in docs/how-to/drbd.md)"))
+	return why.WithRemedy(x.resetAdvice...)
+}
+
+// addResetAdvice sets resetAdvice for each node that has a suspended disk.
+func (v nodeViews) addResetAdvice(s *state.State) {
+	for i := range s.FormerOwners {
+		former := &s.FormerOwners[i]
+		if x := v.get(former.Owner.Node); x != nil && former.HasSuspendedDisk() {
+			x.resetAdvice = reason.Remedy{
+				reason.Do("do not resume DRBD's writes (see 'Recover the former primary' in docs/how-to/drbd.md)"),
+				resetStep(s, v, former),
+			}
+		}
+	}
+}
+
+// resetStep says what a former owner's reset waits for.
+func resetStep(s *state.State, v nodeViews, former *state.FormerOwner) reason.Step {
+	node := string(former.Owner.Node)
+	if losesQuorumWithout(v, former.Owner.Node) {
+		return reason.Do("bring back the missing node or witness, because quorum would be lost while " + node + " resets")
+	}
+	switch s.FindResetObstacle(former) {
+	case state.ResetStopsGroups:
+		return reason.Do("move the other groups away from " + node + ", because its reset would stop them")
+	case state.ResetRemovesStandby:
+		return reason.Do("bring the replicas of the other groups in sync, because they cannot spare " + node + " while it resets")
+	case state.ResetIsSuspended:
+		return reason.Do("reset " + node + ", which does not reset itself in maintenance mode or for an unmanaged group")
+	case state.ResetIsAgainstPolicy:
+		return reason.Do("reset " + node + ", because on_stop_fail keeps it from resetting itself")
+	case state.NoResetObstacle:
+	}
+	return reason.Do("reset " + node + " if it does not reset itself")
 }
 
 func (c *situation) excludeUnfinishedStop(n ids.Node) reason.Reason {
@@ -47,7 +79,7 @@ func (c *situation) excludeUnfinishedStop(n ids.Node) reason.Reason {
 	if c.conf.Failback && c.group.Phase == state.PhaseStarted { // A group that failed back would keep the node from resetting itself.
 		for i := range c.s.FormerOwners {
 			if former := &c.s.FormerOwners[i]; former.Owner.Node == n && former.HasSuspendedDisk() {
-				return stoppingReason(former)
+				return c.v.get(n).stoppingReason(former)
 			}
 		}
 	}
@@ -55,16 +87,18 @@ func (c *situation) excludeUnfinishedStop(n ids.Node) reason.Reason {
 }
 
 // formerOwnerConditions reports each former owner whose stop has failed, or that may be running more than expired addresses.
-func formerOwnerConditions(s *state.State, f Facts) (out []Condition) {
+func formerOwnerConditions(s *state.State, f Facts, v nodeViews) (out []Condition) {
 	for i := range s.FormerOwners {
 		former := &s.FormerOwners[i]
 		node, group := string(former.Owner.Node), string(former.Group)
 		failed := slices.IndexFunc(f.Doings, func(d GroupActivity) bool { return d.Epoch == former.Epoch && d.Op == "stop" && d.Failed })
-		switch {
+		switch x := v.get(former.Owner.Node); {
 		case failed >= 0:
 			d := &f.Doings[failed]
 			why := reason.New(reason.FormerOwnerStuck, "group", group, "node", node, "resource", string(d.Resource), "why", d.Why)
-			out = append(out, Condition{group, withStopAdvice(why, former)})
+			out = append(out, Condition{group, x.withResetAdvice(why)})
+		case former.HasSuspendedDisk() && x != nil && x.present && x.boot == former.Owner.Boot: // A daemon without a record reports no failure.
+			out = append(out, Condition{group, x.stoppingReason(former)})
 		case len(former.Lasting) > 0:
 			out = append(out, Condition{group,
 				reason.New(reason.FormerOwner, "group", group, "node", node, "resources", joinResources(former.Lasting))})

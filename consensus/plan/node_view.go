@@ -67,6 +67,8 @@ type nodeView struct {
 	restrictions state.Restrictions
 	// unfinishedStops indexes the node's former ownerships. It is built when it is first needed.
 	unfinishedStops *state.UnfinishedStops
+	// resetAdvice is set if the node has a suspended disk, which only a reset releases safely.
+	resetAdvice reason.Remedy
 }
 
 type nodeViews []nodeView
@@ -126,6 +128,7 @@ func assessNodes(s state.State, f Facts) nodeViews {
 			(f.hasReallyAnswered(fact, t) || fact.hasRenewedWithin(t.Dead+t.Renew))
 		out = append(out, v)
 	}
+	out.addResetAdvice(&s)
 	return out
 }
 

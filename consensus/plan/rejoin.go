@@ -36,8 +36,8 @@ func (x *nodeView) rejoinReason() reason.Reason {
 		return reason.New(reason.LogUnreached, "node", name)
 	}
 	if c := x.fact.Cleanup; c != nil {
-		return reason.New(reason.CleanupBlocksRejoin, "node", name, "group", string(c.Group), "resource", string(c.Resource),
-			"why", cmp.Or(c.Why, "the stop has not finished"))
+		return x.withResetAdvice(reason.New(reason.CleanupBlocksRejoin, "node", name, "group", string(c.Group), "resource", string(c.Resource),
+			"why", cmp.Or(c.Why, "the stop has not finished")))
 	}
 	return reason.New(reason.NodeRejoining, "node", name)
 }

@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,6 +41,13 @@ func TestFencingByReplicationOfDRBD(t *testing.T) {
 		}
 		sortGroups(&c)
 		w.applyConfig(c)
+	}
+	wantAdvice := map[string]string{
+		"maintenance mode":                         "does not reset itself in maintenance mode",
+		"a renamed group with on_stop_fail: block": "on_stop_fail keeps it",
+		pair: "quorum would be lost",
+		"on_stop_fail: block, and a daemon without a record": "on_stop_fail keeps it",
+		"quorum needs the node":                              "quorum would be lost",
 	}
 	for name, prevent := range map[string]func(w *World, on bool){
 		"maintenance mode": func(w *World, on bool) {
@@ -98,6 +107,9 @@ func TestFencingByReplicationOfDRBD(t *testing.T) {
 			if m.boot != boot {
 				w.violationf("the former primary has reset itself too early")
 			}
+			if advice := w.describeAllAdvice(); !strings.Contains(advice, wantAdvice[name]) {
+				w.violationf("the status does not say what postpones the reset: %s", advice)
+			}
 			prevent(w, false)
 			w.run(time.Minute)
 			if m.boot == boot || !w.isDatabaseServed() || len(w.ledger.head.Replica(dataResource).Complete) != 2 {
@@ -106,4 +118,11 @@ func TestFencingByReplicationOfDRBD(t *testing.T) {
 			w.reportViolations(t, 1)
 		})
 	}
+}
+
+func (w *World) describeAllAdvice() (text string) {
+	for _, c := range w.leader().core.View().Plan.Conditions {
+		text += fmt.Sprintln(c.Reason.Code, c.Reason.Remedy())
+	}
+	return text
 }

@@ -44,3 +44,47 @@ func checkOnReplicatedDisks(g *GroupConfig, i int) error {
 	}
 	return nil
 }
+
+// ResetObstacle is a reason why a former owner with a suspended disk does not reset itself (rule 22).
+type ResetObstacle int
+
+// The obstacles that make a reset harmful come first, so that nobody is advised to reset the machine despite them.
+const (
+	NoResetObstacle      ResetObstacle = iota
+	ResetStopsGroups                   // The node runs other groups.
+	ResetRemovesStandby                // Another database needs the node's replica.
+	ResetIsSuspended                   // The node is in maintenance mode, or the group is unmanaged.
+	ResetIsAgainstPolicy               // on_stop_fail allows no fence, or no further one.
+)
+
+// FindResetObstacle returns the first obstacle to a reset of f's machine. The caller must also consider quorum.
+func (s *State) FindResetObstacle(f *FormerOwner) ResetObstacle {
+	isRequired := func(x Replica) bool {
+		needed := 1
+		if gc := s.Config.Group(s.GroupOf(x.Resource)); gc != nil && gc.Resource(x.Resource) != nil {
+			needed += gc.Resource(x.Resource).MinStandbys
+		}
+		return !slices.Contains(f.Lasting, x.Resource) && slices.Contains(x.Complete, f.Owner.Node) && len(x.Complete) <= needed
+	}
+	switch n := s.Node(f.Owner.Node); {
+	case len(s.OwnedGroups(f.Owner.Node, f.Owner.Boot)) > 0:
+		return ResetStopsGroups
+	case slices.ContainsFunc(s.Replicas, isRequired):
+		return ResetRemovesStandby
+	case n != nil && s.NodeRestrictions(n).Forbids(ActManage):
+		return ResetIsSuspended
+	}
+	for _, r := range f.Lasting {
+		gc := s.Config.Group(s.GroupOf(r)) // The group may have been renamed.
+		if gc == nil {
+			continue
+		}
+		switch g := s.Group(gc.Name); {
+		case g.Unmanaged:
+			return ResetIsSuspended
+		case gc.OnStopFail == OnStopFailBlock, g.Fenced != nil && gc.OnStopFail != OnStopFailFence:
+			return ResetIsAgainstPolicy
+		}
+	}
+	return NoResetObstacle
+}

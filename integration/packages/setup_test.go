@@ -272,7 +272,8 @@ func TestReplicatedDatabase(t *testing.T) {
 
 	node1.mustRun("systemctl", "stop", "picket")
 	node2.awaitOutput("1,2,3,4", client+`"select string_agg(n::text, ',' order by n) from t"`)
-	node1.mustRun("systemctl", "start", "postgresql@17-main")
+	node1.mustRun("sh", "-c", `systemctl start postgresql@17-main ||
+		{ journalctl -n 40 -u picket -u postgresql@17-main; tail -n 30 /var/log/postgresql/*.log; false; }`)
 	node1.awaitOutput("standby: true", standby)
 	node1.mustRun("systemctl", "start", "picket")
 	s.awaitAllGroupsRunning()

@@ -137,7 +137,7 @@ var logCatalogue = []definition{
 		Remedy{Run("check the watchdog driver and its nowayout setting with", "picket doctor")}},
 
 	{ActionStillRunning, Warning, NeedsRepair,
-		"an action that an earlier daemon process started is still running, and the node waits for it",
+		"an action that was interrupted, or that an earlier daemon process started, is still running, and the node waits for it",
 		Remedy{Do("wait"), Do("the action is terminated if it does not finish in time")}},
 	{AgentWarning, Warning, NeedsRepair,
 		"an OCF agent failed a notification, or runs with parameters or helper programs that may be wrong or missing",

@@ -3,6 +3,7 @@
 package postgresql
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -144,5 +145,32 @@ func TestChangePort(t *testing.T) {
 	p.switchOver(p.a, p.a)
 	if got := p.a.sql("show port"); got != "5440" {
 		t.Fatalf("the primary uses port %s", got)
+	}
+}
+
+// A canceled start continues in the background, and has no server process until its wrapper script has run.
+func TestHaltAfterInterruptedStart(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	db := p.b.db
+	programs, err := db.node.Programs()
+	p.must(err)
+	countProcesses := func() int {
+		list, err := programs.Processes(db.id)
+		p.must(err)
+		return len(list)
+	}
+	p.must(db.Halt(p.ctx()))
+	ctx, interrupt := context.WithCancel(p.ctx())
+	result := make(chan error, 1)
+	go func() { result <- db.startServer(ctx) }()
+	pollUntil(ctx, func() bool { return countProcesses() > 1 })
+	interrupt()
+	t.Log("the start returned:", <-result)
+	p.must(db.Halt(p.ctx()))
+	if n := countProcesses(); n > 0 {
+		t.Errorf("%d processes remain after the replica has stopped", n)
 	}
 }

@@ -263,6 +263,16 @@ const fastShutdown, immediateShutdown = unix.SIGINT, unix.SIGQUIT
 
 // stopServerWith is like stopServer, but begins with the given kind of shutdown.
 func (s *diskState) stopServerWith(ctx context.Context, mode unix.Signal) error {
+	// An interrupted start continues, and would produce a server after the search below has found none.
+	var startErr error
+	if programs, err := s.node.Programs(); err == nil { // Without a supervisor, no start can have begun.
+		startErr = programs.WaitForEarlierAction(ctx, s.id)
+	}
+	stopErr := s.terminateServer(ctx, mode)
+	return cmp.Or(stopErr, startErr)
+}
+
+func (s *diskState) terminateServer(ctx context.Context, mode unix.Signal) error {
 	list, err := s.scanProcesses("/proc")
 	if len(list) == 0 {
 		return err

@@ -231,17 +231,17 @@ func (sv *Supervisor) actionRecordPath(r ids.Resource) string {
 // CheckNotStopping returns an error while a stop action that an earlier daemon process started is still
 // running. A service that is being stopped must not be adopted as a running one.
 func (sv *Supervisor) CheckNotStopping(r ids.Resource) error {
-	b, _ := os.ReadFile(sv.actionRecordPath(r)) // waitForEarlierAction reports an unreadable record.
+	b, _ := os.ReadFile(sv.actionRecordPath(r)) // WaitForEarlierAction reports an unreadable record.
 	if rec, err := parseActionRecord(b); err == nil && rec.Action == actionStop && isAlive(rec.PID, rec.Start) {
 		return errors.New("the resource was being stopped when picket was restarted")
 	}
 	return nil
 }
 
-// waitForEarlierAction waits for an action on r that an earlier daemon process started, so that two actions
+// WaitForEarlierAction waits for an action on r that has outlived its caller or its daemon process, so that two actions
 // never run at once. After half of the remaining time it terminates that action, first with SIGTERM and then
 // with SIGKILL.
-func (sv *Supervisor) waitForEarlierAction(ctx context.Context, r ids.Resource) error {
+func (sv *Supervisor) WaitForEarlierAction(ctx context.Context, r ids.Resource) error {
 	path := sv.actionRecordPath(r)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -261,7 +261,7 @@ func (sv *Supervisor) waitForEarlierAction(ctx context.Context, r ids.Resource) 
 	for isAlive(rec.PID, rec.Start) {
 		switch now := time.Now(); {
 		case termAt.IsZero():
-			sv.log.Warn("waiting for an action that an earlier daemon process started",
+			sv.log.Warn("waiting for an earlier action that is still running",
 				"code", reason.ActionStillRunning, "resource", r, "action", rec.Action, "pid", rec.PID)
 			termAt, killAt = began.Add(waitLimit), began.Add(waitLimit+waitLimit/4)
 		case now.After(killAt):
@@ -271,7 +271,7 @@ func (sv *Supervisor) waitForEarlierAction(ctx context.Context, r ids.Resource) 
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the %s action of %s, which an earlier daemon process started, is still running (process %d)",
+			return fmt.Errorf("the earlier %s action of %s is still running (process %d)",
 				rec.Action, r, rec.PID)
 		case <-time.After(pollInterval):
 		}

@@ -203,7 +203,7 @@ func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 		return Outcome{}, fmt.Errorf("an earlier action of %s is still running, so %s was not started", j.Resource, j.Action)
 	}
 	if j.Service {
-		if err := sv.waitForEarlierAction(ctx, j.Resource); err != nil {
+		if err := sv.WaitForEarlierAction(ctx, j.Resource); err != nil {
 			<-slot
 			return Outcome{}, err
 		}

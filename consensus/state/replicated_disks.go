@@ -64,6 +64,11 @@ func (s *State) FindResetObstacle(f *FormerOwner) ResetObstacle {
 		if gc := s.Config.Group(s.GroupOf(x.Resource)); gc != nil && gc.Resource(x.Resource) != nil {
 			needed += gc.Resource(x.Resource).MinStandbys
 		}
+		for i := range s.Groups { // The primary may not have applied the newest configuration.
+			if held := findResource(s.Groups[i].Held, x.Resource); held != nil {
+				needed = max(needed, 1+held.MinStandbys)
+			}
+		}
 		return !slices.Contains(f.Lasting, x.Resource) && slices.Contains(x.Complete, f.Owner.Node) && len(x.Complete) <= needed
 	}
 	switch n := s.Node(f.Owner.Node); {

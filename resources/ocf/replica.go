@@ -397,10 +397,14 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		if err := r.excludeLaggingReplicas(ctx); err != nil {
 			return err
 		}
+		if err := r.opt.Supervisor.RecordPromoting(r.opt.ID); err != nil {
+			return err
+		}
 		r.mayBePromoted = true // From here on, Stop must demote the replica.
 		if err := r.runServiceAction(ctx, "promote"); err != nil {
 			return err
 		}
+		r.opt.Supervisor.RecordPromotionEnded(r.opt.ID)
 		r.wasLastPrimary = false
 		return r.setOwnAttribute(ctx, rolePrefix, promotionID(b.Self, epoch))
 	})
@@ -419,6 +423,9 @@ func (r *replica) Monitor(ctx context.Context) error {
 	if err == nil && !isPromotedCode(code) {
 		return fmt.Errorf("%s is running but is not promoted", r.name())
 	}
+	if err == nil { // An earlier daemon may have begun the promotion.
+		r.opt.Supervisor.RecordPromotionEnded(r.opt.ID)
+	}
 	return err
 }
 
@@ -426,7 +433,7 @@ func (r *replica) Monitor(ctx context.Context) error {
 // view, because the view names no owner until a restarted daemon has read the Raft log.
 func (r *replica) Stop(ctx context.Context) error {
 	defer r.beginBestEffortWrites()()
-	if !r.mayBePromoted && r.provesNotPromoted(r.monitorExitCode(ctx)) {
+	if !r.mustDemote() && r.provesNotPromoted(r.monitorExitCode(ctx)) {
 		return nil
 	}
 	return r.demote(ctx)
@@ -437,12 +444,18 @@ func (r *replica) Stop(ctx context.Context) error {
 // crash, and that must not keep the node from joining.
 func (r *replica) CleanUp(ctx context.Context) error {
 	defer r.beginBestEffortWrites()()
-	if !r.mayBePromoted {
+	if !r.mustDemote() {
 		if code, b := r.monitorExitCode(ctx), r.clusterView(); r.provesNotPromoted(code) || b.Owner != b.Self && !isPromotedCode(code) && !r.lastStatus.Primary {
 			return nil
 		}
 	}
 	return r.demote(ctx)
+}
+
+// mustDemote reports whether a stop must demote the replica whatever a monitor says. A promotion continues after its daemon
+// has exited, and the server may complete it even after the agent has been terminated.
+func (r *replica) mustDemote() bool {
+	return r.mayBePromoted || r.opt.Supervisor.MayBePromoting(r.opt.ID)
 }
 
 // provesNotPromoted reports whether the exit code of a monitor proves that no primary runs on this node. An
@@ -452,7 +465,7 @@ func (r *replica) provesNotPromoted(code int) bool {
 }
 
 // demote demotes the replica, using at most half of the remaining time. It stops the service if the demotion
-// fails or leaves it not running.
+// fails, leaves it not running, or follows a promotion that was never seen to complete.
 func (r *replica) demote(ctx context.Context) error {
 	b := r.clusterView()
 	r.mayBePromoted, r.lastStatus = false, resources.ReplicaStatus{}
@@ -485,7 +498,7 @@ func (r *replica) demote(ctx context.Context) error {
 	})
 	if err != nil {
 		r.log.Warn("failed to demote the replica; stopping it instead", "code", reason.ReplicaActionFailed, "error", err)
-	} else if !down {
+	} else if !down && !r.opt.Supervisor.MayBePromoting(r.opt.ID) { // Agents do nothing to demote a server that is not a primary yet.
 		return nil
 	}
 	return r.stopService(ctx, "")
@@ -520,6 +533,7 @@ func (r *replica) stopService(ctx context.Context, nextAction string) error {
 		if err := r.Agent.Stop(ctx); err != nil {
 			return err
 		}
+		r.opt.Supervisor.RecordPromotionEnded(r.opt.ID)
 		return errors.Join(r.setOwnAttribute(ctx, rolePrefix, ""), r.setOwnAttribute(ctx, followsPrefix, ""))
 	})
 }

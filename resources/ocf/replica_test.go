@@ -546,3 +546,23 @@ func TestUntestedAgents(t *testing.T) {
 		}
 	}
 }
+
+// TestStopAfterUnfinishedPromotion checks that a monitor is not trusted while the server may still be on its way to become a primary.
+func TestStopAfterUnfinishedPromotion(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(*replica, context.Context) error{"Stop": (*replica).Stop, "CleanUp": (*replica).CleanUp} {
+		t.Run(name, func(t *testing.T) {
+			p := newPairFixture(t, `promote) echo $1 >>$D/did; kill -9 $$ ;;`)
+			p.setOwner("node1", 7)
+			p.setTestAttribute("node2", followsPrefix, "node1 7")
+			checkError(t, "start", p.Start(t.Context(), 7, false), "promote")
+			p.checkActions("pre-promote promote")
+
+			p.replica = newReplica(p.Agent, p.log) // The daemon has been restarted.
+			checkError(t, "stop", stop(p.replica, t.Context()), "")
+			p.checkActions("pre-demote demote pre-stop stop")
+			checkError(t, "second stop", stop(p.replica, t.Context()), "")
+			p.checkActions("")
+		})
+	}
+}

@@ -1,0 +1,34 @@
+package process
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+func (sv *Supervisor) promotionPath(r ids.Resource) string {
+	return filepath.Join(sv.opt.Dir, escapeFileName(string(r))+".promoting")
+}
+
+// RecordPromoting records, for this daemon and its successors in the same boot, that r's service is about to be told to become a
+// primary. If it fails, the caller must not run that action.
+func (sv *Supervisor) RecordPromoting(r ids.Resource) error {
+	if err := os.WriteFile(sv.promotionPath(r), nil, 0o600); err != nil {
+		return fmt.Errorf("cannot record that the service is being promoted: %w", err)
+	}
+	return nil
+}
+
+// RecordPromotionEnded records that r's service has become a primary, or has been stopped.
+func (sv *Supervisor) RecordPromotionEnded(r ids.Resource) {
+	_ = os.Remove(sv.promotionPath(r)) // A record that remains causes only a needless restart.
+}
+
+// MayBePromoting reports whether r's service can still become a primary without another action.
+func (sv *Supervisor) MayBePromoting(r ids.Resource) bool {
+	_, err := os.Stat(sv.promotionPath(r))
+	return !errors.Is(err, os.ErrNotExist)
+}

@@ -222,10 +222,17 @@ func (d *Database) Halt(ctx context.Context) error {
 	_ = d.Close()
 	defer d.publishSnapshot()
 	unknown := errors.Is(d.load(ctx), errRecordUnreadable)
-	if d.node.Shadow || !unknown && (d.rec.System == "" || d.control.system != "" && !d.isManaged()) {
+	if d.node.Shadow {
 		return nil
 	}
-	return d.stopServer(ctx)
+	var copyErr error
+	if programs, err := d.node.Programs(); err == nil { // A daemon that was killed may have left a copy running.
+		copyErr = programs.TerminateAll(ctx, d.copyLane())
+	}
+	if !unknown && (d.rec.System == "" || d.control.system != "" && !d.isManaged()) {
+		return copyErr
+	}
+	return errors.Join(d.stopServer(ctx), copyErr)
 }
 
 // Close stops all background work and closes the connection. The server keeps running.

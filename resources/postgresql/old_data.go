@@ -178,7 +178,7 @@ func (m *resyncJob) deleteOldData(ctx context.Context) error {
 
 // runScript runs a shell script as the user postgres.
 func (m *resyncJob) runScript(ctx context.Context, script string, args ...string) error {
-	_, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{"/bin/sh", "-ec", "cd /; " + script, "sh"}, args...)...)
+	_, err := m.runAsPostgres(ctx, m.copyLane(), append([]string{"/bin/sh", "-ec", "cd /; " + script, "sh"}, args...)...)
 	return err
 }
 

@@ -212,11 +212,14 @@ func (s *diskState) watchReplay(ctx context.Context, progress func(string), done
 
 // stopAfterReplay stops the server after watchReplay has returned replayErr. Whatever has stalled a replay may also block the stop.
 func (s *diskState) stopAfterReplay(ctx context.Context, replayErr error) error {
-	if errors.Is(replayErr, meter.ErrStalled) {
-		var cancel context.CancelFunc
+	cancel := func() {}
+	switch {
+	case ctx.Err() != nil: // An interrupted start must still be ended, within the time for which task.stop waits.
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), idleTimeout/2)
+	case errors.Is(replayErr, meter.ErrStalled):
 		ctx, cancel = context.WithTimeout(ctx, stalledStopTimeout)
-		defer cancel()
 	}
+	defer cancel()
 	return s.stopServer(ctx)
 }
 

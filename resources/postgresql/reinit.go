@@ -195,7 +195,7 @@ func (m *resyncJob) runRestoreBackup(ctx context.Context) error {
 			return err
 		}
 	}
-	_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("initdb"), "--sync-only", "--pgdata", m.dataDir)
+	_, err := m.runAsPostgres(ctx, m.copyLane(), m.programPath("initdb"), "--sync-only", "--pgdata", m.dataDir)
 	return err
 }
 
@@ -205,7 +205,7 @@ func (m *resyncJob) runRestoreBackupCommand(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	j, argv, err := m.userCommand(process.Job{Resource: m.supervisorID(), Action: "restore_backup"}, restoreBackupCommand(m.view))
+	j, argv, err := m.userCommand(process.Job{Resource: m.copyLane(), Action: "restore_backup"}, restoreBackupCommand(m.view))
 	if err != nil {
 		return err
 	}

@@ -95,9 +95,9 @@ func (s *diskState) dataFingerprint() string {
 
 var errDataChanged = errors.New("the data directory was changed while picket prepared to overwrite it")
 
-// supervisorID returns the ID under which the job's programs run. It differs from the resource's ID, so that
+// copyLane returns the ID under which the programs of a resync run. It differs from the resource's ID, so that
 // the resource's other programs need not wait for them.
-func (m *resyncJob) supervisorID() ids.Resource { return m.id + "/copy" }
+func (p instanceConfig) copyLane() ids.Resource { return p.id + "/copy" }
 
 // emitResyncEvent emits the event that describes the method and cost of the resync.
 func (m *resyncJob) emitResyncEvent(how, cost string) {
@@ -115,7 +115,7 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if err := m.checkDataDirLocation(); err != nil {
 		return err
 	}
-	if err := programs.TerminateAll(ctx, m.supervisorID()); err != nil { // A daemon that was killed may have left programs running.
+	if err := programs.TerminateAll(ctx, m.copyLane()); err != nil { // A daemon that was killed may have left programs running.
 		return err
 	}
 	out, err := m.cluster.Ask(ctx, m.view.Owner, requestSize)
@@ -316,7 +316,7 @@ func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more
 			}
 		}
 	}()
-	return m.runCopy(ctx, m.supervisorID(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir,
+	return m.runCopy(ctx, m.copyLane(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir,
 		"--dbname", m.primary.connString(m.picketDir, resyncOptions+m.noTimeouts()),
 		"--slot", slotName(m.view.Self), "--checkpoint=fast", "--no-password", "--no-manifest", "--label", ownBackupLabel}, more...)...)
 }

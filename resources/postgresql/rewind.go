@@ -70,7 +70,7 @@ func (m *resyncJob) rewind(ctx context.Context, size int64) error {
 		"--source-server", m.primary.connString(m.picketDir, resyncOptions+m.noTimeouts(), "dbname=postgres")}, archiveOptions...)
 	err = m.guardDataOverwrite(ctx, func() error {
 		for {
-			err := m.runCopy(ctx, m.supervisorID(), argv...)
+			err := m.runCopy(ctx, m.copyLane(), argv...)
 			// A client may have been faster. pg_rewind can be repeated only if it has not connected, and so has changed nothing.
 			if err == nil || !strings.Contains(err.Error(), "error: connection to server at ") || !m.awaitFreeConnection(patience) {
 				return err

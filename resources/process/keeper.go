@@ -130,7 +130,7 @@ func RunKeeper() int {
 		send(keeperMessage{Err: "cannot become the subreaper for orphaned processes: " + err.Error()})
 		return 1
 	}
-	p, err := launch(context.Background(), req, [3]*os.File{os.Stdin, os.Stdout, os.Stderr})
+	p, err := launch(context.Background(), req, [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, requestPipe)
 	if err != nil {
 		send(keeperMessage{Err: err.Error()})
 		return 1

@@ -166,3 +166,25 @@ func TestProcessThatLeavesCgroupIsFound(t *testing.T) {
 		}
 	})
 }
+
+// TestKeeperOfExitedDaemon checks that a delayed keeper starts nothing that the next daemon could have overlooked.
+func TestKeeperOfExitedDaemon(t *testing.T) {
+	t.Parallel()
+	for action, wantRun := range map[string]bool{"start": false, actionStop: true} {
+		requests, daemon, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = daemon.Close()
+		wait.Until(t, time.Minute, "the pipe has no writer", func() bool { return hasHungUp(requests) }) // Another test may be forking.
+		ran := filepath.Join(t.TempDir(), "ran")
+		req := launchRequest{Path: "/bin/sh", Args: []string{"-c", `: >"$0"`, ran}, Action: action, Record: ran + ".json"}
+		if p, err := launch(t.Context(), req, [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, requests); err == nil {
+			_, _ = p.Wait()
+		}
+		_ = requests.Close()
+		if _, err := os.Stat(ran); (err == nil) != wantRun {
+			t.Errorf("the %s action has run: %t, want %t", action, err == nil, wantRun)
+		}
+	}
+}

@@ -56,8 +56,9 @@ type actionRecord struct {
 }
 
 // launch starts a program in a session of its own, with files as its standard input, output and error. If req
-// asks for an action record, the record is written before the program can do anything.
-func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launcher.Process, error) {
+// asks for an action record, the record is written before the program can do anything. A keeper passes the pipe from its
+// daemon as requester, and the daemon passes nil.
+func launch(ctx context.Context, req launchRequest, files [3]*os.File, requester *os.File) (*launcher.Process, error) {
 	in, out, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -72,7 +73,7 @@ func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launche
 	if req.Record != "" {
 		// A stop action runs even without a record. At worst it is then run twice, whereas skipping it would
 		// get the service killed.
-		if err := writeActionRecord(req, p.PID); err != nil && req.Action != actionStop {
+		if err := recordAction(req, p.PID, requester); err != nil && req.Action != actionStop {
 			_ = out.Close() // This makes gateScript exit.
 			_, werr := p.Wait()
 			return nil, errors.Join(err, werr)
@@ -83,6 +84,30 @@ func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launche
 		return nil, errors.Join(fmt.Errorf("cannot signal the program to start: %w", err), werr)
 	}
 	return p, nil
+}
+
+// recordAction writes the action record. It fails if the requester may have exited before that, because the next daemon may then
+// have found no record and reported the service as stopped.
+func recordAction(req launchRequest, pid int, requester *os.File) error {
+	if req.Action == actionStop || !hasHungUp(requester) { // An action that will not run must not replace the record of a newer one.
+		if err := writeActionRecord(req, pid); err != nil {
+			return err
+		}
+	}
+	if hasHungUp(requester) {
+		return errors.New("the daemon that requested the action has exited")
+	}
+	return nil
+}
+
+// hasHungUp reports whether a pipe, which may be nil, has no writer.
+func hasHungUp(pipe *os.File) bool {
+	if pipe == nil {
+		return false
+	}
+	fds := []unix.PollFd{{Fd: int32(pipe.Fd())}}
+	_, _ = unix.Poll(fds, 0) // A signal can interrupt the call only if there is no event.
+	return fds[0].Revents&unix.POLLHUP != 0
 }
 
 // parseActionRecord decodes an action record. It rejects a record that cannot name the process of an action, because
@@ -196,7 +221,7 @@ func withStderr(err error, message string) error {
 }
 
 func (r *execution) startWithoutKeeper(ctx context.Context, req launchRequest, files [3]*os.File) error {
-	p, err := launch(ctx, req, files)
+	p, err := launch(ctx, req, files, nil)
 	if err != nil {
 		return err
 	}

@@ -55,6 +55,7 @@ type localReplica struct {
 	conf              state.ResourceConfig
 	lastStatus        resources.ReplicaStatus
 	halted, passive   bool
+	tended            bool           // Tend has been called, so even an interrupted step may have started the replica
 	laterClones       []ids.Resource // the clones that start after this one
 	// checkedUntil is when lastStatus is outdated. It is zero once the replica is being stopped or demoted.
 	checkedUntil time.Duration
@@ -228,7 +229,7 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan, stop bool) 
 		}
 		return resources.ReplicaStatus{Is: state.CopyStopped}
 	}
-	rec.update(func(m *localReplica) { m.halted, m.passive = false, v.Passive })
+	rec.update(func(m *localReplica) { m.halted, m.passive, m.tended = false, v.Passive, true })
 	finish := func(bool) {}
 	if rec.opts.Watch != nil {
 		ctx, finish = rec.opts.Watch(ctx, conf)
@@ -297,7 +298,7 @@ func (rec *reconciler) retireReplica(ctx context.Context, s *state.State) time.D
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout(s, m.conf))
 	defer cancel()
-	if !rec.plan(s, rec.id).IsOwner() && m.lastStatus.Is != "" && !m.passive {
+	if !rec.plan(s, rec.id).IsOwner() && (m.tended || m.lastStatus.Is != "") && !m.passive {
 		if err := rec.stopReplica(ctx); err != nil {
 			rec.opts.Log.Warn("failed to stop a replica that was removed from the cluster configuration",
 				"code", reason.ReplicaActionFailed, "resource", rec.id, "err", err)

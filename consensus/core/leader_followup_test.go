@@ -139,6 +139,11 @@ func TestGrantFollowsProof(t *testing.T) {
 				}
 			}
 		}
+		for range 120 { // The drain time has passed since the last heartbeat, so only the reading can delay the confirmation.
+			s.now += 50 * time.Millisecond
+			s.sendBeat("n3", "c", "n2")
+			s.step(Tick{})
+		}
 		s.holdProposals = true
 		rep := offReport(fencing.IdentityTrusted)
 		s.step(PowerDone{Fence: power.Fence, N: power.N, Report: rep})

@@ -242,6 +242,8 @@ func TestDebianAgents(t *testing.T) {
 		t.Fatal(err)
 	}
 	list = slices.DeleteFunc(list, func(e os.DirEntry) bool { return e.Name()[0] == '.' }) // These are links for legacy agents.
+	// The package resource-agents-paf installs its agent in the same directory.
+	list = slices.DeleteFunc(list, func(e os.DirEntry) bool { return e.Name() == "pgsqlms" })
 	scenarios := agentScenarios()
 	if !tier.Slow {
 		list = slices.DeleteFunc(list,

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/process"
 )
 
 const (
@@ -381,6 +382,9 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	switch i := slices.IndexFunc(b.Nodes, canTakeOver); {
 	case isPromotedCode(code) && err == nil, errors.Is(err, resources.ErrUnsure) && b.role(b.Self) == promotionID(b.Self, epoch):
 		r.mayBePromoted = true
+		if err == nil { // An earlier daemon may have begun the promotion.
+			r.opt.Supervisor.RecordPromotionEnded(r.opt.ID)
+		}
 		return r.withAgentLock(ctx, func() error { return r.excludeLaggingReplicas(ctx) })
 	case r.crashedEpoch == epoch && i >= 0:
 		// A crashed primary may come back with less data than the other replicas have, and would make them
@@ -397,14 +401,9 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		if err := r.excludeLaggingReplicas(ctx); err != nil {
 			return err
 		}
-		if err := r.opt.Supervisor.RecordPromoting(r.opt.ID); err != nil {
+		if err := r.promote(ctx); err != nil {
 			return err
 		}
-		r.mayBePromoted = true // From here on, Stop must demote the replica.
-		if err := r.runServiceAction(ctx, "promote"); err != nil {
-			return err
-		}
-		r.opt.Supervisor.RecordPromotionEnded(r.opt.ID)
 		r.wasLastPrimary = false
 		return r.setOwnAttribute(ctx, rolePrefix, promotionID(b.Self, epoch))
 	})
@@ -417,13 +416,29 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	return r.withAgentLock(ctx, func() error { return r.excludeLaggingReplicas(ctx) })
 }
 
+// promote runs the promote action. The promotion counts as unfinished until a monitor confirms it, unless the agent itself reports
+// a failure. PAF does that whenever another replica is ahead, and a restart would make this one forget its position.
+func (r *replica) promote(ctx context.Context) error {
+	wasUnfinished := r.opt.Supervisor.MayBePromoting(r.opt.ID)
+	if err := r.opt.Supervisor.RecordPromoting(r.opt.ID); err != nil {
+		return err
+	}
+	r.mayBePromoted = true // From here on, Stop must demote the replica.
+	err := r.runServiceAction(ctx, process.ActionPromote)
+	var failure *process.Failure
+	if errors.As(err, &failure) && failure.Code <= codeNotRunning && !wasUnfinished {
+		r.opt.Supervisor.RecordPromotionEnded(r.opt.ID)
+	}
+	return err
+}
+
 // Monitor returns nil if the replica is running as the primary.
 func (r *replica) Monitor(ctx context.Context) error {
 	code, err := r.monitorAndRecordRole(ctx)
 	if err == nil && !isPromotedCode(code) {
 		return fmt.Errorf("%s is running but is not promoted", r.name())
 	}
-	if err == nil { // An earlier daemon may have begun the promotion.
+	if err == nil {
 		r.opt.Supervisor.RecordPromotionEnded(r.opt.ID)
 	}
 	return err

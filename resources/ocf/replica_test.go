@@ -566,3 +566,18 @@ func TestStopAfterUnfinishedPromotion(t *testing.T) {
 		})
 	}
 }
+
+// TestStopAfterFailedPromotion checks that a replica keeps running only if its agent has refused the promotion.
+func TestStopAfterFailedPromotion(t *testing.T) {
+	t.Parallel()
+	for code, wantRunning := range map[string]bool{"1": true, "0": false, "9": false} {
+		p := newPairFixture(t, "promote) exit "+code+" ;;")
+		p.setOwner("node1", 7)
+		p.setTestAttribute("node2", followsPrefix, "node1 7")
+		checkError(t, "start", p.Start(t.Context(), 7, false), "promote")
+		checkError(t, "stop", p.Stop(t.Context()), "")
+		if running := p.readFile("code") == "0"; running != wantRunning {
+			t.Errorf("after promote has exited with %s, the replica is running: %t, want %t", code, running, wantRunning)
+		}
+	}
+}

@@ -28,6 +28,8 @@ const (
 	// idleTimeout is how long a stopping server may be idle before it receives a stronger signal. It also
 	// limits the wait for a cancelled task.
 	idleTimeout = 2 * time.Second
+	// interruptedStartTimeout limits the time that a stop spends on an interrupted start, which is terminated after half of it.
+	interruptedStartTimeout = 10 * time.Second
 )
 
 // pollUntil calls done repeatedly until it returns true or ctx ends. It reports whether done returned true.
@@ -266,7 +268,9 @@ func (s *diskState) stopServerWith(ctx context.Context, mode unix.Signal) error 
 	// An interrupted start continues, and would produce a server after the search below has found none.
 	var startErr error
 	if programs, err := s.node.Programs(); err == nil { // Without a supervisor, no start can have begun.
-		startErr = programs.WaitForEarlierAction(ctx, s.id)
+		waiting, cancel := context.WithTimeout(ctx, interruptedStartTimeout)
+		defer cancel()
+		startErr = programs.WaitForEarlierAction(waiting, s.id)
 	}
 	stopErr := s.terminateServer(ctx, mode)
 	return cmp.Or(stopErr, startErr)

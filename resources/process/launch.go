@@ -256,11 +256,16 @@ func (sv *Supervisor) actionRecordPath(r ids.Resource) string {
 // CheckNotStopping returns an error while a stop action that an earlier daemon process started is still
 // running. A service that is being stopped must not be adopted as a running one.
 func (sv *Supervisor) CheckNotStopping(r ids.Resource) error {
-	b, _ := os.ReadFile(sv.actionRecordPath(r)) // WaitForEarlierAction reports an unreadable record.
-	if rec, err := parseActionRecord(b); err == nil && rec.Action == actionStop && isAlive(rec.PID, rec.Start) {
+	if sv.isActionRunning(r, actionStop) {
 		return errors.New("the resource was being stopped when picket was restarted")
 	}
 	return nil
+}
+
+func (sv *Supervisor) isActionRunning(r ids.Resource, action string) bool {
+	b, _ := os.ReadFile(sv.actionRecordPath(r)) // WaitForEarlierAction reports an unreadable record.
+	rec, err := parseActionRecord(b)
+	return err == nil && rec.Action == action && isAlive(rec.PID, rec.Start)
 }
 
 // WaitForEarlierAction waits for an action on r that has outlived its caller or its daemon process, so that two actions

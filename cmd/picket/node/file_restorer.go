@@ -47,6 +47,8 @@ type fileRestorer struct {
 	Belongs func() bool
 	// Tell writes a message about this node to the daemon's log and the event stream.
 	Tell func(reason.Reason)
+	// RestoreRunRecord recreates the run record if it has been deleted.
+	RestoreRunRecord func() error
 
 	checkMu sync.Mutex // serializes calls to Check and guards cache
 	cache   map[string]cachedFile
@@ -69,7 +71,10 @@ type cachedFile struct {
 // Run checks the files periodically until ctx is done.
 func (r *fileRestorer) Run(ctx context.Context) error {
 	r.RestoreIfMissing(false)
-	return cluster.Every(ctx, fileCheckInterval, func() { r.RestoreIfMissing(false) })
+	return cluster.Every(ctx, fileCheckInterval, func() {
+		_ = r.RestoreRunRecord() // A reload reports the error.
+		r.RestoreIfMissing(false)
+	})
 }
 
 // RestoreIfMissing looks for deleted files. It restores them if the previous check also found files missing. If stopping

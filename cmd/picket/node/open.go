@@ -75,6 +75,9 @@ func (n *Node) openCore() error {
 	}
 	entries, hasRecord := readRunRecord(runRecordPath(n.opt.Paths), n.host.Boot)
 	n.inherited = entries
+	if hasRecord {
+		n.runRecord.inherit(n.host.Boot, entries)
+	}
 	n.heldVotes = readHeldVotes(n.heldVotesPath(), n.host.Boot, n.identity.KeyHash)
 	n.createHealthEndpoint()
 	o := driver.Options{
@@ -379,6 +382,7 @@ func (n *Node) createOperationHandlers() {
 		Clock:    BootClock,
 		Turn:     newReloadLock(n.cluster, n.observer.View, n.handlers),
 	})
+	n.Reload.restoreRunRecord = n.restoreRunRecord
 	n.admission = members.NewAdmission(members.AdmissionOptions{
 		Context:  n.lifecycle.Context,
 		Cluster:  n.cluster,
@@ -396,11 +400,12 @@ func (n *Node) createOperationHandlers() {
 		TestEcho: n.udp.TestEcho,
 	}, n.handlers)
 	n.fileRestorer = &fileRestorer{
-		Self: n.self,
-		Dir:  n.opt.StateDir,
-		Log:  n.raftDir(),
-		Raft: n.raft,
-		Tell: n.report,
+		Self:             n.self,
+		Dir:              n.opt.StateDir,
+		Log:              n.raftDir(),
+		Raft:             n.raft,
+		Tell:             n.report,
+		RestoreRunRecord: n.restoreRunRecord,
 		Files: []string{
 			n.opt.ConfigPath,
 			filepath.Join(n.opt.StateDir, members.TimingFile),

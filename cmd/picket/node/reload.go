@@ -68,6 +68,8 @@ type Reloader struct {
 	prepared  chan struct{} // closed when Prepare has succeeded
 	suspended bool          // the address deadline is suspended; guarded by busy
 	next      config.Node   // the node configuration of the next process; valid once prepared is closed
+	// restoreRunRecord, if set, recreates the run record if it has been deleted.
+	restoreRunRecord func() error
 }
 
 func newReloader(opts ReloadOptions) *Reloader {
@@ -136,6 +138,12 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	}
 	if err := r.Turn.Acquire(ctx); err != nil {
 		return control.Answer{}, err
+	}
+	if r.restoreRunRecord != nil {
+		if err := r.restoreRunRecord(); err != nil {
+			return control.Answer{}, control.Refused("", "a reload would stop this node's groups, because the record of running resources "+
+				"was deleted and cannot be recreated: "+err.Error(), "the current daemon keeps running; fix the error, then rerun: picket reload")
+		}
 	}
 	if err := r.checkNotFencing(); err != nil {
 		return control.Answer{}, err

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // runRecord is the content of the file that lists which resources may be running during this boot. The file is
@@ -46,8 +48,11 @@ func readRunRecord(path string, boot ids.Boot) ([]core.RunEntry, bool) {
 // runRecordWriter writes the run record. It keeps the encoding of each entry, because a large move rewrites the record many
 // times and changes only some entries each time. The zero value is ready to use.
 type runRecordWriter struct {
+	mu      sync.Mutex
 	encoded map[ids.Group]*encodedRunEntry
 	buffer  []byte
+	// isCurrent is set if buffer holds the record that the file should contain.
+	isCurrent bool
 }
 
 type encodedRunEntry struct {
@@ -82,7 +87,10 @@ func (w *runRecordWriter) encode(boot ids.Boot, entries []core.RunEntry) ([]byte
 
 // write atomically stores which resources may be running during the given boot.
 func (w *runRecordWriter) write(path string, boot ids.Boot, entries []core.RunEntry) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	b, err := w.encode(boot, entries)
+	w.isCurrent = err == nil
 	if err != nil {
 		return fmt.Errorf("encode the record of running resources: %w", err)
 	}
@@ -94,6 +102,35 @@ func (w *runRecordWriter) write(path string, boot ids.Boot, entries []core.RunEn
 		return err
 	}
 	return nil
+}
+
+// inherit makes the record of the previous process the current one.
+func (w *runRecordWriter) inherit(boot ids.Boot, entries []core.RunEntry) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, err := w.encode(boot, entries)
+	w.isCurrent = err == nil
+}
+
+// restoreIfMissing writes the current record again if its file has been deleted, and reports whether it has tried to.
+func (w *runRecordWriter) restoreIfMissing(path string) (wasMissing bool, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if _, err := os.Lstat(path); !w.isCurrent || !errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return true, replaceUsingSpare(path, w.buffer)
+}
+
+// restoreRunRecord recreates a deleted run record, without which the next process would stop every group. Unlike the files of
+// fileRestorer, it must never be restored from an older copy.
+func (n *Node) restoreRunRecord() error {
+	path := runRecordPath(n.opt.Paths)
+	wasMissing, err := n.runRecord.restoreIfMissing(path)
+	if wasMissing && err == nil {
+		n.report(reason.New(reason.FilesRewritten, "node", string(n.self), "files", path, "dir", filepath.Dir(path)))
+	}
+	return err
 }
 
 // minRunRecordSize is the space that the run record and its spare each occupy, so that the record can grow on a

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"os"
 	"path/filepath"
 	"reflect"
 	"testing"
@@ -28,6 +29,11 @@ func TestRunRecordFollowsEveryChange(t *testing.T) {
 		err := w.write(path, "boot", want)
 		if got, ok := readRunRecord(path, "boot"); err != nil || !ok || !reflect.DeepEqual(got, want) {
 			t.Errorf("read %+v, want %+v; error %v", got, want, err)
+		}
+		_ = os.Remove(path)
+		_, err = w.restoreIfMissing(path)
+		if got, ok := readRunRecord(path, "boot"); err != nil || !ok || !reflect.DeepEqual(got, want) {
+			t.Errorf("restored %+v, want %+v; error %v", got, want, err)
 		}
 	}
 }

@@ -55,7 +55,11 @@ func (s *diskState) refreshControlData(ctx context.Context) error {
 		}
 		// The warning is on standard output up to version 16, and on standard error in later versions.
 		if !strings.Contains(out.Stdout, "WARNING") && !strings.Contains(out.Stderr, "pg_controldata: warning:") {
-			s.control = parseControl(out.Stdout)
+			parsed := parseControl(out.Stdout)
+			if parsed.system == "" { // The directory would otherwise count as containing no database.
+				return fmt.Errorf("%s has printed no system identifier; reinstall its package", s.programPath("pg_controldata"))
+			}
+			s.control = parsed
 			s.control.raw = []byte(raw)
 			return nil
 		}

@@ -50,6 +50,8 @@ type dbServer struct {
 	reloaded bool // configure has signalled any running server at least once
 	// userSlots is the latest successful result of queryUserSlots.
 	userSlots userSlots
+	// slotErr is why the latest reconcileSlots could not create or drop a slot.
+	slotErr error
 }
 
 func newDatabase(disk diskState, cluster resources.Cluster) *Database {

@@ -24,6 +24,19 @@ func (s *diskState) tablespaceLocations() (list []string) {
 	return list
 }
 
+// nestedTablespace returns the location of a tablespace that is inside the data directory, or "". It ignores in-place
+// tablespaces, which are not links.
+func (s *diskState) nestedTablespace() string {
+	dir := filepath.Join(s.dataDir, "pg_tblspc")
+	for _, name := range listDir(dir) {
+		link := filepath.Join(dir, name)
+		if real, err := filepath.EvalSymlinks(link); err == nil && real != link && isInside(real, s.dataDir) {
+			return real
+		}
+	}
+	return ""
+}
+
 // listDir returns the sorted names in a directory, as far as it can be read.
 func listDir(dir string) (names []string) {
 	entries, _ := os.ReadDir(dir)
@@ -61,6 +74,10 @@ func (m *resyncJob) unlinkedData() []string {
 func (m *resyncJob) checkTablespaces() error {
 	if list := m.unlinkedData(); len(list) > 0 && !m.hasUnfinishedResync() && !m.isRequested() {
 		return fmt.Errorf("%s contains files that may belong to another data directory; to replace them, run: %s", list[0], reinitAdvice(m.view))
+	}
+	if dir := m.primary.NestedTablespace; dir != "" {
+		return fmt.Errorf("pg_basebackup cannot copy the tablespace at %s, which is inside the data directory: "+
+			"on the primary, move its tables and indexes to another tablespace, and drop it", dir)
 	}
 	for _, dir := range m.primary.Tablespaces {
 		if others := slices.DeleteFunc(listDir(dir), func(name string) bool { return name == "lost+found" }); len(others) > len(m.versionDirs(dir)) {

@@ -25,6 +25,7 @@ type primarySnapshot struct {
 	epoch   ids.Epoch
 	senders map[ids.Node]walSender
 	end     walMark
+	slotErr error
 }
 
 // primaryInfo is what a primary tells a standby that wants to follow it. Timeline and Ends are the results of
@@ -42,10 +43,14 @@ type primaryInfo struct {
 	Rules    map[string][]string `json:"rules"`
 	// Connected is set if the requesting standby is receiving WAL.
 	Connected bool `json:"connected"`
+	// SlotError is why the requesting standby has no replication slot, if its creation has failed.
+	SlotError string `json:"slot_error,omitempty"`
 	// NextPort is the port in the primary's files, if they set one. It differs from Port until a pending restart.
 	NextPort string `json:"next_port,omitempty"`
 	// Tablespaces lists the locations of the primary's tablespaces.
 	Tablespaces []string `json:"tablespaces,omitempty"`
+	// NestedTablespace is the result of nestedTablespace.
+	NestedTablespace string `json:"nested_tablespace,omitempty"`
 	// End is the end of the primary's WAL, and AsyncFlushed is how far each asynchronous replica has received it.
 	End          walMark            `json:"end,omitzero"`
 	AsyncFlushed map[ids.Node]int64 `json:"async_flushed,omitempty"`
@@ -83,8 +88,11 @@ func (d *Database) answerReplicationRequest(ctx context.Context, from ids.Node, 
 		return strconv.FormatInt(size, 10), 0, err
 	}
 	o := primaryInfo{
-		Epoch: s.epoch, System: s.rec.System, Made: s.rec.Made, Tablespaces: s.tablespaceLocations(),
+		Epoch: s.epoch, System: s.rec.System, Made: s.rec.Made, Tablespaces: s.tablespaceLocations(), NestedTablespace: s.nestedTablespace(),
 		Connected: s.senders[from].connected, Rules: map[string][]string{}, End: s.end, AsyncFlushed: map[ids.Node]int64{},
+	}
+	if _, hasSlot := s.senders[from]; !hasSlot && s.slotErr != nil {
+		o.SlotError = s.slotErr.Error()
 	}
 	for n, sender := range s.asyncSenders(v) {
 		o.AsyncFlushed[n] = sender.flushed
@@ -137,6 +145,10 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 		return nil, err
 	}
 	if !findAddress {
+		return &o, nil
+	}
+	if o.SlotError != "" { // Neither streaming nor a base backup would work.
+		o.unreachableReason = string(v.Owner) + " cannot create the standby's replication slot: " + o.SlotError
 		return &o, nil
 	}
 	o.unreachableReason = "port " + o.Port + " of " + string(v.Owner) + " is not reachable over any link"

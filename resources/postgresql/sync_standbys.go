@@ -124,7 +124,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	if err != nil {
 		return failedStatus(err)
 	}
-	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders, walMark{position, askedAt.UnixMilli()}})
+	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders, walMark{position, askedAt.UnixMilli()}, k.slotErr})
 	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && !p.Async && reportsResync(p.Copy) }) {
 		_, _ = k.query(ctx, freeConnectionsForRewind) // The next call tries again.
 	}
@@ -299,6 +299,7 @@ func (d *dbServer) reconcileSlots(ctx context.Context, peers []resources.Peer) (
 			_, err = d.query(ctx, "select pg_create_physical_replication_slot('"+slotName(p.Name)+"', true)")
 		}
 	}
+	d.slotErr = err
 	if err != nil { // The in-sync set can still be maintained, because a standby without a slot does not connect.
 		d.node.Log.Warn("failed to create or drop a replication slot", "code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 	}

@@ -16,8 +16,8 @@ func (sv *Supervisor) promotionPath(r ids.Resource) string {
 	return filepath.Join(sv.opt.Dir, escapeFileName(string(r))+".promoting")
 }
 
-// RecordPromoting records, for this daemon and its successors in the same boot, that r's service is about to be told to become a
-// primary. If it fails, the caller must not run that action.
+// RecordPromoting records, for this daemon and its successors in the same boot, that the promote action of r is about to
+// run. If it returns an error, the caller must not run that action.
 func (sv *Supervisor) RecordPromoting(r ids.Resource) error {
 	if err := os.WriteFile(sv.promotionPath(r), nil, 0o600); err != nil {
 		return fmt.Errorf("cannot record that the service is being promoted: %w", err)

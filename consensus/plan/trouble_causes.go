@@ -14,15 +14,16 @@ import (
 
 // failureCause is one cause of a group's failures, its remedy if known, and the nodes on which it occurred.
 type failureCause struct {
-	text, fix string
-	nodes     []string
+	text  string
+	fix   reason.ResourceFix
+	nodes []string
 }
 
 // String returns the cause and its nodes, followed by the remedy if there is one.
 func (c failureCause) String() string {
 	s := c.text + " on " + strings.Join(c.nodes, ", ")
-	if c.fix != "" {
-		s += " (" + c.fix + ")"
+	if c.fix.Exists() {
+		s += " (" + c.fix.String() + ")"
 	}
 	return s
 }
@@ -112,7 +113,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) *Trouble {
 	switch {
 	case len(failed) > 0:
 		p.Remedy = failureRemedy(g.Name, failed, nextRetry, gv.Is(state.GroupRunning))
-		if !gv.Is(state.GroupRunning) && slices.ContainsFunc(failed, func(c failureCause) bool { return c.fix == "" }) {
+		if !gv.Is(state.GroupRunning) && slices.ContainsFunc(failed, func(c failureCause) bool { return !c.fix.Exists() }) {
 			p.Remedy = slices.Insert(p.Remedy, 0, whyStep(g.Name))
 		}
 		if slices.Contains(operatorClearableCodes, easiest.Code) {
@@ -131,16 +132,19 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) *Trouble {
 // failureRemedy returns the advice for a group that has failed on some nodes.
 func failureRemedy(g ids.Group, failed []failureCause, nextRetry string, runsElsewhere bool) (steps reason.Remedy) {
 	for _, c := range failed {
-		if c.fix != "" {
-			steps = append(steps, reason.Do(c.fix+" on "+strings.Join(c.nodes, ", ")))
+		if c.fix.Exists() {
+			steps = append(steps, c.fix.On(c.nodes...))
 		}
 	}
 	if len(steps) == 0 {
 		steps = append(steps, reason.Do("fix the cause"))
 	}
 	if nextRetry == "" {
-		last := &steps[len(steps)-1]
-		*last = reason.Run(last.Text+", then run", "picket group cleanup "+string(g))
+		last, cleanup := &steps[len(steps)-1], "picket group cleanup "+string(g)
+		if last.Command != "" {
+			return append(steps, reason.Run("then run", cleanup))
+		}
+		*last = reason.Run(last.Text+", then run", cleanup)
 		return steps
 	}
 	if nextRetry == "0s" {

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -326,7 +325,10 @@ func (c *troubleCase) failsRepeatedly() *Trouble {
 	why, fix := reason.ParseResourceError(newest.Why)
 	cause := reason.Remark("the group keeps failing, {count} times within {window} on {nodes}: {why}", "count", strconv.Itoa(count),
 		"window", formatDuration(c.s.Config.Group(c.group.Name).RestartLimit().Window), "nodes", strings.Join(nodes, ", "), "why", why)
-	step := reason.Do(cmp.Or(fix, "look for the cause on "+string(newest.Node)+", in what the service logged before it failed"))
+	step := reason.Do("look for the cause on " + string(newest.Node) + ", in what the service logged before it failed")
+	if fix.Exists() {
+		step = fix.On(string(newest.Node))
+	}
 	p := reason.Problem{Code: reason.FailedOften, Causes: []reason.Cause{cause}, Remedy: reason.Remedy{whyStep(c.group.Name), step}}
 	addRollbackAdvice(&p, c.s, c.group)
 	return &Trouble{Problem: p}

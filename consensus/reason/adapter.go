@@ -13,9 +13,30 @@ import (
 // the cause and a colon.
 var remedyPrefixes = []string{"chmod ", "chown ", "systemctl ", "install "}
 
-// ParseResourceError splits a resource's error message into a shortened cause and the suggested command, which is "" if
-// there is none. The caller must name the node.
-func ParseResourceError(message string) (cause, fix string) {
+// ResourceFix is the remedy that a resource suggests in an error message. The zero value means that there is none.
+type ResourceFix struct {
+	step Step
+	// onEachNode is set if the step already says that it is needed on all nodes.
+	onEachNode bool
+}
+
+// Exists reports whether the resource has suggested anything.
+func (f ResourceFix) Exists() bool { return f.step != Step{} }
+
+// String returns the remedy without naming a node.
+func (f ResourceFix) String() string { return f.step.String() }
+
+// On returns the remedy for the nodes that reported the error. They precede the command, so that it can be copied.
+func (f ResourceFix) On(nodes ...string) Step {
+	if !f.onEachNode {
+		f.step.Text = "on " + strings.Join(nodes, " and ") + ", " + f.step.Text
+	}
+	return f.step
+}
+
+// ParseResourceError splits a resource's error message into a shortened cause and the suggested remedy. The caller must
+// name the node.
+func ParseResourceError(message string) (cause string, fix ResourceFix) {
 	cause = NameNode(message, "")
 	if id, rest, ok := strings.Cut(strings.TrimPrefix(cause, "resource "), " failed to start: "); ok && rest != "" {
 		if _, name, _ := strings.Cut(id, ":"); !strings.Contains(rest, name) {
@@ -25,25 +46,29 @@ func ParseResourceError(message string) (cause, fix string) {
 	}
 	for _, v := range remedyPrefixes {
 		if i := strings.LastIndex(cause, ": "+v); i > 0 {
-			return moveIntroduction(cause[:i], cause[i+2:])
+			return parseResourceFix(cause[:i], cause[i+2:])
 		}
 	}
-	return cause, ""
+	return cause, ResourceFix{}
 }
 
-// moveIntroduction takes the clause that introduces a command off the end of cause. A condition stays with the command.
-func moveIntroduction(cause, command string) (string, string) {
-	i := strings.LastIndex(cause, "; ")
-	if i < 0 {
-		return cause, command
+// parseResourceFix moves the clause that introduces advice from the end of cause into the remedy.
+func parseResourceFix(cause, advice string) (string, ResourceFix) {
+	if strings.Count(cause, "(") > strings.Count(cause, ")") && strings.HasSuffix(advice, ")") {
+		advice = strings.TrimSuffix(advice, ")")
+		cause = strings.TrimSuffix(cause+")", " (run)")
 	}
-	switch clause := cause[i+2:]; {
-	case clause == "run", clause == "run on each node":
-		return cause[:i], command
-	case strings.HasSuffix(clause, ", run"):
-		return cause[:i], clause + " " + command
+	if strings.HasPrefix(advice, "install ") && !strings.HasPrefix(advice, "install -") { // This is the verb, not install(1).
+		return cause, ResourceFix{step: Do(advice)}
 	}
-	return cause, command
+	if i := strings.LastIndex(cause, "; "); i >= 0 {
+		clause := cause[i+2:]
+		onEachNode := strings.HasSuffix(clause, "run on each node")
+		if onEachNode || clause == "run" || strings.HasSuffix(clause, ", run") {
+			return cause[:i], ResourceFix{Run(clause, advice), onEachNode}
+		}
+	}
+	return cause, ResourceFix{step: Run("run", advice)}
 }
 
 // NameNode rewrites an error that a resource or a fence device has reported on the given node for a reader on another node.

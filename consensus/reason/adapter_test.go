@@ -7,15 +7,23 @@ import (
 )
 
 func TestParseResourceError(t *testing.T) {
-	for _, c := range []struct{ message, cause, fix string }{
-		{"exit status 1", "exit status 1", ""},
-		{"/bin/web is not executable on this node: chmod +x /bin/web", "/bin/web is not executable", "chmod +x /bin/web"},
-		{"web.service is enabled; run on each node: systemctl disable web.service", "web.service is enabled", "systemctl disable web.service"},
-		{"/db has another owner; if it is right, run: install -d /db", "/db has another owner", "if it is right, run install -d /db"},
-		{"it failed; it cannot run: chmod +x /bin/web", "it failed; it cannot run", "chmod +x /bin/web"},
+	if cause, fix := reason.ParseResourceError("exit status 1"); cause != "exit status 1" || fix.Exists() {
+		t.Errorf("an error without advice is split into %q and %q", cause, fix)
+	}
+	for _, c := range []struct {
+		message, cause string
+		fix            reason.Step
+	}{
+		{"/bin/web is not executable on this node: chmod +x /bin/web", "/bin/web is not executable", reason.Run("on a and b, run", "chmod +x /bin/web")},
+		{"web is enabled; run on each node: systemctl disable web", "web is enabled", reason.Run("run on each node", "systemctl disable web")},
+		{"/db has another owner; if it is right, run: install -d /db", "/db has another owner", reason.Run("on a and b, if it is right, run", "install -d /db")},
+		{"it failed; it cannot run: chmod +x /bin/web", "it failed; it cannot run", reason.Run("on a and b, run", "chmod +x /bin/web")},
+		{"web is not installed: install its package", "web is not installed", reason.Do("on a and b, install its package")},
+		{"/db has mode 0777 (run: chmod go= /db)", "/db has mode 0777", reason.Run("on a and b, run", "chmod go= /db")},
+		{"no such device (the type is unknown: install its module)", "no such device (the type is unknown)", reason.Do("on a and b, install its module")},
 	} {
-		if cause, fix := reason.ParseResourceError(c.message); cause != c.cause || fix != c.fix {
-			t.Errorf("ParseResourceError(%q) = %q, %q, want %q, %q", c.message, cause, fix, c.cause, c.fix)
+		if cause, fix := reason.ParseResourceError(c.message); cause != c.cause || fix.On("a", "b") != c.fix {
+			t.Errorf("ParseResourceError(%q) = %q, %#v, want %q, %#v", c.message, cause, fix.On("a", "b"), c.cause, c.fix)
 		}
 	}
 }

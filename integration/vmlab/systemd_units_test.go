@@ -31,12 +31,19 @@ WantedBy=multi-user.target
 func (p *systemdTest) testRejectedUnits() {
 	// Without --force, apply would reject the configuration for the same reason.
 	p.mustPicket("apply", "--force", "/tmp/cluster.yaml")
-	p.waitForFailure("web.service is not installed on this node: install its package")
+	p.waitForFailure("web.service is not installed", "on node1, install its package")
+	// An automatic retry must not find the unit installed but not yet enabled.
+	p.mustPicket("group", "stop", "web")
+	p.waitForStatus("web is stopped", func(s cluster.Status) bool { return s.Group("web").State == "stopped" })
 	writeGuestFile(p, p.ctx, p.m, "/etc/systemd/system/web.service", webUnit, 0o644)
 	p.sh("systemctl daemon-reload && systemctl enable web")
 	p.mustPicket("group", "start", "web")
-	const why = "web.service is enabled at boot, so every node would start it independently of the cluster; run on each node: systemctl disable web.service"
-	p.waitForFailure(why)
+	const (
+		cause = "web.service is enabled at boot, so every node would start it independently of the cluster"
+		fix   = "run on each node: systemctl disable web.service"
+		why   = cause + "; " + fix
+	)
+	p.waitForFailure(cause, fix)
 	if b, err := p.get(p.m, "/v1/events?since=0"); err != nil || !strings.Contains(string(b), why) {
 		p.Errorf("%v: the events do not say %q", err, why)
 	}
@@ -49,19 +56,20 @@ func (p *systemdTest) testRejectedUnits() {
 	p.checkWatchdogArmed()
 }
 
-// waitForFailure waits until the group has failed with a reason that contains why.
-func (p *systemdTest) waitForFailure(why string) {
+// waitForFailure waits until the group has failed and picket why prints the cause and the fix.
+func (p *systemdTest) waitForFailure(cause, fix string) {
 	p.Helper()
 	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
 		if p.status().Group("web").State != "failed" && time.Now().Before(end) {
 			continue
 		}
 		a := runPicket(p, p.ctx, p.m, "why", "web")
-		if strings.Contains(strings.Join(strings.Fields(string(a.Out)), " "), why) && p.status().Group("web").State == "failed" {
+		why := strings.Join(strings.Fields(string(a.Out)), " ")
+		if strings.Contains(why, cause) && strings.Contains(why, fix) && p.status().Group("web").State == "failed" {
 			return
 		}
 		if time.Now().After(end) {
-			p.Fatalf("the group does not fail with %q: %s%s", why, a.Out, a.Err)
+			p.Fatalf("the group does not fail with %q and %q: %s%s", cause, fix, a.Out, a.Err)
 		}
 	}
 }

@@ -118,6 +118,7 @@ type LinkFacts struct {
 	Carrier   bool
 	MTU       int    // in bytes
 	Parent    string // the parent interface of a VLAN, otherwise ""
+	BondPorts int    // the number of ports with a carrier, if the interface or its parent is a bond or team
 	NoARP     bool   // whether it lacks a hardware address, as a TUN or WireGuard interface does
 	// RPFilter is the effective rp_filter setting: 0 is off, 1 is strict and 2 is loose. The kernel uses the
 	// maximum of the "all" setting and the interface's own.

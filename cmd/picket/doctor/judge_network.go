@@ -55,6 +55,16 @@ func (j *checker) checkSinglePointsOfFailure() {
 		j.reportOK("one link is sufficient: clients also use " + l[0].Interface + ", and the virtual IPs fail over to another node if it fails")
 		return
 	}
+	if len(l) == 1 && l[0].BondPorts > 1 {
+		j.reportOK(fmt.Sprintf("the only link, %s, uses a bond with %d connected ports (picket cannot tell whether they share a switch)",
+			l[0].Interface, l[0].BondPorts))
+		return
+	}
+	if len(l) == 1 && l[0].BondPorts == 1 {
+		j.report(l[0].Interface, Warn, "all heartbeats use "+l[0].Interface+", whose bond has only one port with a carrier",
+			"connect a second port of the bond, or add a second link on a different NIC and switch")
+		return
+	}
 	if len(l) == 1 {
 		j.report(l[0].Interface, Warn, "all heartbeats use a single link, so this node is fenced if "+l[0].Interface+" fails",
 			"add a second link on a different NIC and switch")

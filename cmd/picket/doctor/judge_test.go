@@ -121,6 +121,7 @@ func TestJudge(t *testing.T) {
 		{"no address", func(f *Facts) { f.Links[1].Prefix = netip.Prefix{} }, "links bad eth1", "does not have the address", false},
 		{"socket", func(f *Facts) { f.Daemon.Sockets[0].Open, f.Daemon.Sockets[0].Problem = false, "address in use" }, "links bad eth0", "address in use", false},
 		{"one link", func(f *Facts) { f.Links = f.Links[:1] }, "single-points warn eth0", "single link", false},
+		{"one degraded bond", func(f *Facts) { f.Links, f.Links[0].BondPorts = f.Links[:1], 1 }, "single-points warn eth0", "only one port", false},
 		{"same subnet", func(f *Facts) { f.Links[1].Prefix = netip.MustParsePrefix("192.168.60.21/24"); f.Links[1].RPFilter = 2 }, "single-points warn 192.168.60.0/24", "same subnet", false},
 		{"VLANs", func(f *Facts) { f.Links[0].Parent, f.Links[1].Parent = "bond0", "bond0" }, "single-points warn bond0", "VLANs", false},
 		{"udp in", func(f *Facts) { f.Daemon.Paths[1].State = "dead" }, "link-beats bad node2:eth1", "incoming UDP 6940 is being dropped", true},

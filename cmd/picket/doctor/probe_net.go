@@ -1,8 +1,10 @@
 package doctor
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
+	"slices"
 	"unsafe"
 
 	"github.com/vishvananda/netlink"
@@ -29,10 +31,27 @@ func probeLink(l config.Link) LinkFacts {
 			out.Parent = p.Name
 		}
 	}
+	if all, err := netlink.LinkList(); err == nil {
+		out.BondPorts = countBondPorts(all, cmp.Or(out.Parent, i.Name))
+	}
 	out.RPFilter = linkmon.RPFilter(i.Name)
 	out.NoARP = len(i.HardwareAddr) == 0 && i.Flags&net.FlagLoopback == 0
 	out.LRO, out.RxDelay = queryEthtool(i.Name)
 	return out
+}
+
+// countBondPorts returns how many ports of the named bond or team have a carrier. It returns 0 for any other interface.
+func countBondPorts(all []netlink.Link, name string) (n int) {
+	i := slices.IndexFunc(all, func(l netlink.Link) bool { return l.Attrs().Name == name })
+	if i < 0 || all[i].Type() != "bond" && all[i].Type() != "team" {
+		return 0
+	}
+	for _, l := range all {
+		if l.Attrs().MasterIndex == all[i].Attrs().Index && l.Attrs().RawFlags&unix.IFF_LOWER_UP != 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // routeInterface returns the interface of the best route from a local address to another address, or "" if there is no

@@ -40,7 +40,7 @@ func startUnfencedDRBD(t *testing.T) storageTest {
 		}
 		maps.Copy(o.Files, fsck)
 	})
-	s := storageTest{&pairTest{t, &testCluster{ctx: ctx, l: l}, map[string]*Machine{}}}
+	s := storageTest{&pairTest{t, &testCluster{ctx: ctx, l: l}, map[string]*Machine{}}, storageTiming}
 	t.Cleanup(func() {
 		for _, m := range l.Machines {
 			_ = m.Resume() // A paused machine could not show its logs.

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 const vip = "192.168.60.200"
@@ -60,6 +62,9 @@ func runTests(m *testing.M) int {
 		_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv))
 		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages, networkPackages, storagePackages} {
 			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
+		}
+		if tier.Slow {
+			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), pacemakerPackages...)
 		}
 		prepareHostProfiles(cache)
 	}

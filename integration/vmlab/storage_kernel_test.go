@@ -81,7 +81,7 @@ func TestStorageKernel(t *testing.T) {
 		o.Modules = []string{"sd_mod", "configfs", "target_core_file", "iscsi_tcp", "iscsi_target_mod", "dm_raid", "raid1", "dm_snapshot", "dm_thin_pool"}
 		buildGuestTests(t, o.Files["bin/storage"], "vm", "../../resources/internal/storage")
 		for _, program := range []string{"usr/sbin/lvm", "usr/sbin/mke2fs", "usr/sbin/iscsistart"} {
-			files, err := storageDistro(t).ProgramFiles(program)
+			files, err := storageDistro(t, storagePackages).ProgramFiles(program)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -79,8 +79,8 @@ sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml
 systemd-run -u plain-picket -p Restart=always -p KillMode=process -p Delegate=yes picket daemon
 `
 
-func storageDistro(t *testing.T) *Distro {
-	distro, err := FindOrFetchDistro(t.Context(), fixtures.cache, os.Getenv(suiteEnv), storagePackages...)
+func storageDistro(t *testing.T, packages []string) *Distro {
+	distro, err := FindOrFetchDistro(t.Context(), fixtures.cache, os.Getenv(suiteEnv), packages...)
 	if err != nil {
 		t.Skip(err)
 	}
@@ -124,17 +124,26 @@ while True:
 `
 
 // storageTest is a lab whose third machine is the storage array of the other two. Its group is named db.
-type storageTest struct{ *pairTest }
+type storageTest struct {
+	*pairTest
+	// timing is the beginning of the cluster configuration.
+	timing string
+}
 
 // startStorageLab returns a lab with a file system on /dev/shared/data, which is striped over two disks.
 func startStorageLab(t *testing.T, modules ...string) storageTest {
+	return startStorageLabWith(t, func(o *Options) { o.Distro, o.Modules = storageDistro(t, storagePackages), modules })
+}
+
+func startStorageLabWith(t *testing.T, change func(*Options)) storageTest {
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
 	l := startLabWith(t, ctx, func(o *Options) {
-		o.Distro, o.VIP, o.Lean = storageDistro(t), netip.Addr{}, true
-		o.Modules = append(modules, "sd_mod", "iscsi_tcp", "configfs", "target_core_file", "iscsi_target_mod", "scsi_dh_alua", "dm_service_time")
+		change(o)
+		o.VIP, o.Lean = netip.Addr{}, true
+		o.Modules = append(o.Modules, "sd_mod", "iscsi_tcp", "configfs", "target_core_file", "iscsi_target_mod", "scsi_dh_alua", "dm_service_time")
 	})
-	s := storageTest{&pairTest{t, &testCluster{ctx: ctx, l: l}, map[string]*Machine{}}}
+	s := storageTest{&pairTest{t, &testCluster{ctx: ctx, l: l}, map[string]*Machine{}}, storageTiming}
 	s.sh(l.Machines[2], createBackstores+exportBackstores)
 	s.sh(l.Machines[1], "("+attachArray+"touch /run/attached) > /dev/console 2>&1 &")
 	s.sh(l.Machines[0], attachArray+"vgcreate shared "+storageDisk(0)+" "+storageDisk(1)+`
@@ -159,7 +168,7 @@ func (s storageTest) retry(m *Machine, command string) string {
 
 // form creates a cluster of the first n machines, and applies the groups. It returns the output of that command.
 func (s storageTest) form(n int, initFlags, groups string) string {
-	one, config := s.l.Machines[0], storageTiming+"nodes:\n"
+	one, config := s.l.Machines[0], s.timing+"nodes:\n"
 	for _, m := range s.l.Machines[:n] {
 		config += "  " + m.Name + ": {}\n"
 	}

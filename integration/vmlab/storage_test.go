@@ -100,7 +100,7 @@ exec 9> /webdata/lock; flock 9; sleep 1d > /dev/null 2>&1 & echo $! >> /run/clie
 // TestStorageHeadISCSI checks the example of an iSCSI target. The client mounts the file system of the logical unit.
 // Its timeouts are longer than the defaults, because each run of targetcli takes seconds under TCG.
 func TestStorageHeadISCSI(t *testing.T) {
-	compilePython(t, storageDistro(t))
+	compilePython(t, storageDistro(t, storagePackages))
 	s := startStorageLab(t, "target_core_iblock")
 	for _, m := range s.l.Machines[:2] {
 		s.sh(m, preloadTargetcli)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
 // The benchmark is a shell loop that all three machines run at the same time. TCG translates every instruction,
@@ -17,6 +19,8 @@ const (
 	// attempts at 3.1 s. Everything else still worked at 3.8 s.
 	benchmarkSlow  = 2600 * time.Millisecond
 	benchmarkLimit = 4500 * time.Millisecond
+	// benchmarkTimeout is long, because a round during which the host stalls is a measurement, not an error.
+	benchmarkTimeout = 5 * time.Minute
 )
 
 // TooSlowReason explains why the machines are too slow for a restarted daemon to return in time, or returns "" if
@@ -37,7 +41,8 @@ func (l *Lab) Benchmark(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
 	for _, m := range l.Machines {
 		wg.Go(func() {
-			a, err := m.Exec(ctx, "sh", "-c", fmt.Sprintf("i=0; while [ $i -lt %d ]; do i=$((i+1)); done", benchmarkIterations))
+			loop := fmt.Sprintf("i=0; while [ $i -lt %d ]; do i=$((i+1)); done", benchmarkIterations)
+			a, err := m.Do(ctx, proto.Request{Argv: []string{"sh", "-c", loop}, TimeoutMS: benchmarkTimeout.Milliseconds()})
 			if err == nil && a.Exit != 0 {
 				err = fmt.Errorf("%s: count: exit %d: %s", m.Name, a.Exit, a.Err)
 			}

@@ -47,7 +47,7 @@ var failoverScenarios = []struct {
 func TestFailoverScenarios(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Minute) // The scenarios take about half of that.
 	defer cancel()
-	l := startLab(t, ctx)
+	l := startLabWith(t, ctx, func(o *Options) { o.Lean = true })
 	skipIfTooSlow(t, ctx, l)
 	formCluster(t, ctx, l)
 	c := &testCluster{ctx: ctx, l: l}

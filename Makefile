@@ -121,7 +121,7 @@ race: go ## only the tests under the race detector
 
 .PHONY: big-endian
 big-endian: go ## only the unit tests of wire formats, stored data and eBPF assembly, for s390x under qemu-user
-	@OUT=$${OUT:-out/big-endian} $(WITH) all packaging/dev/test.sh big-endian
+	@OUT=$${OUT:-out/big-endian} packaging/dev/test.sh big-endian
 
 .PHONY: slow
 slow: go ## the unit and integration tests, including the slow ones

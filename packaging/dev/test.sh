@@ -74,7 +74,7 @@ for tier; do
 	cluster) go_test integration "$cluster" -p 2 -parallel 5 -timeout 20m ;;
 	race) CGO_ENABLED=1 go_test integration "$product" -race -timeout 1h ;;
 	big-endian)
-		qemu=$(command -v qemu-s390x-static || command -v qemu-s390x) || qemu=qemu-s390x-static
+		qemu=$(packaging/dev/install-qemu.sh "${PICKET_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/picket-tools}") || qemu=qemu-s390x
 		GOARCH=s390x go_test "" "$encodings" -vet=off -exec "$qemu" -timeout 1h
 		;;
 	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 8h ;;

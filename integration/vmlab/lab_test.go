@@ -16,8 +16,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/picket-ha/picket/integration/tier"
 )
 
 const vip = "192.168.60.200"
@@ -60,11 +58,8 @@ func runTests(m *testing.M) int {
 			_, _ = FindOrFetchSuiteKernel(context.Background(), cache, suite)
 		}
 		_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv))
-		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages, networkPackages, storagePackages} {
+		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages, networkPackages, storagePackages, pacemakerPackages} {
 			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
-		}
-		if tier.Slow {
-			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), pacemakerPackages...)
 		}
 		prepareHostProfiles(cache)
 	}

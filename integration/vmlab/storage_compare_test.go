@@ -1,4 +1,4 @@
-//go:build vm && slow
+//go:build vm
 
 package vmlab
 
@@ -95,7 +95,7 @@ var storageCIB = fmt.Sprintf(`<configuration>
 </configuration>`, storageDisk(0), storageDisk(1), vip)
 
 // TestCompareStorageFailover measures the failover of the same storage stack under picket, and under Pacemaker with fence_scsi,
-// on the same machines. It belongs to no tier.
+// on the same machines.
 func TestCompareStorageFailover(t *testing.T) {
 	distro := storageDistro(t, pacemakerPackages)
 	compilePython(t, distro)

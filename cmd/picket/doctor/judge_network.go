@@ -56,7 +56,7 @@ func (j *checker) checkSinglePointsOfFailure() {
 		return
 	}
 	if len(l) == 1 && l[0].BondPorts > 1 {
-		j.reportOK(fmt.Sprintf("the only link, %s, uses a bond with %d connected ports (picket cannot tell whether they share a switch)",
+		j.reportOK(fmt.Sprintf("the only link, %s, uses a bond with %d connected ports (whether they share a switch was not checked)",
 			l[0].Interface, l[0].BondPorts))
 		return
 	}

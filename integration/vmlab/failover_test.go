@@ -5,6 +5,7 @@ package vmlab
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,9 +36,7 @@ var failoverScenarios = []struct {
 	{"4-cut-everything", testIsolated, false},
 	{"4-cut-everything-with-a-dark-bmc", testIsolatedWithoutBMC, true},
 	{"4-frozen-and-dark", testFrozenWithoutBMC, false},
-	{"5-kill-and-respawn", testDaemonKilled, false},
 	{"5-kill-for-good", testDaemonKilledPermanently, false},
-	{"5-reload", testDaemonReload, false},
 	{"6-pause", testHypervisorPause, false},
 	{"7-drill-the-watchdog", testWatchdogDrill, true},
 }
@@ -54,6 +53,24 @@ func TestFailoverScenarios(t *testing.T) {
 	for _, p := range failoverScenarios {
 		c.runScenario(t, p.name, p.f)
 	}
+	checkSharedDisk(t, ctx, l)
+}
+
+// restartWatchdog is the watchdog timeout in TestDaemonRestarts.
+const restartWatchdog = 40 * time.Second
+
+// TestDaemonRestarts kills and reloads the daemon of the active node while its watchdog is armed. The timeouts are longer than
+// those of any profile, because a daemon takes many seconds to start when three emulated machines share two cores.
+func TestDaemonRestarts(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
+	defer cancel()
+	l := startLabWith(t, ctx, func(o *Options) { o.Lean = true })
+	formClusterWith(t, ctx, l, strings.NewReplacer(
+		"drain: 2s", fmt.Sprintf("drain: 2s, lease: %v, watchdog: %[1]v, restart_grace: 15s", restartWatchdog),
+		"dead: 4s", "dead: 10s").Replace(clusterConfig(true)))
+	c := &testCluster{ctx: ctx, l: l}
+	c.runScenario(t, "kill-and-respawn", testDaemonKilled)
+	c.runScenario(t, "reload", testDaemonReload)
 	checkSharedDisk(t, ctx, l)
 }
 

@@ -100,27 +100,26 @@ type Lab struct {
 	Machines []*Machine
 	Dir      string
 
-	kernel        Kernel
-	initramfs     string
-	modules       string
-	sharedDisk    string
-	rootImage     string // disk image of the Distro, or ""
-	spare         bool
-	lean          bool
-	inBand        bool
-	memoryMB      int
-	domain        string
-	executable    string
-	tscRateKHz    uint64 // 0 if unknown
-	bestBenchmark time.Duration
-	log           *slog.Logger
-	rec           *check.Recorder
-	network       *virtualNetwork
-	adminHost     *netHost // created on first use
-	stop          context.CancelFunc
-	wg            sync.WaitGroup
-	mu            sync.Mutex
-	cuts          map[string]string // maps a switch port to the direction of its cut
+	kernel     Kernel
+	initramfs  string
+	modules    string
+	sharedDisk string
+	rootImage  string // disk image of the Distro, or ""
+	spare      bool
+	lean       bool
+	inBand     bool
+	memoryMB   int
+	domain     string
+	executable string
+	tscRateKHz uint64 // 0 if unknown
+	log        *slog.Logger
+	rec        *check.Recorder
+	network    *virtualNetwork
+	adminHost  *netHost // created on first use
+	stop       context.CancelFunc
+	wg         sync.WaitGroup
+	mu         sync.Mutex
+	cuts       map[string]string // maps a switch port to the direction of its cut
 }
 
 // baseModules are loaded in every machine. They support QEMU's devices, the disks and the software watchdog.

@@ -189,9 +189,6 @@ func (s *scenario) lastSeen(node, boot string) (last int64) {
 // testDaemonKilled sends SIGKILL to the daemon of the active node. It checks that the restarted daemon adopts
 // the running group without an outage.
 func testDaemonKilled(s *scenario) {
-	if why := s.l.TooSlowReason(); why != "" {
-		s.Skip(why)
-	}
 	one := s.node("node1")
 	boot, epoch, was := one.BootID(), s.status().Group("web").Epoch, s.status().NodeNamed("node1").Incarnation
 	mustExec(s.T, s.ctx, one, "killall", "-9", "picket")
@@ -242,9 +239,6 @@ func testDaemonKilledPermanently(s *scenario) {
 // testDaemonReload reloads the daemon of the active node while the watchdog is armed, and checks that nothing
 // stops or moves.
 func testDaemonReload(s *scenario) {
-	if why := s.l.TooSlowReason(); why != "" {
-		s.Skip(why)
-	}
 	one := s.node("node1")
 	boot, pid, before := one.BootID(), s.daemonPID("node1"), s.status()
 	priorCount := strings.Count(one.ConsoleOutput(), uncleanCloseMessage)
@@ -258,7 +252,7 @@ func testDaemonReload(s *scenario) {
 	if now := s.daemonPID("node1"); now != pid {
 		s.Errorf("the daemon was process %d and is %d", pid, now)
 	}
-	time.Sleep(15 * time.Second) // Outlast the watchdog timeout, to show that it is being fed.
+	time.Sleep(restartWatchdog + 5*time.Second) // Outlast the watchdog timeout, to show that it is being fed.
 	if web := st.Group("web"); web.Owner != "node1" || web.Epoch != before.Group("web").Epoch || one.BootID() != boot {
 		s.Errorf("after the reload web is %s on %s, epoch %d, before %d; boot %s, before %s", web.State, web.Owner, web.Epoch, before.Group("web").Epoch, one.BootID(), boot)
 	}

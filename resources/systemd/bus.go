@@ -68,14 +68,36 @@ func getProperty[T any](
 	return nil
 }
 
-func (b dbusManager) State(ctx context.Context, name string) (p Props, err error) {
-	var job []any // job ID and object path
-	err = errors.Join(getProperty(ctx, b, name, "ActiveState", unitProperty, &p.ActiveState),
-		getProperty(ctx, b, name, "Job", unitProperty, &job))
-	if len(job) == 2 {
-		p.Job, _ = job[0].(uint32)
+func (b dbusManager) State(ctx context.Context, name string) (Props, error) {
+	readState := func() (state string, err error) {
+		err = getProperty(ctx, b, name, "ActiveState", unitProperty, &state)
+		return state, err
 	}
-	return p, err
+	readJob := func() (id uint32, err error) {
+		var job []any // job ID and object path
+		err = getProperty(ctx, b, name, "Job", unitProperty, &job)
+		if len(job) == 2 {
+			id, _ = job[0].(uint32)
+		}
+		return id, err
+	}
+	return readStateAndJob(readState, readJob)
+}
+
+// readStateAndJob returns a state and a job that a unit had at the same time. systemd continues to work between two
+// requests, so the state from the middle of a restart and the job from after it would describe a stopped unit.
+func readStateAndJob(readState func() (string, error), readJob func() (uint32, error)) (Props, error) {
+	var p Props
+	for {
+		state, err := readState()
+		if err != nil || state == p.ActiveState {
+			return p, err
+		}
+		p.ActiveState = state
+		if p.Job, err = readJob(); err != nil {
+			return p, err
+		}
+	}
 }
 
 func (b dbusManager) Group(ctx context.Context, name string) (group string, main int, err error) {

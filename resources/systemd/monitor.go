@@ -214,13 +214,33 @@ func (u *Unit) checkActive(ctx context.Context, m Manager) error {
 		}
 	}
 	u.refreshServiceInfoIfDue(ctx, m)
-	for _, r := range u.running {
+	for i, r := range u.running {
 		if !r.requiresProcesses {
 			continue
 		}
-		if pids, err := u.serviceProcesses(r); err != nil || len(pids) == 0 {
-			return errors.Join(u.processesExitedError(r.name), err)
+		if err := u.checkProcesses(ctx, m, &u.running[i]); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// checkProcesses returns an error if a service that was just reported as active has no processes.
+func (u *Unit) checkProcesses(ctx context.Context, m Manager, r *runningService) error {
+	if pids, err := u.serviceProcesses(*r); err == nil && len(pids) > 0 {
+		return nil
+	}
+	// A restart may have begun since that report. The service has neither processes nor a cgroup in the middle of it.
+	if _, err := u.waitActiveOrSettled(ctx, m, r.name); err != nil {
+		return err
+	}
+	cgroup, mainPID, err := m.Group(ctx, r.name)
+	if err != nil {
+		return fmt.Errorf("cannot query systemd about %s: %w", r.name, err)
+	}
+	r.cgroup, r.mainPID = cgroup, mainPID
+	if pids, err := u.serviceProcesses(*r); err != nil || len(pids) == 0 {
+		return errors.Join(u.processesExitedError(r.name), err)
 	}
 	return nil
 }

@@ -23,6 +23,8 @@ import (
 // fakeSystem implements system for a simulated machine with a root disk, /dev/vda, and a data disk, /dev/vdb
 // (254:16).
 type fakeSystem struct {
+	incompleteTables int // number of further mount tables that lack the last line
+
 	mu             sync.Mutex
 	table          []mount
 	lastID         int
@@ -110,6 +112,10 @@ func (f *fakeSystem) enter(call string) func() {
 
 func (f *fakeSystem) Mounts() ([]mount, error) {
 	defer f.enter("mounts")()
+	if f.incompleteTables > 0 {
+		f.incompleteTables--
+		return slices.Clone(f.table[:len(f.table)-1]), nil
+	}
 	return slices.Clone(f.table), nil
 }
 

@@ -190,6 +190,7 @@ func TestMonitor(t *testing.T) {
 		err string
 	}{
 		"fine":         {func(*fakeSystem, *mount) {}, ""},
+		"skipped line": {func(f *fakeSystem, _ *mount) { f.incompleteTables = 2 }, ""},
 		"unmounted":    {func(f *fakeSystem, _ *mount) { f.table = f.table[:1] }, "is not mounted"},
 		"over-mounted": {func(f *fakeSystem, _ *mount) { f.addMount("/dev/vda", "/webdata") }, "/dev/vda is mounted instead of /dev/vdb"},
 		"remount-ro":   {func(_ *fakeSystem, at *mount) { at.superOpts[0] = "ro" }, "no longer writable (ro"},

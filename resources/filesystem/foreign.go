@@ -68,7 +68,7 @@ func compareClaims(a, b []state.Claim, byUUID bool) (same, known bool) {
 // the group's nodes (listed is set), if it is the configured device and the Raft log does not contradict that.
 func (f *Filesystem) StopOwn(ctx context.Context, listed bool) error {
 	return f.runStop(ctx, func(ctx context.Context) error {
-		table, err := f.sys.Mounts()
+		table, err := readMountsFor(f.sys, f.opt.Mount)
 		if err != nil {
 			return err
 		}

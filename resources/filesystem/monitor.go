@@ -67,7 +67,7 @@ func (f *Filesystem) monitor(ctx context.Context) error {
 	if f.isRemote() {
 		return f.monitorRemote(ctx)
 	}
-	table, err := f.sys.Mounts()
+	table, err := readMountsFor(f.sys, f.opt.Mount)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func (f *Filesystem) isRemote() bool { return IsRemote(f.opt.Type) }
 // startRemote mounts the NFS export, or adopts an existing mount of it.
 func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 	f.setRefusedMount(mount{})
-	table, err := f.sys.Mounts()
+	table, err := readMountsFor(f.sys, f.opt.Mount)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 	if err := f.mountRemote(ctx); err != nil {
 		return err
 	}
-	if table, err = f.sys.Mounts(); err != nil {
+	if table, err = readMountsFor(f.sys, f.opt.Mount); err != nil {
 		return fmt.Errorf("cannot verify that %s is mounted: %w", f.opt.Mount, err)
 	}
 	return f.verifyRemoteMount(table)
@@ -173,7 +173,7 @@ func (f *Filesystem) verifyRemoteMount(table []mount) error {
 }
 
 func (f *Filesystem) monitorRemote(ctx context.Context) error {
-	table, err := f.sys.Mounts()
+	table, err := readMountsFor(f.sys, f.opt.Mount)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 // disk, which may belong to another machine or may hang.
 func isMounted(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
 	k := &kernel{}
-	table, err := k.Mounts()
+	table, err := readMountsFor(k, c.Filesystem.Mount)
 	if err != nil {
 		return false, err
 	}

@@ -28,7 +28,7 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	if err != nil {
 		return fmt.Errorf("cannot use device %s: %w", f.opt.Device, err)
 	}
-	table, err := f.sys.Mounts()
+	table, err := readMountsFor(f.sys, f.opt.Mount)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 		return fmt.Errorf("mount of %s on %s as %s failed: %w%s", f.opt.Device, f.opt.Mount, f.opt.Type, err, mountHint(err))
 	}
 	f.setMountedDevice(mounted)
-	table, err := f.sys.Mounts()
+	table, err := readMountsFor(f.sys, f.opt.Mount)
 	if err != nil {
 		return fmt.Errorf("cannot verify that %s is mounted: %w", f.opt.Mount, err)
 	}

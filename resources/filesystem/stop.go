@@ -49,7 +49,7 @@ func (h holder) String() string { return fmt.Sprintf("%s (pid %d, %s)", h.name, 
 // stop implements Stop. It keeps trying to unmount the file system and release its disks until it succeeds or
 // ctx ends.
 func (f *Filesystem) stop(ctx context.Context) error {
-	initialTable, err := f.sys.Mounts()
+	initialTable, err := readMountsFor(f.sys, f.opt.Mount)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (f *Filesystem) stop(ctx context.Context) error {
 	// isExport is true for the device numbers of mounts of the configured NFS export.
 	unmounted, seen, isExport := len(f.renamedDisks) > 0, map[int]bool{}, map[devno]bool{}
 	for {
-		table, err := f.sys.Mounts()
+		table, err := readMountsFor(f.sys, f.opt.Mount)
 		if err != nil {
 			return err
 		}

@@ -152,6 +152,20 @@ func (c deviceHead) hasRecordedErrors() bool {
 	return c.fsType() == "ext" && binary.LittleEndian.Uint16(c.data[extState:])&extError != 0
 }
 
+// absentMountReads is the number of consecutive mount tables that must lack a mount before it counts as absent.
+const absentMountReads = 3
+
+// readMountsFor returns the mount table for a decision about the mount on point. Before Linux 5.8, the table can lack a
+// line if any other file system is unmounted while it is being read.
+func readMountsFor(sys system, point string) (table []mount, err error) {
+	for range absentMountReads {
+		if table, err = sys.Mounts(); err != nil || topMount(table, point) != nil {
+			break
+		}
+	}
+	return table, err
+}
+
 // kernel implements system with real system calls.
 type kernel struct{}
 

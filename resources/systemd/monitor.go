@@ -87,7 +87,7 @@ func (u *Unit) waitActiveOrSettled(ctx context.Context, m Manager, name string) 
 		}
 		select {
 		case <-ctx.Done():
-			return p, fmt.Errorf("%s is %s and has not become active", u.describeMember(name), p.ActiveState)
+			return p, fmt.Errorf("%s is %s and has not become active: %w", u.describeMember(name), p.ActiveState, ctx.Err())
 		case <-time.After(pollInterval):
 		}
 	}

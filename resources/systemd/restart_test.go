@@ -1,9 +1,13 @@
 package systemd
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestStateDuringRestart lets a restart advance by any number of steps between the requests to systemd. The result must
@@ -45,5 +49,15 @@ func TestCgroupReadDuringRestart(t *testing.T) {
 	m.writeFile(t, "/sys/fs/cgroup/web/cgroup.procs", "")
 	if err := u.Monitor(t.Context()); err == nil {
 		t.Error("Monitor succeeded although the processes have exited")
+	}
+}
+
+// TestRestartOutlastsMonitor checks that a slow restart counts as a timeout, of which the runner tolerates two.
+func TestRestartOutlastsMonitor(t *testing.T) {
+	m := newFakeManager(t, Props{ID: webUnit, ActiveState: "deactivating", Job: 7})
+	u := m.newUnit(t, webUnit)
+	u.running = []runningService{{name: webUnit}}
+	if err := u.checkActive(wait.Context(t, time.Millisecond), m); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("the check returned %v, want a timeout", err)
 	}
 }

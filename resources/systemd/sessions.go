@@ -65,7 +65,7 @@ func (u *Unit) trackLoginSessions(ctx context.Context, f unitFamily) (stop func(
 			if len(sessions) == 0 {
 				continue
 			}
-			u.log.Info("the unit's processes moved to a login session, where picket tracks them; "+
+			u.log.Info("the unit's processes moved to a login session, where picket tracks them unless you restart the unit with systemctl; "+
 				"set User= in the unit to keep them in its cgroup",
 				"unit", name, "sessions", fmt.Sprint(sessions))
 			if _, err := writeIfChanged(u.sessionsFile(name), strings.Join(sessions, "\n")+"\n"); err != nil {

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/resources"
 )
 
 // errNoLink indicates that no interface has the requested name.
@@ -260,13 +261,7 @@ func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
 	defer pending.begin(time.Now())()
 	s.changeMu.lock(time.Now())
 	defer s.changeMu.unlock()
-	var list []netif.Addr
-	var err error
-	for range maxDumpAttempts {
-		if list, err = s.reader.List(); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
+	list, err := completeDump(s.reader.List)
 	if err != nil {
 		return nil, err
 	}
@@ -275,6 +270,17 @@ func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
 		out[a.IP] = append(out[a.IP], ifAddr{addr: a.IP, bits: a.Bits, label: a.Label, flags: a.Flags, index: a.Index, position: i})
 	}
 	return out, nil
+}
+
+// completeDump repeats a netlink dump that a concurrent change has interrupted. If every attempt is interrupted, the
+// error wraps [resources.ErrUnsure], because changes to other addresses are not a failure of a virtual IP.
+func completeDump[T any](dump func() ([]T, error)) ([]T, error) {
+	for range maxDumpAttempts {
+		if list, err := dump(); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			return list, err
+		}
+	}
+	return nil, fmt.Errorf("%w: %w", resources.ErrUnsure, netlink.ErrDumpInterrupted)
 }
 
 // listOwnAddrs returns the addresses that are not virtual IPs. Only they affect the configuration of a virtual IP, so

@@ -34,7 +34,7 @@ func isPresent(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, er
 
 // listPresentAddrs returns the machine's addresses. The value is false for an address that is only on lo.
 func listPresentAddrs() (map[netip.Addr]bool, error) {
-	list, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	list, err := completeDump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, err
 	}

@@ -51,13 +51,20 @@ func disksBelow(dir string, depth int) ([]Disk, error) {
 		)
 	}
 	uuid, _ := os.ReadFile(filepath.Join(dir, "dm", "uuid"))
+	isMultipath := strings.HasPrefix(string(uuid), "mpath-")
 	slaves, err := filepath.Glob(filepath.Join(dir, "slaves", "*"))
 	if err != nil {
 		return nil, err
 	}
 	var out []Disk
+	var deletedPath error
 	for _, s := range slaves {
-		if s, err = filepath.EvalSymlinks(s); err != nil {
+		s, err = filepath.EvalSymlinks(s)
+		if isMultipath && errors.Is(err, os.ErrNotExist) {
+			deletedPath = err // The link to a deleted path remains until multipathd reloads the map.
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
 		disks, err := disksBelow(s, depth+1)
@@ -70,7 +77,10 @@ func disksBelow(dir string, depth int) ([]Disk, error) {
 			}
 		}
 	}
-	if !strings.HasPrefix(string(uuid), "mpath-") || len(out) == 0 {
+	if len(out) == 0 {
+		return nil, deletedPath
+	}
+	if !isMultipath {
 		return out, nil
 	}
 	multipath := Disk{Name: name}

@@ -234,10 +234,16 @@ func TestFindDisks(t *testing.T) {
 	dev("253:0", "dm-0", "dm/uuid=mpath-360", "on sdb", "on sdc")
 	dev("253:1", "dm-1", "dm/uuid=LVM-x", "on dm-0", "on sdd")
 	dev("253:2", "dm-2", "dm/uuid=CRYPT-x", "on vda")
+	// sdz has been deleted. That is tolerable only if another path leads to the same disk.
+	dev("253:3", "dm-3", "dm/uuid=mpath-361", "on sdb", "on sdz")
+	dev("253:4", "dm-4", "dm/uuid=LVM-y", "on sdb", "on sdz")
+	dev("253:5", "dm-5", "dm/uuid=mpath-362", "on sdz")
+	dev("253:6", "dm-6", "dm/uuid=LVM-z", "on sdb", "on dm-5")
 	for number, want := range map[string]string{
 		"8:16": "sdb(sdb)", "8:17": "sdb(sdb)", "259:0": "nvme0n1(nvme0n1)", "253:0": "dm-0(sdb sdc)",
 		"253:1": "dm-0(sdb sdc) sdd(sdd)", "254:0": "vda does not support reservations", "253:2": "vda does not support reservations",
 		"9:0": "md0 is a software RAID device", "1:1": "the kernel has no device 1:1",
+		"253:3": "dm-3(sdb)", "253:4": "lstat ", "253:5": "lstat ", "253:6": "lstat ",
 	} {
 		disks, err := FindDisks(root, number)
 		var got []string

@@ -23,8 +23,8 @@ import (
 // requestTimeout limits any control request other than exec.
 const requestTimeout = 60 * time.Second
 
-// maxOutput is the number of bytes that Run keeps of each output stream of a program.
-const maxOutput = 4 << 20
+// maxOutput is the number of bytes that Run accepts on each output stream of a program.
+const maxOutput = 32 << 20
 
 // Lab is a handle to a running lab. It is safe for concurrent use.
 type Lab struct {
@@ -358,8 +358,11 @@ func (l *Lab) RunInput(ctx context.Context, stdin []byte, node string, argv ...s
 	out := Output{Code: code}
 	for i, s := range map[int]*string{1: &out.Stdout, 2: &out.Stderr} {
 		var b bytes.Buffer
-		if _, err := io.Copy(&b, io.NewSectionReader(f[i], 0, maxOutput)); err != nil {
+		if _, err := io.Copy(&b, io.NewSectionReader(f[i], 0, maxOutput+1)); err != nil {
 			return out, fmt.Errorf("read the output of %s: %w", argv[0], err)
+		}
+		if b.Len() > maxOutput {
+			return out, fmt.Errorf("the output of %s exceeds %d MiB: redirect it to a file", argv[0], maxOutput>>20)
 		}
 		*s = b.String()
 	}

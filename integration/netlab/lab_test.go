@@ -259,6 +259,9 @@ func TestExec(t *testing.T) {
 	if _, err := l.Run(t.Context(), "node9", "true"); err == nil || !strings.Contains(err.Error(), "node9") {
 		t.Errorf("Run on an unknown node = %v, want an error that names the node", err)
 	}
+	if _, err := l.Run(t.Context(), "node2", "head", "-c", "33M", "/dev/zero"); err == nil || !strings.Contains(err.Error(), "32 MiB") {
+		t.Errorf("Run with too much output = %v, want an error that names the limit", err)
+	}
 	// The program is killed when its client disconnects.
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)

@@ -49,6 +49,11 @@ func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (w
 	return warnings
 }
 
+// OmitsStopTimeout reports whether a resource has no stop timeout, and the file sets none for its group either.
+func (c *Cluster) OmitsStopTimeout(group ids.Group, r state.ResourceConfig) bool {
+	return r.StopTimeout == 0 && c.unsetTimeouts[group].stop
+}
+
 // effectiveTimeout returns a resource's own timeout d if it is set, and otherwise its group's timeout.
 func effectiveTimeout(d, group time.Duration) time.Duration {
 	if d > 0 {

@@ -266,7 +266,9 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	running := results.findExternallyStartedGroups(*c, s, unstarted, &v)
 	results.reportFailedProbes(*c, s, running, &v)
 	results.reportFailedClientProbes(*c, s, !op.Force, &v)
-	v.warnings = append(v.warnings, c.ApplyRequiredTimes(results.requiredTimes(c.Config, s.Config))...)
+	required := results.requiredTimes(c.Config, s.Config)
+	v.warnings = append(v.warnings, results.unreadTimesWarnings(*c, required)...)
+	v.warnings = append(v.warnings, c.ApplyRequiredTimes(required)...)
 	for _, name := range slices.Sorted(maps.Keys(requests)) {
 		if len(requests[name].Resources) == maxExaminedResources {
 			v.notes = append(v.notes, fmt.Sprintf("only the first %[2]d resources were checked on %[1]s", name, maxExaminedResources))

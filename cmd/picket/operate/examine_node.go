@@ -78,6 +78,8 @@ type examineResponse struct {
 	Names   []string                              `json:"names,omitempty"`
 	Servers []netip.Addr                          `json:"servers,omitempty"`
 	Times   map[ids.Resource]config.RequiredTimes `json:"times,omitempty"`
+	// UnreadTimes lists the resources whose timeouts the node could not read in time.
+	UnreadTimes []ids.Resource `json:"unread_times,omitempty"`
 	// Running records whether each requested resource is running. A resource is omitted if that is unknown.
 	Running map[ids.Resource]bool `json:"running,omitempty"`
 	// Probes holds the reason for each requested health check that failed.
@@ -113,7 +115,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	// would be left with the default stop timeout.
 	timesCtx, cancel := context.WithTimeout(ctx, examineLocalTimeout*2/3)
 	defer cancel()
-	out.Times = r.localRequiredTimes(timesCtx, q.Times)
+	out.Times, out.UnreadTimes = r.localRequiredTimes(timesCtx, q.Times)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -10,22 +10,44 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// localRequiredTimes returns the minimum timeouts that the resources need on this machine.
-func (r *Examiner) localRequiredTimes(ctx context.Context, list []state.ResourceConfig) map[ids.Resource]config.RequiredTimes {
+// localRequiredTimes returns the minimum timeouts that the resources need on this machine. It also lists the resources whose
+// timeouts may be missing or incomplete because ctx ended first.
+func (r *Examiner) localRequiredTimes(ctx context.Context, list []state.ResourceConfig) (times map[ids.Resource]config.RequiredTimes, unread []ids.Resource) {
 	var mu sync.Mutex
-	out := map[ids.Resource]config.RequiredTimes{}
+	times = map[ids.Resource]config.RequiredTimes{}
 	forEachResource(list, func(x state.ResourceConfig) {
-		if l, ok := r.Resources.LeastTimes(ctx, x); ok {
-			mu.Lock()
-			defer mu.Unlock()
-			out[x.ID] = l
+		l, ok := r.Resources.LeastTimes(ctx, x)
+		mu.Lock()
+		defer mu.Unlock()
+		if ok {
+			times[x.ID] = l
+		}
+		if ctx.Err() != nil {
+			unread = append(unread, x.ID)
 		}
 	})
-	return out
+	return times, unread
+}
+
+// unreadTimesWarnings warns about each resource that gets the default timeouts because the nodes could not read its own in time.
+// required is the result of requiredTimes.
+func (e examineResults) unreadTimesWarnings(c config.Cluster, required map[ids.Resource]config.RequiredTimes) (warnings []string) {
+	for _, g := range c.Config.Groups {
+		for _, r := range g.Resources {
+			isUnread := slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return slices.Contains(e.responses[n].UnreadTimes, r.ID) })
+			if isUnread && required[r.ID].Stop == 0 && c.OmitsStopTimeout(g.Name, r) {
+				d := c.DiagAtResource(r.ID)
+				d.Text = "the nodes were too busy to find out how long " + string(r.ID) + " needs to stop, so it gets the default stop_timeout"
+				d.Fix = "apply the file again, or set stop_timeout"
+				warnings = append(warnings, d.OneLine())
+			}
+		}
+	}
+	return warnings
 }
 
 // requiredTimes returns, for each resource, the longest times that any node requires. If a node of a group did
-// not report any, the times are not reduced below those of the active configuration old, because that node may
+// not report them, the times are not reduced below those of the active configuration old, because that node may
 // be the one that has the agent.
 func (e examineResults) requiredTimes(c, old state.Config) map[ids.Resource]config.RequiredTimes {
 	out := map[ids.Resource]config.RequiredTimes{}
@@ -42,11 +64,14 @@ func (e examineResults) requiredTimes(c, old state.Config) map[ids.Resource]conf
 	}
 	for _, g := range c.Groups {
 		was := old.Group(g.Name)
-		if was == nil || !slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return e.responses[n].Times == nil }) {
+		if was == nil {
 			continue
 		}
 		for _, r := range was.Resources {
-			if r.IP == nil &&
+			isIncomplete := slices.ContainsFunc(g.Nodes, func(n ids.Node) bool {
+				return e.responses[n].Times == nil || slices.Contains(e.responses[n].UnreadTimes, r.ID)
+			})
+			if isIncomplete && r.IP == nil &&
 				slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) }) {
 				l := out[r.ID]
 				l.Start, l.Stop = max(l.Start, r.StartTimeout), max(l.Stop, config.RemoveKillMargin(r.StopTimeout))

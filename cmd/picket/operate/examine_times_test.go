@@ -28,6 +28,8 @@ func TestRequiredTimes(t *testing.T) {
 	response := func(d time.Duration) examineResponse {
 		return examineResponse{Times: map[ids.Resource]config.RequiredTimes{db: {Stop: d}}}
 	}
+	busy := response(0)
+	busy.UnreadTimes = []ids.Resource{db}
 	for _, c := range []struct {
 		name    string
 		answers map[ids.Node]examineResponse
@@ -42,6 +44,7 @@ func TestRequiredTimes(t *testing.T) {
 		},
 		{"one is silent", map[ids.Node]examineResponse{"node1": response(time.Minute)}, 130 * time.Second, 2 * time.Minute},
 		{"one is older", map[ids.Node]examineResponse{"node1": response(time.Minute), "node2": {}}, 0, time.Minute},
+		{"both are busy", map[ids.Node]examineResponse{"node1": busy, "node2": busy}, 130 * time.Second, 2 * time.Minute},
 		{"nobody says anything", nil, 130 * time.Second, 2 * time.Minute},
 	} {
 		e := examineResults{responses: c.answers}
@@ -69,5 +72,29 @@ func TestUnchangedConfigRequestsOnlyTimes(t *testing.T) {
 	}
 	if q := buildExamineRequests(c, c, nodes, true)["node1"]; len(q.Times) != 1 || !q.hasPrerequisiteChecks() {
 		t.Errorf("dry run: got request %+v, want the required times and prerequisite checks", q)
+	}
+}
+
+// TestUnreadTimesWarnings checks that apply warns only if a busy node leaves a resource with the default stop timeout.
+func TestUnreadTimesWarnings(t *testing.T) {
+	const unit = "systemd:db.service"
+	e := examineResults{responses: map[ids.Node]examineResponse{"node1": {UnreadTimes: []ids.Resource{unit}}}}
+	for _, x := range []struct {
+		name, setting string
+		required      time.Duration
+		want          int
+	}{
+		{"unknown", "", 0, 1},
+		{"known from another node", "", time.Minute, 0},
+		{"set in the file", "    stop_timeout: 5m\n", 0, 0},
+	} {
+		c, err := config.ParseCluster("c.yaml", []byte("cluster: prod\nnodes: [node1, node2]\ngroups:\n  db:\n    nodes: [node1, node2]\n"+
+			x.setting+"    resources:\n      - systemd: db.service\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := e.unreadTimesWarnings(c, map[ids.Resource]config.RequiredTimes{unit: {Stop: x.required}}); len(got) != x.want {
+			t.Errorf("%s: got %q, want %d warnings", x.name, got, x.want)
+		}
 	}
 }

@@ -3,11 +3,15 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/picket-ha/picket/integration/check"
@@ -63,14 +67,54 @@ type writerRecord struct {
 
 // writerRecords returns the records of one kind ("row", "one" or "two") that were written at or after the
 // harness time since.
-func (s *scenario) writerRecords(kind string, since int64) (list []writerRecord) {
-	b, _ := os.ReadFile(filepath.Join(s.Lab.Dir(), "shared", rowsFile)) // The file does not exist until the writer has started.
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); strings.HasSuffix(line, "\n") && f[0] == kind {
-			if at, _ := strconv.ParseInt(f[2], 10, 64); at >= since {
-				list = append(list, writerRecord{f[1], at})
-			}
+func (s *dbScenario) writerRecords(kind string, since int64) (list []writerRecord) {
+	log := &s.db.writerLog
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	s.must(log.readNewRecords(filepath.Join(s.Lab.Dir(), "shared", rowsFile)))
+	for _, r := range log.byKind[kind] {
+		if r.at >= since {
+			list = append(list, r)
 		}
 	}
 	return list
+}
+
+// writerLog holds the records that have been read from rowsFile. Parsing the whole file for every poll would overload the
+// machine in a long test.
+type writerLog struct {
+	mu     sync.Mutex
+	offset int64
+	byKind map[string][]writerRecord
+}
+
+func (l *writerLog) readNewRecords(path string) error {
+	file, err := os.Open(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil // The writer has not started yet.
+	}
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	b, err := io.ReadAll(io.NewSectionReader(file, l.offset, math.MaxInt64))
+	if err != nil {
+		return err
+	}
+	if l.byKind == nil {
+		l.byKind = map[string][]writerRecord{}
+	}
+	for line := range strings.Lines(string(b)) {
+		if !strings.HasSuffix(line, "\n") {
+			break
+		}
+		f := strings.Fields(line)
+		at, err := strconv.ParseInt(f[2], 10, 64)
+		if err != nil {
+			return err
+		}
+		l.byKind[f[0]] = append(l.byKind[f[0]], writerRecord{f[1], at})
+		l.offset += int64(len(line))
+	}
+	return nil
 }

@@ -25,6 +25,7 @@ type dbCluster struct {
 	dbNodes []string
 	// lossAcceptedAt is the harness time at which an operator accepted data loss. Earlier rows may be missing.
 	lossAcceptedAt int64
+	writerLog      writerLog
 }
 
 // newDBCluster creates a cluster in which node1 runs a populated database, node2 runs Debian's empty default
@@ -35,13 +36,23 @@ func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
 
 // newDBClusterWith is like newDBCluster, but lets adjust change the options of the cluster.
 func newDBClusterWith(t *testing.T, adjust func(*cluster.Options), nodes ...string) *dbCluster {
+	t.Parallel()
+	return newSerialDBCluster(t, adjust, "", nodes...)
+}
+
+// smallWALSegments is an option of initdb for tests with many failovers. Each promotion adds a segment, and pg_rewind
+// copies all of them.
+const smallWALSegments = "--wal-segsize=1"
+
+// newSerialDBCluster is like newDBClusterWith, but does not mark the test as parallel, and passes options to initdb.
+func newSerialDBCluster(t *testing.T, adjust func(*cluster.Options), initdbOptions string, nodes ...string) *dbCluster {
 	version, err := pgtest.Version()
 	if err != nil {
 		t.Skip(err)
 	}
-	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() }, adjust)
+	tc := newSerialCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() }, adjust)
 	db := &dbCluster{testCluster: tc, version: version, dbNodes: nodes}
-	const create = `pg_createcluster $V main -- --no-sync; `
+	create := "pg_createcluster $V main -- --no-sync " + initdbOptions + "; "
 	done := make(chan error)
 	for node, script := range map[string]string{
 		"node1": create + "pg_conftool $V main set max_connections 120; " + pgtest.StartPrimary,

@@ -48,7 +48,8 @@ func (s *dbScenario) signalServer(node, signal string) {
 }
 
 // TestUnfencedFailovers loses the primary of a cluster without fence devices many times, while clients write to every
-// server. No two primaries may acknowledge writes, and no acknowledged row may be lost.
+// server. No two primaries may acknowledge writes, and no acknowledged row may be lost. The test is not parallel, because
+// it keeps two cores busy.
 func TestUnfencedFailovers(t *testing.T) {
 	db := newUnfencedDBCluster(t, []string{"node1", "node2", "node3"}[:2+*unfencedSeed%2]...)
 	rng := rand.New(rand.NewPCG(*unfencedSeed, 0))
@@ -75,6 +76,7 @@ func TestUnfencedFailovers(t *testing.T) {
 
 // TestUnfencedEdgeCases checks "proof: replication" with standbys that cannot simply detach.
 func TestUnfencedEdgeCases(t *testing.T) {
+	t.Parallel()
 	db := newUnfencedDBCluster(t, "node1", "node2")
 	db.runUnfencedScenario("replay-is-paused", func(s *dbScenario) { // The server then does not stop its WAL receiver.
 		s.query(s.standby, "select pg_wal_replay_pause()")

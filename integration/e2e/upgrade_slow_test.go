@@ -61,6 +61,11 @@ func TestUpgrade(t *testing.T) {
 // TestUpgradeOfSnapshots checks that this version reads the Raft snapshots of each release, and that each
 // release reads the snapshots of this version.
 func TestUpgradeOfSnapshots(t *testing.T) {
+	// Filling the logs keeps two cores busy, so the releases run in parallel only with each other.
+	t.Run("releases", testUpgradeOfSnapshots)
+}
+
+func testUpgradeOfSnapshots(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, old release) {
 		tc := newReleaseCluster(t, old.program)
 		tc.runScenario("a long log", func(s *scenario) {

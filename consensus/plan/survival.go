@@ -80,5 +80,8 @@ func (gv *GroupView) reasonWithoutNode(n ids.Node) reason.Reason {
 		return gv.Reason
 	}
 	rest := slices.DeleteFunc(slices.Clone(gv.Nodes), func(x Verdict) bool { return x.Node == n })
+	if len(rest) == 0 {
+		return reason.New(reason.NoCandidate, "why", "its 'nodes' list has no other node")
+	}
 	return reason.New(reason.NoCandidate, "why", describeExclusions(rest))
 }

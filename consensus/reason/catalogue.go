@@ -345,10 +345,10 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		"{node} is fenced by its watchdog: its lease, which alone feeds the watchdog, was not renewed for {waited}, longer than the maximum reset time of {bound} = {sum}",
 		nil},
 	{ProvenLapsed, Info, Informs,
-		"the {what} of group {group} have expired on {node}: they were not renewed for {waited}, longer than {bound} = {sum}",
+		"the {what} of group {group} have expired on {node}: they were not renewed for {waited}, and the limit is {bound} = {sum}",
 		nil},
 	{ProvenDetached, Info, Informs,
-		"the {what} of group {group} have expired on {node}: they were not renewed for {waited}, longer than {bound} = {sum}; " +
+		"the {what} of group {group} have expired on {node}: they were not renewed for {waited}, and the limit is {bound} = {sum}; " +
 			"{resource} can no longer acknowledge writes there, because {standbys} detached from it",
 		nil},
 	{WatchdogSoft, Warning, NeedsRepair | Standing,

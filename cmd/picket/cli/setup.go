@@ -170,7 +170,7 @@ node.
 
 Specify one --link for each network that the nodes share. Two links that cannot fail together
 are recommended. You can omit --link if this machine has only one address. A two-node cluster
-needs --witness; a three-node cluster does not.
+needs --witness, unless a third machine joins as a witness node.
 
 With --shadow, the cluster makes decisions but does not act on them. It runs alongside
 Pacemaker, keepalived or Heartbeat, and "picket shadow" reports where picket would have decided

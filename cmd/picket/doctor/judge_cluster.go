@@ -161,5 +161,19 @@ func (j *checker) checkServices() {
 			j.report(c.Subject, Warn, c.Text, c.Action)
 		}
 	}
+	j.reportMissingFailoverTargets()
 	j.reportOKIfNoFindings("no group has an outage")
+}
+
+// reportMissingFailoverTargets warns if no other node could take a group. Other checks cover quorum and fencing.
+func (j *checker) reportMissingFailoverTargets() {
+	if j.facts.Status.Survives == nil {
+		return
+	}
+	for _, n := range j.facts.Status.Survives.Nodes {
+		if len(n.Down) > 0 && n.Reason != nil && n.Reason.Code == string(reason.NoCandidate) {
+			j.report(n.Down[0], Warn, fmt.Sprintf("group %s could not fail over from %s: %s", n.Down[0], n.Node, n.Reason.Text),
+				"add a node to the group's 'nodes' list, or find out why its other nodes are excluded: picket why "+n.Down[0])
+		}
+	}
 }

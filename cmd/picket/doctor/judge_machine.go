@@ -102,7 +102,7 @@ func (j *checker) checkDisk() {
 	case d.Free < freeSpaceBadThreshold:
 		j.report(d.Path, Bad, fmt.Sprintf("%s has only %d MiB free; a node that runs out of disk space gives up its groups", d.Path, d.Free>>20), "free up disk space")
 	case d.Free < freeSpaceWarnThreshold:
-		j.report(d.Path, Warn, fmt.Sprintf("%s has only %d MiB free", d.Path, d.Free>>20),
+		j.report(d.Path, Warn, fmt.Sprintf("%s has only %d MiB free, and should have at least %d MiB", d.Path, d.Free>>20, freeSpaceWarnThreshold>>20),
 			"free up disk space; a node that runs out of it gives up its groups")
 	}
 	j.reportOKIfNoFindings(fmt.Sprintf("%s is on %s with %d MiB free", d.Path, d.Kind, d.Free>>20))

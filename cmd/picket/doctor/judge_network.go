@@ -52,7 +52,7 @@ func (j *checker) checkSinglePointsOfFailure() {
 	own, _ := j.localFenceFacts()
 	vipOnOtherNIC := slices.ContainsFunc(j.facts.Service, func(n ServiceNIC) bool { return n.Interface != l[0].Interface })
 	if len(l) == 1 && j.hasNoFenceDevices() && own.Owns && len(own.Held) == 0 && !own.Watchdog && !vipOnOtherNIC {
-		j.reportOK("one link is sufficient: clients also use " + l[0].Interface + ", and the virtual IPs fail over to another node if it fails")
+		j.reportOK("one link is sufficient: clients also use " + l[0].Interface + ", and its failure does not block a failover of the virtual IPs")
 		return
 	}
 	if len(l) == 1 && l[0].BondPorts > 1 {
@@ -211,7 +211,7 @@ func (j *checker) checkOffload() {
 		}
 	}
 	if len(known) == 0 {
-		j.reportSkipped("not checked, because no link's driver reports its interrupt coalescing settings")
+		j.reportSkipped("interrupt coalescing was not checked, because no link's driver reports its settings")
 	}
 	j.reportOKIfNoFindings("no offload or coalescing setting delays heartbeats on " + strings.Join(known, ", "))
 }

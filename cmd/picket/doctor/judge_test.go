@@ -140,6 +140,10 @@ func TestJudge(t *testing.T) {
 		{"broken check", func(f *Facts) {
 			f.Status.Conditions = []control.Condition{{Code: "MONITOR_UNSURE", Subject: "db", Text: "chk is not executable"}}
 		}, "services warn db", "not executable", false},
+		{"no failover target", func(f *Facts) {
+			why := &control.ReasonText{Code: "NO_CANDIDATE"}
+			f.Status.Survives = &control.Promise{Nodes: []control.PromiseNode{{Node: "node1", Down: []string{"web"}, Reason: why}}}
+		}, "services warn web", "could not fail over from node1", false},
 		{"LRO", func(f *Facts) { f.Links[0].LRO = true }, "offload warn eth0", "large receive", false},
 		{"coalescing", func(f *Facts) { f.Links[0].RxDelay = 5000 }, "offload warn eth0", "5000 us", false},
 		{"rp_filter", func(f *Facts) { f.Links[1].Prefix = netip.MustParsePrefix("192.168.60.21/24") }, "rp-filter bad eth1", "strict", true},

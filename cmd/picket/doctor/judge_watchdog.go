@@ -125,7 +125,7 @@ func (j *checker) checkWatchdogEvidence() {
 	}
 	d := j.facts.Daemon.Watchdog
 	if !d.Wanted && !d.Open || d.Error != "" {
-		j.reportSkipped("watchdog fencing was not checked, because this node has no working watchdog")
+		j.reportSkipped("watchdog fencing was not checked, because this node is not using a watchdog")
 		return
 	}
 	consequence := "failover from this node is blocked until a BMC or an operator confirms that it is down"

@@ -27,7 +27,7 @@ var (
 	reRuns           = regexp.MustCompile(`^group (\S+) runs on (\S+)$`)
 	reRenewalStopped = regexp.MustCompile(`^group (\S+): its (?:addresses|leases) are (?:no longer renewed|extended no more): `)
 	reDeadline       = regexp.MustCompile(`^(\S+) (?:has armed an address deadline of (\S+)$|cannot arm an address deadline|has disarmed its address deadline)`)
-	reExpired        = regexp.MustCompile(`^the (?:addresses|leases) of group (\S+) have expired on (\S+): .* for (\S+), longer than (\S+) = `)
+	reExpired        = regexp.MustCompile(`^the (?:addresses|leases) of group (\S+) have expired on (\S+): .* for (\S+), (?:longer than|and the limit is) (\S+) = `)
 	reRelease        = regexp.MustCompile(`^group (\S+) (?:released by|failed to start on) (\S+): `)
 )
 

@@ -53,6 +53,9 @@ func newSerialDBCluster(t *testing.T, adjust func(*cluster.Options), initdbOptio
 	tc := newSerialCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() }, adjust)
 	db := &dbCluster{testCluster: tc, version: version, dbNodes: nodes}
 	create := "pg_createcluster $V main -- --no-sync " + initdbOptions + "; "
+	if initdbOptions == smallWALSegments { // initdb scales these settings, so they would differ from those of node3.
+		create += "pg_conftool $V main set min_wal_size 80MB; pg_conftool $V main set max_wal_size 1GB; "
+	}
 	done := make(chan error)
 	for node, script := range map[string]string{
 		"node1": create + "pg_conftool $V main set max_connections 120; " + pgtest.StartPrimary,

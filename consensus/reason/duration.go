@@ -8,7 +8,7 @@ import (
 // WithDuration appends duration d to the first clause of text, as in "web is DOWN for 12s: ...". It returns
 // text unchanged if d is less than a second.
 func WithDuration(text string, d time.Duration) string {
-	first, rest, more := strings.Cut(text, ": ")
+	first, rest, more := CutHeading(text)
 	if first += durationSuffix(d); more {
 		first += ": " + rest
 	}

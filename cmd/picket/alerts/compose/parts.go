@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -48,7 +47,7 @@ func withNote(i state.AlertItem, note string) state.AlertItem {
 
 // splitForLayout breaks a sentence into lines at its first colon. No decision depends on where it was broken.
 func splitForLayout(sentence string) (heading string, why []string) {
-	heading, rest, found := strings.Cut(sentence, ": ")
+	heading, rest, found := reason.CutHeading(sentence)
 	if found {
 		why = []string{rest}
 	}

@@ -129,7 +129,7 @@ func CutFirstClause(text string) (first, rest string) {
 // splitHeading splits the first of the statements at its first colon into a heading and the rest. No decision depends on
 // where it was split.
 func splitHeading(statements []string) (heading string, rest []string) {
-	heading, after, found := strings.Cut(statements[0], ": ")
+	heading, after, found := reason.CutHeading(statements[0])
 	if found {
 		rest = []string{after}
 	}

@@ -1,6 +1,7 @@
 package headline
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -109,6 +110,9 @@ func SplitHarmlessAndRisky(action string) (harmless, risky string) {
 // Deprecated: Use [reason.Seen] instead.
 type SeenClauses map[string]bool
 
+// seenClausePattern is like clausePattern, but also ends a clause inside parentheses.
+var seenClausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
+
 // DropSeen returns text without the clauses that were seen before, and adds its clauses to the set. The first
 // clause is always kept, because it names the subject of the sentence. hasNewClause reports whether any other
 // clause remains.
@@ -116,7 +120,7 @@ type SeenClauses map[string]bool
 // Deprecated: Use [reason.Seen.Shorten] instead.
 func (seen SeenClauses) DropSeen(text string) (rest string, hasNewClause bool) {
 	skipped := false
-	for i, c := range clausePattern.FindAllString(text, -1) {
+	for i, c := range seenClausePattern.FindAllString(text, -1) {
 		k := MaskNumbersAndNames(c)
 		if k == "" {
 			continue

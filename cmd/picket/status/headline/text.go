@@ -111,8 +111,8 @@ func Advice(remedy reason.Remedy) string {
 	return steps.String()
 }
 
-// clausePattern matches one clause of a sentence, including its separator.
-var clausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
+// clausePattern matches one clause of a sentence, including its separator. A clause does not end inside parentheses.
+var clausePattern = regexp.MustCompile(`(?:\([^()]*\)|.)*?(?:: |; |$)`)
 
 // MaskNumbersAndNames replaces the numbers in text, and any of the given names, with placeholders, so that texts that
 // differ only in those compare equal.

@@ -198,24 +198,32 @@ type reservationHolder struct {
 	epoch ids.Epoch
 }
 
+// startIfExtensionPermitted calls do and returns its result if a lease grant permits an extension now.
+func (p *process) startIfExtensionPermitted(a core.Run, do func() string) (why string, isPermitted bool) {
+	until := p.m.addrs.extendUntil[a.Request.Group]
+	if p.m.clock() >= until {
+		return "", false
+	}
+	if a.Resource.IP != nil {
+		p.m.addrs.lifetime[a.Resource.ID] = a.Resource.RenewalLifetime()
+		p.m.addrs.address[a.Resource.ID] = a.Resource.IP.Prefix.Addr()
+	}
+	why = do()
+	if run := p.m.running[a.Resource.ID]; why == "" && run != nil {
+		p.m.extendAddress(a.Resource.ID, run, until)
+	}
+	return why, true
+}
+
 // startWithinExtensionWindow delays the start of an expiring resource until a lease grant permits an extension.
 // It then calls do and passes the result to done. If the start times out first, done receives an error text.
 func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done func(string)) {
-	life := a.Resource.RenewalLifetime()
 	end := p.m.clock() + a.Request.Timeout
 	var try func()
 	try = func() {
-		until := p.m.addrs.extendUntil[a.Request.Group]
+		why, isPermitted := p.startIfExtensionPermitted(a, do)
 		switch {
-		case p.m.clock() < until:
-			if a.Resource.IP != nil {
-				p.m.addrs.lifetime[a.Resource.ID] = life
-				p.m.addrs.address[a.Resource.ID] = a.Resource.IP.Prefix.Addr()
-			}
-			why := do()
-			if run := p.m.running[a.Resource.ID]; why == "" && run != nil {
-				p.m.extendAddress(a.Resource.ID, run, until)
-			}
+		case isPermitted:
 			done(why)
 		case p.m.clock() >= end:
 			done("no grant came in time")

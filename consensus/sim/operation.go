@@ -28,13 +28,23 @@ type opID struct{ serial, seq uint64 }
 func (p *process) beginOp(a core.Run, mode string) *operation {
 	if old := p.ops[opID{a.Serial, a.Request.Ends}]; old != nil && old.mode != "late" {
 		if old.run.Request.Op == resources.OpStart && old.mode == "" && p.m.w.chance(50) && p.hasPassedDiskClaim(old.run) {
-			p.applyOp(old.run) // The start had taken effect before it was canceled.
+			p.applyCanceledStart(old.run)
 		}
 		p.after(0, func() { old.finish(fmt.Sprintf("%s of %s was ended", old.run.Request.Op, old.run.Request.Resource)) })
 	}
 	op := &operation{p: p, run: a, mode: mode}
 	p.ops[opID{a.Serial, a.Request.Seq}] = op
 	return op
+}
+
+// applyCanceledStart lets a start take effect just before it is canceled. As in resources/ip, an expiring address is added only
+// under a recent lease grant, and with its lifetime.
+func (p *process) applyCanceledStart(a core.Run) {
+	if a.Resource.IsExpiringAddress() {
+		p.startIfExtensionPermitted(a, func() string { return p.applyOp(a) })
+		return
+	}
+	p.applyOp(a)
 }
 
 // finish reports the operation's result to the core. An empty err means success. Later calls have no effect.

@@ -181,7 +181,7 @@ func (wr *weekRunner) recoverCluster(ctx context.Context) string {
 				steps = append(steps, remedyStep{node, "picket reload"})
 			}
 			for _, s := range steps {
-				if s.line == "" && wr.isKeptDown(s.node) {
+				if s.line == "" && wr.isKeptDown(s.node) || s.line == "picket reload" && wr.isDaemonInUse(s.node) {
 					continue
 				}
 				at := wr.elapsed()
@@ -222,6 +222,17 @@ func (wr *weekRunner) isKeptDown(node string) bool {
 	defer wr.mu.Unlock()
 	return slices.ContainsFunc(wr.faults, func(flt *fault) bool {
 		return !flt.done && flt.impact&(nodeLeaves|nodeUnreachable) != 0 && (flt.node == node || flt.impact&allNodes != 0)
+	})
+}
+
+// isDaemonInUse reports whether an unfinished event acts on the daemon of a node. The administrator then postpones a reload,
+// because picket refuses a second one while the event's own is in progress.
+func (wr *weekRunner) isDaemonInUse(node string) bool {
+	wr.mu.Lock()
+	defer wr.mu.Unlock()
+	return slices.ContainsFunc(wr.faults, func(flt *fault) bool {
+		usesDaemon := slices.Contains(strings.Fields(findKind(flt.kind).uses), "daemon")
+		return !flt.done && usesDaemon && (flt.node == node || flt.impact&allNodes != 0)
 	})
 }
 

@@ -55,9 +55,11 @@ func (s storageTest) machineFaults() []storageFault {
 // and its writer keeps trying. No acknowledged row may be lost, and the file system must be intact.
 func TestStorageFailover(t *testing.T) {
 	s := startStorageLab(t)
-	if out := s.form(3, "", storageGroup); strings.Count(strings.Join(strings.Fields(out), " "), "has rejected a test write") != 2 {
-		t.Error("apply has not verified both disks")
+	// node3 lacks the paths, and might use the disks under other names, so apply makes no trial reservation.
+	if out := s.form(3, "", storageGroup); !strings.Contains(out, "repeat the command with --dry-run") {
+		t.Error("apply does not say how to verify the disks")
 	}
+	s.expectVerifiedDisks(storageGroup, s.retry(s.l.Machines[0], "picket apply --dry-run /tmp/cluster.yaml"))
 	// The writer keeps running while the disks change hands, and a new daemon then finds the stack in use.
 	faults := append(s.machineFaults(), storageFault{"frozen daemon",
 		s.script("systemctl kill --kill-whom=main -s STOP plain-picket"), s.script("systemctl kill --kill-whom=main -s KILL plain-picket")})
@@ -78,6 +80,15 @@ func TestStorageFailover(t *testing.T) {
 	s.sh(owner, "sync; echo 3 > /proc/sys/vm/drop_caches")
 	s.checkAckedRows(owner)
 	s.checkFilesystem(owner)
+}
+
+// expectVerifiedDisks checks that the output of apply reports a successful test for each disk of the group.
+func (s storageTest) expectVerifiedDisks(group, out string) {
+	s.Helper()
+	disks := strings.Count(group, "- disk:")
+	if got := strings.Count(strings.Join(strings.Fields(out), " "), "has rejected a test write"); got == 0 || got != disks {
+		s.Errorf("apply has verified %d of %d disks:\n%s", got, disks, out)
+	}
 }
 
 // TestStorageHeadNFS checks the example of an NFS server, with the guide's commands. The client's lock must move with the group.
@@ -123,7 +134,8 @@ func (s storageTest) checkHead(example, attach, verify string) {
 	const link = "/dev/disk/by-id/wwn-0x5000c500a0b1c2d"
 	group = strings.NewReplacer(link+"5", storageDisk(0), link+"6", storageDisk(1)).Replace(group)
 	group = regexp.MustCompile(`- (ocf|systemd): .*\n`).ReplaceAllString(group, "$0        start_timeout: 3m\n        stop_timeout: 3m\n")
-	s.form(2, "--witness disk:"+storageDisk(2), "groups:\n  db:\n    start_timeout: 5m\n    stop_timeout: 5m\n"+group)
+	applied := s.form(2, "--witness disk:"+storageDisk(2), "groups:\n  db:\n    start_timeout: 5m\n    stop_timeout: 5m\n"+group)
+	s.expectVerifiedDisks(group, applied)
 	one, two, client := s.l.Machines[0], s.l.Machines[1], s.l.Machines[2]
 	s.sh(client, "mkdir -p /webdata\n"+attach)
 	writer := s.write(client)

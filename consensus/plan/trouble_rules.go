@@ -258,7 +258,7 @@ func (c *troubleCase) awaitedResource() reason.Cause {
 // is worth waiting for, because a database in crash recovery looks the same as a broken one.
 func (c *troubleCase) unblockingRemedy() reason.Remedy {
 	if !c.view.Is(state.GroupStarting) || c.activity.check(c.group) == nil {
-		return reason.Remedy{reason.Do(fmt.Sprintf("if %s is usually faster, read its log on %s to find out what is blocking it", c.activity.Resource, c.owner()))}
+		return reason.Remedy{reason.Do(fmt.Sprintf("if %s is usually faster, read the logs on %s to find out what is blocking it", c.activity.Resource, c.owner()))}
 	}
 	steps := reason.Remedy{whyStep(c.group.Name), reason.Do("read the service's own log on " + c.owner()),
 		reason.Do("check what the service depends on, such as its backends or its database")}

@@ -37,7 +37,7 @@ func (e examineResults) unreadTimesWarnings(c config.Cluster, required map[ids.R
 			isUnread := slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return slices.Contains(e.responses[n].UnreadTimes, r.ID) })
 			if isUnread && required[r.ID].Stop == 0 && c.OmitsStopTimeout(g.Name, r) {
 				d := c.DiagAtResource(r.ID)
-				d.Text = "the nodes were too busy to find out how long " + string(r.ID) + " needs to stop, so it gets the default stop_timeout"
+				d.Text = "the nodes could not find out in time how long " + string(r.ID) + " needs to stop, so it gets the default stop_timeout"
 				d.Fix = "apply the file again, or set stop_timeout"
 				warnings = append(warnings, d.OneLine())
 			}

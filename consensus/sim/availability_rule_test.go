@@ -18,6 +18,8 @@ const (
 	availabilityBound = 30 * time.Second
 	// availabilityInterval is the time between two checks of the rule.
 	availabilityInterval = 250 * time.Millisecond
+	// fenceReactionTime is how long picket may take to open a fence and read the power state, once it is allowed to.
+	fenceReactionTime = time.Second
 )
 
 // availabilityJudge applies the availability rule to a world with three voters.
@@ -195,8 +197,8 @@ func (j *availabilityJudge) canBelieveOff(b *bmc) bool {
 			return false
 		}
 		seenOn, hasSeenOn := m.proc.lastSeenOn[b]
-		// A reading expires, but picket has no excuse if it was still valid when the time that the rule allows began.
-		hasSeenOn = hasSeenOn && m.clock()-seenOn <= seenOnValidity+availabilityBound
+		// A reading expires, but picket has no excuse if it could have used it when the time that the rule allows began.
+		hasSeenOn = hasSeenOn && m.clock()-seenOn <= seenOnValidity-fenceReactionTime+availabilityBound
 		since, answers := m.proc.answeringSince[b]
 		return hasSeenOn || answers && m.clock()-since >= minAnsweringTime
 	})

@@ -39,7 +39,7 @@ func (f *weekFacts) checkServiceStatus(report reportFunc) {
 		recent, _ := f.windowBefore(sample, okLag)
 		for _, g := range scriptGroups {
 			switch claim := sample.worstState(g.name); {
-			case claim == "down" && f.wasClearlyUp(g.name, s):
+			case claim == "down" && f.wasClearlyUp(g.name, s) && !f.wasBrieflyInterrupted(g.name, s):
 				report(s.to, "%s answered all the time, and %s said: %s", g.name, sample.node, sample.summary())
 			case (claim == "" && sample.isCurrent() || claim == "danger") && f.wasClearlyDown(g.name, s):
 				report(s.to, "%s had not answered for %s, and %s said: %s", g.name, statusLag, sample.node, sample.summary())
@@ -224,6 +224,18 @@ func (f *weekFacts) wasClearlyUp(group string, s span) bool {
 	}
 	inst, before := f.findInstance(list[0].Life), span{-never, s.to}
 	return inst != nil && min(inst.stopRequested, inst.end) > s.to && !f.mayHaveLostLease(inst.node, span{0, s.to}) && !f.hadImpact(groupUnmonitored|groupDuplicateVIP, "", group, before)
+}
+
+// wasBrieflyInterrupted reports whether a fault in s kept the client from a group. Status can report an outage that is too short or too
+// recent for wasClearlyUp, which allows for lost packets.
+func (f *weekFacts) wasBrieflyInterrupted(group string, s span) bool {
+	if !f.hadImpact(nodePublicDown, f.lastServingNode(group, s.to), "", s) && !f.hadImpact(groupInterrupted, "", group, s) {
+		return false
+	}
+	return slices.ContainsFunc(f.responsesIn(group, s), func(e logEntry) bool {
+		at := f.sinceStart(e.T)
+		return len(f.responsesIn(group, span{at + 1, at + 2*requestInterval})) == 0
+	})
 }
 
 // wasClearlyDown reports whether a group did not respond at all during s, for a reason that its nodes could

@@ -199,6 +199,16 @@ func TestCheckers(t *testing.T) {
 			s.addFault("move", "web", "node1", 29*sec, 29*sec)
 			s.addStatus(46*sec, "degraded", "down", "web")
 		}, ""},
+		"called down just after a loss of carrier": {func(s *factsBuilder) {
+			s.addInstance("web.node1.1", 0, s.end)
+			s.entries = slices.DeleteFunc(s.entries, func(e logEntry) bool { return e.T > int64(45*sec) && e.T < int64(47*sec) })
+			s.addFault("port-forwards-late", "web", "node1", 45*sec, 47*sec)
+			s.addStatus(46*sec, "degraded", "down", "web")
+		}, ""},
+		"called down during a fault that the client did not notice": {func(s *factsBuilder) {
+			s.addFault("port-forwards-late", "web", "node1", 45*sec, 47*sec)
+			s.addStatus(46*sec, "degraded", "down", "web")
+		}, ruleServiceStatus},
 		"OK during a long switchover": {func(s *factsBuilder) {
 			s.moveWeb(40 * sec)
 			s.addFault("move", "web", "node1", 29*sec, 29*sec)

@@ -23,6 +23,12 @@ func signalService(signal string) func(*eventTask) error {
 	return func(t *eventTask) error { return t.runShell("kill -" + signal + " $(cat /run/GROUP.pid)") }
 }
 
+// losePIDFile removes the PID file, unless the service was started manually. picket may not have seen such a process yet, and nothing
+// else identifies it (see "Scripts and agents" in docs/safety.md).
+func losePIDFile(t *eventTask) error {
+	return t.runShell(`if grep -qsz ^BY_HAND= "/proc/$(cat /run/GROUP.pid)/environ"; then echo "it was started manually" >&2; exit 1; fi; rm /run/GROUP.pid`)
+}
+
 var serviceKinds = []eventKind{
 	{name: "crash", impact: groupInterrupted, target: roleOwner, inject: signalService("KILL")},
 	{name: "exit", impact: groupInterrupted, target: roleOwner, inject: signalService("TERM")},
@@ -42,7 +48,7 @@ var serviceKinds = []eventKind{
 	{name: "status-hangs-once", impact: groupSlow, target: roleOwner, maxDuration: shortDuration, inject: knobAction("GROUP.status-hangs-once")},
 	{name: "status-unsure-once", target: roleOwner, onlyGroup: "web", maxDuration: shortDuration, inject: knobAction("GROUP.status-unsure-once")},
 	{name: "status-hangs", impact: groupInterrupted | groupCannotStart | groupSlow | groupUnmonitored, target: roleOwner, maxDuration: longDuration, inject: knobAction("GROUP.status-hangs")},
-	{name: "pid-file-lost", impact: groupInterrupted | groupSlow | groupUnmonitored, target: roleOwner, inject: shellAction("rm /run/GROUP.pid", "")},
+	{name: "pid-file-lost", impact: groupInterrupted | groupSlow | groupUnmonitored, target: roleOwner, inject: losePIDFile},
 	{name: "pid-file-stale", target: roleSpare, maxDuration: longDuration, followUps: []string{"move-here"}, inject: shellAction("set -C; echo 99999 >/run/GROUP.pid", ":")},
 }
 

@@ -1,13 +1,14 @@
 package resources
 
 import (
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
 // AdoptOnly takes over the selected resources of a group that an earlier process has left running, and does not touch the others.
-// The group stays in PhaseStopped, so nothing is monitored, and a failure stops nothing. It is reported by Problem, and the
+// The group stays in PhaseStopped, so they are not monitored, and a failure stops nothing. It is reported by Problem, and the
 // caller may call AdoptOnly again. A later Start or Stop waits for the requests.
 func (r *Runner) AdoptOnly(now time.Duration, epoch ids.Epoch, selected map[ids.Resource]bool) (out []Request) {
 	r.advanceClock(now)
@@ -27,3 +28,8 @@ func (r *Runner) AdoptOnly(now time.Duration, epoch ids.Epoch, selected map[ids.
 
 // finishAdoption records the result of a request of AdoptOnly. err is empty if it has succeeded.
 func (e *entry) finishAdoption(err string) { e.adoptedAlone, e.adoptionErr = err == "", err }
+
+// HasFailedAdoption reports whether the latest request of AdoptOnly for some resource has failed.
+func (r *Runner) HasFailedAdoption() bool {
+	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.adoptionErr != "" })
+}

@@ -11,7 +11,7 @@ import (
 func (r *Runner) stepMonitor() []Request {
 	var out []Request
 	for _, e := range r.entries {
-		if !e.isStarted() {
+		if !r.isMonitored(e) {
 			continue
 		}
 		at, i, ok := e.nextCheck()
@@ -77,7 +77,7 @@ func (e *entry) nextCheck() (at time.Duration, i int, ok bool) {
 		at, ok = e.nextCheckAt, true
 	}
 	for j, c := range e.spec.Deep {
-		if c.Interval > 0 && (!ok || e.nextDeepCheckAt[j] <= at) {
+		if c.Interval > 0 && !e.observed && (!ok || e.nextDeepCheckAt[j] <= at) {
 			at, i, ok = e.nextDeepCheckAt[j], j, true
 		}
 	}
@@ -182,7 +182,7 @@ func (r *Runner) tolerateInconclusiveCheck(e *entry, depth int, err string, c ce
 }
 
 // handleMonitorResult processes the result of a health check. It ignores the result unless the group is
-// starting or running, because a resource that is being stopped may well look broken.
+// starting, running or observed, because a resource that is being stopped may well look broken.
 func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certainty) {
 	e.nextCheckAt, e.suspected = r.now+e.spec.Monitor, false
 	for i, c := range e.spec.Deep {
@@ -190,7 +190,7 @@ func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certaint
 			e.nextDeepCheckAt[i] = r.now + c.Interval
 		}
 	}
-	if r.phase != PhaseRunning && r.phase != PhaseStarting {
+	if r.phase != PhaseRunning && r.phase != PhaseStarting && !e.observed {
 		return
 	}
 	if e.notQueried = c == certaintyNotQueried; e.isCheck() && !e.notQueried {

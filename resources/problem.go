@@ -104,13 +104,13 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 				return out, true
 			}
 			out.Err = ""
-		case r.phase == PhaseRunning && e.isStarted() && e.state == StateFailed:
+		case r.isMonitored(e) && e.state == StateFailed:
 			p.Op, p.Failed = OpMonitor, true
 			return p, true
-		case r.phase == PhaseRunning && e.isStarted() && e.isCheckInconclusive(r.now):
+		case r.isMonitored(e) && e.isCheckInconclusive(r.now):
 			p.Op, p.Since, p.Unasked = OpMonitor, e.checkBeganAt, e.notQueried
 			out, ok = p, true
-		case r.phase == PhaseRunning && e.isStarted() && e.streak > out.FailedProbes && (!ok || out.Unasked || out.FailedProbes > 0):
+		case r.isMonitored(e) && e.streak > out.FailedProbes && (!ok || out.Unasked || out.FailedProbes > 0):
 			p.Op, p.Since, p.FailedProbes = OpMonitor, e.streakBeganAt, e.streak
 			p.Left, p.Doubted = e.timeUntilFall(r.now), e.doubted
 			out, ok = p, true

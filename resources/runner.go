@@ -30,6 +30,7 @@ type Runner struct {
 	seq                uint64
 	epoch              ids.Epoch
 	phase              Phase
+	observing          bool // see Observe
 	undoingStart       bool // the current stop undoes a failed start
 	failure            string
 	failedResource     ids.Resource // the resource whose start failed last
@@ -120,6 +121,7 @@ func (r *Runner) Start(now time.Duration, epoch ids.Epoch, adopt bool) []Request
 	if r.phase != PhaseStopped && r.phase != PhaseStartFailed {
 		return nil
 	}
+	r.EndObservation()
 	r.epoch, r.failure, r.failedResource, r.startTimedOut = epoch, "", "", false
 	for _, e := range r.entries {
 		e.err, e.adopt = "", adopt
@@ -136,6 +138,7 @@ func (r *Runner) Start(now time.Duration, epoch ids.Epoch, adopt bool) []Request
 // Failure still describes that start.
 func (r *Runner) Stop(now time.Duration) []Request {
 	r.advanceClock(now)
+	r.EndObservation()
 	r.undoingStart = false
 	if r.phase == PhaseStopping {
 		return r.step()
@@ -218,6 +221,7 @@ func (r *Runner) abandonSlowOps() {
 // starting, running or stopping moves to PhaseStopFailed, unless it is empty. The caller should call Stop next.
 func (r *Runner) MarkUnknown(now time.Duration) {
 	r.advanceClock(now)
+	r.EndObservation()
 	for _, e := range r.entries {
 		e.markMayBeRunning()
 		if e.hasPending(OpStop) {
@@ -331,6 +335,7 @@ func (r *Runner) markForRestart(i int) {
 // once.
 func (r *Runner) Update(now time.Duration, specs []Spec) {
 	r.advanceClock(now)
+	r.EndObservation()
 	r.mergeSpecs(specs)
 	switch r.phase {
 	case PhaseRunning:
@@ -439,7 +444,7 @@ func (r *Runner) NextTick() time.Duration {
 			if e.isTrialStopStuck() {
 				consider(e.nextCheckAt)
 			}
-		case e.op == nil && r.phase == PhaseRunning:
+		case e.op == nil && (r.phase == PhaseRunning || e.observed):
 			if d, _, ok := e.nextCheck(); ok {
 				consider(d)
 			}

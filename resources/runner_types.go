@@ -65,6 +65,8 @@ type Request struct {
 	Timeout time.Duration
 	// Adopt is set on a start if an earlier process of this daemon may have left the resource running.
 	Adopt bool
+	// Unstarted is set on a health check of a resource that this process has not started (see Runner.Observe).
+	Unstarted bool
 	// Right is the authority for a stop. The caller of the Runner sets it.
 	Right StopRight
 	// Handover is set on the stop of a Pauser if its group is healthy and is about to start again, on this node or another.

@@ -37,6 +37,8 @@ func (r *Runner) stepPhase() []Request {
 		return r.stepStart()
 	case PhaseRunning:
 		return append(r.stopFailedTrials(), r.stepMonitor()...)
+	case PhaseStopped:
+		return r.stepMonitor()
 	}
 	return nil
 }
@@ -117,8 +119,13 @@ func (e *entry) needsStop() bool {
 // requestStart returns the request to start one resource.
 func (r *Runner) requestStart(e *entry) Request {
 	e.run, e.state, e.err = runPossible, StateStarting, ""
-	return r.newRequest(e, pendingOp{op: OpStart}, "start", *r.startBy, r.scaleStartTimeout(e.spec.StartTimeout),
+	req := r.newRequest(e, pendingOp{op: OpStart}, "start", *r.startBy, r.scaleStartTimeout(e.spec.StartTimeout),
 		r.scaleStartTimeout(r.startTimeout))
+	if e.adopt { // See EndObservation.
+		req.Ends = r.opsToCancel[e.spec.ID]
+		delete(r.opsToCancel, e.spec.ID)
+	}
+	return req
 }
 
 // requestStop returns the request to stop one resource. It returns nil if the stop must wait for a pending
@@ -182,15 +189,16 @@ func (r *Runner) newRequest(e *entry, op pendingOp, opName string, groupDeadline
 	left := op.deadline - r.now
 	op.timeout, e.op = left, &op
 	return Request{
-		Seq:      r.seq,
-		Group:    r.group,
-		Resource: e.spec.ID,
-		Op:       op.op,
-		Rev:      e.spec.Rev,
-		Depth:    op.depth,
-		Epoch:    r.epoch,
-		Timeout:  left - min(left/16, maxResultMargin),
-		Adopt:    op.op == OpStart && e.adopt,
+		Seq:       r.seq,
+		Group:     r.group,
+		Resource:  e.spec.ID,
+		Op:        op.op,
+		Rev:       e.spec.Rev,
+		Depth:     op.depth,
+		Epoch:     r.epoch,
+		Timeout:   left - min(left/16, maxResultMargin),
+		Adopt:     op.op == OpStart && e.adopt,
+		Unstarted: e.observed,
 	}
 }
 

@@ -104,3 +104,32 @@ func TestOwnerIsNotFencedWhenManagedAgain(t *testing.T) {
 		wantCount(t, on+": fences of a node that never renews", countLines(b.takeTrace(), "propose FenceIntent"), 1)
 	}
 }
+
+// TestUnmanagedGroupIsCheckedAfterReload checks that a new process notices the failure and the recovery of an unmanaged group without
+// starting or stopping anything, and that a health check which hangs does not delay the adoption.
+func TestUnmanagedGroupIsCheckedAfterReload(t *testing.T) {
+	old := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	old.becomeOwner()
+	old.commit("unmanage web")
+	web := old.s.Group("web")
+	record := []RunEntry{{Group: web.Name, Epoch: web.Epoch, Held: web.Held, Grace: 3 * secs}}
+	b := newTestNode(t, "n1", old.s, Options{HasRecord: true, Record: record})
+	b.becomeFollower()
+	b.commitReports()
+	for _, failure := range []string{"", "gone", ""} {
+		b.runErr = failure
+		out := b.advanceWithLease(12 * secs)
+		wantCount(t, "starts, stops and reports", countLines(out, "start ip")+countLines(out, "stop ip")+countLines(out, "report MonitorFailed"), 0)
+		if serves := b.c.Serving().Group("web").Serves(b.now); serves != (failure == "") {
+			t.Errorf("with the health check error %q, serving is %t", failure, serves)
+		}
+	}
+	b.holdRuns = true
+	b.advanceWithLease(12 * secs)
+	hung := b.runs[0].Request
+	b.commit("manage web")
+	b.advanceWithLease(secs)
+	if start := b.runs[len(b.runs)-1].Request; !hung.Unstarted || !start.Adopt || start.Ends != hung.Seq {
+		t.Errorf("%+v is not an adoption that cancels %+v", start, hung)
+	}
+}

@@ -45,8 +45,8 @@ func (o *owner) activities() []plan.GroupActivity {
 			d.Tolerated = !l.runner.MayBeFailing(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore })
 		}
 		// A group that an earlier process left running keeps serving while it is being adopted.
-		if l.leftover && x.Op == resources.OpStart && l.runner.Phase() == resources.PhaseStopped {
-			d.Op = string(resources.OpMonitor) // An address of an unmanaged group could not be adopted, and expires.
+		if l.leftover && l.runner.Phase() == resources.PhaseStopped {
+			d.Op = string(resources.OpMonitor) // In an unmanaged group, a failed adoption of an address counts as a failed health check.
 		} else if l.leftover && x.Op != resources.OpStop {
 			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.SlowOperationThreshold {
 				continue

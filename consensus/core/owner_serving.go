@@ -185,6 +185,9 @@ func shorterLifetime(a, b time.Duration) time.Duration {
 // isHealthy reports whether the group's resources are running and none of them has failed. An inconclusive health
 // check is not a failure, and neither is the failure of a resource that the group runs without.
 func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
+	if l.runner.HasFailed(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore && g.FindAdded(id) == nil }) {
+		return false
+	}
 	switch l.runner.Phase() {
 	case resources.PhaseRunning:
 	case resources.PhaseStarting: // The group keeps running while a change only removes resources.
@@ -192,14 +195,10 @@ func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
 			return false
 		}
 	case resources.PhaseStopped:
-		// A restarted daemon adopts only the addresses of an unmanaged group, so it relies on the log. To report the
-		// group as down would cause the outage that maintenance mode exists to prevent.
-		_, addressFailed := l.runner.Problem(o.now)
-		return l.leftover && (o.st.IsUnmanaged(g) || l.keep.inEffect && l.keep.unmanaged) && !addressFailed
+		// A restarted daemon adopts only the addresses of an unmanaged group, so it relies on the log until a health check fails.
+		// To report the group as down would cause the outage that maintenance mode exists to prevent.
+		return l.leftover && (o.st.IsUnmanaged(g) || l.keep.inEffect && l.keep.unmanaged) && !l.runner.HasFailedAdoption()
 	default:
-		return false
-	}
-	if l.runner.HasFailed(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore && g.FindAdded(id) == nil }) {
 		return false
 	}
 	// The runner does not check clones and followed resources. Their replicas report to the log instead.

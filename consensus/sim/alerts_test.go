@@ -43,6 +43,13 @@ var alertScenarios = []alertScenario{
 		j.w.run(time.Second)
 		j.breakService()
 	}},
+	{"a service crashes in maintenance mode after a reload", 90 * time.Second, func(j *alertJudge) {
+		j.w.submitOperatorCommand(state.NodeMaintenance{Node: j.owner().name, Operator: "root"})
+		j.w.run(time.Second)
+		j.w.reload(j.owner(), nil)
+		j.w.run(5 * time.Second)
+		j.breakService()
+	}},
 	{"the same failure returns and lasts", 90 * time.Second, func(j *alertJudge) {
 		j.failRepeatedly()
 		j.breakService()

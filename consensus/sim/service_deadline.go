@@ -46,7 +46,7 @@ func (p *process) attachServiceFilter(a core.Run) {
 
 // coverageAfter returns the coverage that an operation with the given error reports.
 func (m *machine) coverageAfter(a core.Run, err string) resources.Coverage {
-	c := resources.Coverage{Checked: a.Resource.HasServiceDeadline() && a.Request.Op != resources.OpStop && err == ""}
+	c := resources.Coverage{Checked: a.Resource.HasServiceDeadline() && a.Request.Op != resources.OpStop && !a.Request.Unstarted && err == ""}
 	if _, attached := m.serviceFilters[a.Resource.ID]; c.Checked && !attached {
 		c.Gap = "eBPF is not permitted"
 	}

@@ -177,7 +177,7 @@ func (w *World) checkNotMountedElsewhere(p *process, a core.Run) string {
 // requires that.
 func (p *process) runAfterDiskClaim(a core.Run, do func() string, answer func(err string)) {
 	switch {
-	case diskNumber(a.Resource) == 0 || a.Request.Op == resources.OpStop:
+	case diskNumber(a.Resource) == 0 || a.Request.Op == resources.OpStop || a.Request.Unstarted:
 		answer(do())
 	case a.Request.Op == resources.OpMonitor:
 		// A health check claims a disk that was mounted before claims existed, and runs whatever the outcome.

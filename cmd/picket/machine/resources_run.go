@@ -151,18 +151,43 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 
 // monitor runs a health check. A failure does not count if the deadline has kept the group's services from answering.
 func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Request) (info resources.StartInfo, err error) {
-	if err := x.disks.Check(ctx, false); err != nil {
-		return info, err
+	if !req.Unstarted {
+		if err := x.disks.Check(ctx, false); err != nil {
+			return info, err
+		}
 	}
 	services, began := r.opts.ServiceDeadlines, deadline.Now()
-	err = flattenError(runHealthCheck(ctx, x.resource, req.Depth))
+	if req.Unstarted {
+		err = r.checkUnstarted(ctx, x)
+	} else {
+		err = runHealthCheck(ctx, x.resource, req.Depth)
+	}
+	err = flattenError(err)
 	switch {
+	case err == nil && req.Unstarted:
 	case err == nil:
 		info.Coverage = services.checkCoverage(ctx, x.config, x.resource)
 	case !x.config.IsStorage() && services.wasSilentSince(req.Group, began):
 		err = fmt.Errorf("%w while the lease renewal was overdue: %w", resources.ErrNotAsked, err)
 	}
 	return info, err
+}
+
+// checkUnstarted checks a resource that only an earlier process has started. Built-in checks have no state, and that of scripts and agents
+// outlives the daemon. The health checks of the other types depend on what their start has found, so only their presence is tested.
+func (r *Resources) checkUnstarted(ctx context.Context, x *instance) error {
+	if c := x.config; c.Copies == "" && (c.IsCheck() || c.Script != nil || c.OCF != nil) {
+		return x.resource.Monitor(ctx)
+	}
+	switch running, err := r.Running(ctx, x.config); {
+	case err != nil:
+		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
+	case running:
+		return nil
+	case x.config.Copies == state.Promoted:
+		return fmt.Errorf("%s is not running as the primary", x.resource.Describe())
+	}
+	return fmt.Errorf("%s is not active", x.resource.Describe())
 }
 
 // runHealthCheck runs a health check of the given depth, or the basic check if the resource has no deeper one.

@@ -1,0 +1,54 @@
+package resources
+
+import (
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// observationTimeout stands in for StartInfo.Patience, which only a start reports.
+const observationTimeout = 30 * time.Second
+
+// Observe begins the regular health checks of the selected resources of a group that an earlier process has left running, for a caller
+// that must not start them. The group stays in PhaseStopped. Failures are reported as in PhaseRunning, until EndObservation is called or
+// the group is started, stopped or changed.
+func (r *Runner) Observe(now time.Duration, selected map[ids.Resource]bool) []Request {
+	r.advanceClock(now)
+	if r.phase != PhaseStopped || r.observing {
+		return nil
+	}
+	r.observing = true
+	for _, e := range r.entries {
+		if selected[e.spec.ID] {
+			e.resetCheckSchedule(r.now)
+			e.observed, e.state, e.nextCheckAt, e.advisedTimeout = true, StateRunning, r.now, observationTimeout
+		}
+	}
+	return r.step()
+}
+
+// IsObserving reports whether a call of Observe is in effect.
+func (r *Runner) IsObserving() bool { return r.observing }
+
+// EndObservation ends the health checks that Observe has begun, and forgets their results. The next start or stop of a resource cancels a
+// check that is still in progress.
+func (r *Runner) EndObservation() {
+	if !r.observing {
+		return
+	}
+	r.observing, r.failure, r.firstProblem = false, "", nil
+	for _, e := range r.entries {
+		if !e.observed {
+			continue
+		}
+		if e.hasPending(OpMonitor) {
+			r.opsToCancel[e.spec.ID], e.op = e.op.seq, nil
+		}
+		e.observed, e.state, e.err, e.pendingReport = false, StateStopped, "", nil
+	}
+}
+
+// isMonitored reports whether e gets regular health checks.
+func (r *Runner) isMonitored(e *entry) bool {
+	return e.observed || r.phase == PhaseRunning && e.isStarted()
+}

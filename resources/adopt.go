@@ -8,7 +8,7 @@ import (
 )
 
 // AdoptOnly takes over the selected resources of a group that an earlier process has left running, and does not touch the others.
-// The group stays in PhaseStopped, so they are not monitored, and a failure stops nothing. It is reported by Problem, and the
+// The group stays in PhaseStopped, and a failure stops nothing. It is reported by Problem, and the
 // caller may call AdoptOnly again. A later Start or Stop waits for the requests.
 func (r *Runner) AdoptOnly(now time.Duration, epoch ids.Epoch, selected map[ids.Resource]bool) (out []Request) {
 	r.advanceClock(now)

@@ -25,7 +25,7 @@ type entry struct {
 	// adoptedAlone is set once a request of Runner.AdoptOnly has succeeded. adoptionErr is the error of the latest one.
 	adoptedAlone bool
 	adoptionErr  string
-	// observed is set while the resource has health checks without having been started (Runner.Observe).
+	// observed is set while the resource has health checks in PhaseStopped (Runner.Observe).
 	observed bool
 
 	// op is the operation in progress, or nil.

@@ -6,25 +6,35 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
+// Observable is implemented by a Resource whose Monitor also works for a service that only an earlier process has started.
+type Observable interface {
+	// Observe is called instead of Start before such a health check. It must not change the service.
+	Observe(epoch ids.Epoch)
+}
+
 // observationTimeout stands in for StartInfo.Patience, which only a start reports.
 const observationTimeout = 30 * time.Second
 
 // Observe begins the regular health checks of the selected resources of a group that an earlier process has left running, for a caller
 // that must not start them. The group stays in PhaseStopped. Failures are reported as in PhaseRunning, until EndObservation is called or
-// the group is started, stopped or changed.
-func (r *Runner) Observe(now time.Duration, selected map[ids.Resource]bool) []Request {
+// the group is started, stopped or changed. The resources that AdoptOnly takes over are checked too.
+func (r *Runner) Observe(now time.Duration, epoch ids.Epoch, selected map[ids.Resource]bool) []Request {
 	r.advanceClock(now)
 	if r.phase != PhaseStopped || r.observing {
 		return nil
 	}
-	r.observing = true
+	r.observing, r.epoch = true, epoch
 	for _, e := range r.entries {
-		if selected[e.spec.ID] {
-			e.resetCheckSchedule(r.now)
-			e.observed, e.state, e.nextCheckAt, e.advisedTimeout = true, StateRunning, r.now, observationTimeout
+		if selected[e.spec.ID] || e.adoptedAlone {
+			e.observe(r.now)
 		}
 	}
 	return r.step()
+}
+
+func (e *entry) observe(now time.Duration) {
+	e.resetCheckSchedule(now)
+	e.observed, e.state, e.nextCheckAt, e.advisedTimeout = true, StateRunning, now, observationTimeout
 }
 
 // IsObserving reports whether a call of Observe is in effect.

@@ -198,7 +198,7 @@ func (r *Runner) newRequest(e *entry, op pendingOp, opName string, groupDeadline
 		Epoch:     r.epoch,
 		Timeout:   left - min(left/16, maxResultMargin),
 		Adopt:     op.op == OpStart && e.adopt,
-		Unstarted: e.observed,
+		Unstarted: e.observed && !e.adoptedAlone,
 	}
 }
 
@@ -207,6 +207,9 @@ func (r *Runner) applyResult(e *entry, f *pendingOp, res Result) {
 	err := res.Err
 	if f.alone {
 		e.finishAdoption(err)
+		if e.adoptedAlone && r.observing {
+			e.observe(r.now)
+		}
 		return
 	}
 	if f.op == OpStop && err != "" && res.Advancing {

@@ -268,7 +268,7 @@ func (o *owner) stepGroup(l *localGroup) {
 	if o.inc.Gen != 0 && g != nil && g.Owner == o.inc && g.Epoch == l.epoch {
 		o.syncKeepSetting(l, g)
 	}
-	o.observeUnmanagedGroup(l, g)
+	o.observeUnmanagedGroup(l)
 	switch {
 	case l.state == localStray:
 		if phase == resources.PhaseStopped {

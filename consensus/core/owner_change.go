@@ -113,7 +113,7 @@ func (o *owner) restartIfOrdered(l *localGroup, g *state.Group) {
 // leader. Resources that are still failed when the group becomes managed again are reported then.
 func (o *owner) reportFailures(l *localGroup, g *state.Group) {
 	found := l.runner.MonitorFailures()
-	if g != nil && o.st.IsUnmanaged(g) {
+	if g != nil && o.st.IsUnmanaged(g) || l.runner.IsObserving() {
 		l.wasUnmanaged, l.pendingFailures = true, nil
 		return
 	}

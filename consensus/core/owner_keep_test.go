@@ -261,6 +261,11 @@ func TestUnmanagedKeptGroupIsServedAfterReload(t *testing.T) {
 	if g := next.c.Serving().Group("web"); !g.Serves(next.now) {
 		t.Errorf("the running group is not served: %+v", g)
 	}
+	next.runErr = "gone"
+	next.advance(time.Minute)
+	if g := next.c.Serving().Group("web"); g.Status != ServiceUnavailable {
+		t.Errorf("the failed group is not unavailable: %+v", g)
+	}
 }
 
 // TestFailedStopOfKeptGroupResetsNothing checks that no reset follows a stop on which no proof depends.

@@ -160,7 +160,7 @@ func (o *owner) updateServing(l *localGroup) {
 	switch {
 	case !s.owned || !o.isHealthy(l, g):
 		s.status, s.drainUntil = ServiceUnavailable, 0
-		if l.leftover {
+		if l.leftover && !l.runner.IsObserving() {
 			s.status = ServiceAdopting
 		}
 	case l.state == localActive && g.Phase == state.PhaseStarted && !o.awaitsRestart(l, g):
@@ -197,7 +197,7 @@ func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
 	case resources.PhaseStopped:
 		// A restarted daemon adopts only the addresses of an unmanaged group, so it relies on the log until a health check fails.
 		// To report the group as down would cause the outage that maintenance mode exists to prevent.
-		return l.leftover && (o.st.IsUnmanaged(g) || l.keep.inEffect && l.keep.unmanaged) && !l.runner.HasFailedAdoption()
+		return l.leftover && o.isUnmanaged(l, g) && !l.runner.HasFailedAdoption()
 	default:
 		return false
 	}

@@ -412,3 +412,6 @@ func (a *Agent) Metadata(ctx context.Context) (Metadata, error) {
 	a.meta, a.metaStamp = m, fileStamp{st.ModTime(), st.Size()}
 	return m, nil
 }
+
+// Observe implements [resources.Observable].
+func (a *Agent) Observe(epoch ids.Epoch) { a.epoch.Store(uint64(epoch)) }

@@ -376,3 +376,6 @@ func HeartbeatEnv(node ids.Node) []string {
 	return []string{"HA_CURHOST=" + strings.ToLower(string(node)), "HA_DIR=/etc/ha.d", "HA_FUNCS=/etc/ha.d/shellfuncs", "HA_RESOURCEDIR=" + heartbeatDir,
 		"HA_RCDIR=/etc/ha.d/rc.d", "HA_LOGFACILITY=none", "HA_LOGD=no", "HA_debug=0", "OCF_ROOT=/usr/lib/ocf"}
 }
+
+// Observe implements [resources.Observable].
+func (s *Script) Observe(epoch ids.Epoch) { s.epoch.Store(uint64(epoch)) }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 )
@@ -182,6 +183,9 @@ func (u *Unit) Monitor(ctx context.Context) error {
 		return err
 	})
 }
+
+// Observe implements [resources.Observable].
+func (u *Unit) Observe(ids.Epoch) {}
 
 // checkActive returns an error unless all services in u.running are active and have the processes that they
 // require. If u.running is nil, it first determines which services must run.

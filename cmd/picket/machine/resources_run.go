@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/deadline"
 	"github.com/picket-ha/picket/resources/kinds"
+	"github.com/picket-ha/picket/resources/process"
 )
 
 // RunResource runs one start, stop or health check of a resource, and reports the progress of starts and stops
@@ -158,7 +159,7 @@ func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Requ
 	}
 	services, began := r.opts.ServiceDeadlines, deadline.Now()
 	if req.Unstarted {
-		err = r.checkUnstarted(ctx, x)
+		err = r.checkUnstarted(ctx, x, req.Epoch)
 	} else {
 		err = runHealthCheck(ctx, x.resource, req.Depth)
 	}
@@ -167,19 +168,24 @@ func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Requ
 	case err == nil && req.Unstarted:
 	case err == nil:
 		info.Coverage = services.checkCoverage(ctx, x.config, x.resource)
-	case !x.config.IsStorage() && services.wasSilentSince(req.Group, began):
+	case !x.config.IsStorage() && services.wasSilentSince(r.opts.State(), req.Group, began):
 		err = fmt.Errorf("%w while the lease renewal was overdue: %w", resources.ErrNotAsked, err)
 	}
 	return info, err
 }
 
-// checkUnstarted checks a resource that only an earlier process has started. Built-in checks have no state, and that of scripts and agents
-// outlives the daemon. The health checks of the other types depend on what their start has found, so only their presence is tested.
-func (r *Resources) checkUnstarted(ctx context.Context, x *instance) error {
-	if c := x.config; c.Copies == "" && (c.IsCheck() || c.Script != nil || c.OCF != nil) {
+// checkUnstarted checks a resource that only an earlier process has started. If its health check depends on what the start has found,
+// only its presence is tested.
+func (r *Resources) checkUnstarted(ctx context.Context, x *instance, epoch ids.Epoch) error {
+	if o, ok := x.resource.(resources.Observable); ok {
+		o.Observe(epoch)
 		return x.resource.Monitor(ctx)
 	}
-	switch running, err := r.Running(ctx, x.config); {
+	running, err := r.Running(ctx, x.config)
+	_, hasExitCode := errors.AsType[*process.Failure](err)
+	switch {
+	case hasExitCode && x.config.OCF != nil: // A promotable agent reports a failed primary in this way.
+		return fmt.Errorf("%w: %w", resources.ErrUnsure, err)
 	case err != nil:
 		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
 	case running:

@@ -269,15 +269,17 @@ func (s *guardedService) findGap(ctx context.Context, r resources.Resource) (str
 }
 
 // wasSilentSince reports whether a service of the group has been past its deadline since the given time. d may be nil.
-func (d *ServiceDeadlines) wasSilentSince(group ids.Group, since time.Duration) bool {
+func (d *ServiceDeadlines) wasSilentSince(st state.State, group ids.Group, since time.Duration) bool {
 	if d == nil {
 		return false
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := deadline.Now()
-	for _, s := range d.byID {
-		if s.group == group && (s.isSilent(now) || s.resumedAt >= since) {
+	g := st.Group(group)
+	for id, s := range d.byID {
+		isInherited := s.group == "" && g != nil && slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.ID == id })
+		if (s.group == group || isInherited) && (s.isSilent(now) || s.resumedAt >= since) {
 			return true
 		}
 	}

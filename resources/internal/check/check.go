@@ -129,3 +129,6 @@ func (c *check) Examine(ctx context.Context) *resources.Obstacle {
 
 // Describe returns the name of the check, such as "http check web:127.0.0.1/health".
 func (c *check) Describe() string { return strings.Replace(string(c.conf.ID), ":", " check ", 1) }
+
+// Observe implements [resources.Observable].
+func (c *check) Observe(ids.Epoch) {}

@@ -36,6 +36,15 @@ func (c *situation) markPinnedGroups() {
 	}
 }
 
+// isFailoverBlocked reports whether the group's owner has failed, and the proof that it has stopped needs a repair or an operator.
+func (c *situation) isFailoverBlocked() bool {
+	if c.group.Epoch == 0 || c.v.canRevoke(c.group) {
+		return false
+	}
+	status, why := c.groupStatus()
+	return status == state.GroupHeld && (why.Code.Has(reason.Urgent) || why.Code.Has(reason.NeedsRepair))
+}
+
 // markUnwantedGroups finds the groups that will not start because of an operator's request for them or for a prerequisite.
 func (c *situation) markUnwantedGroups() {
 	isUnwanted := func(j int) bool { return c.all[j].unwanted }

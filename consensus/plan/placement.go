@@ -46,7 +46,7 @@ type placement struct {
 	// constraints.wouldNotStartNow).
 	avoided, displaced []neighbour
 	idle               bool
-	// dormant is true if the group is idle for a reason that lasts (see constraints.isDormant).
+	// dormant is true if the group is idle for a reason that lasts (see constraints.isDormant and isFailoverBlocked).
 	dormant bool
 	// unwanted is true if the group will not start until an operator acts. Unlike dormant, it is known before any group is placed.
 	unwanted bool
@@ -114,7 +114,7 @@ func (c *situation) place() {
 		c.releaseReason = c.findReleaseReason(c.s, c.f, c.v, c.reserved, c.constraints, c.all, c.at)
 		c.postponeBlockedRelease()
 	}
-	c.dormant, c.placed = c.constraints.isDormant(c.all, c.at), true
+	c.dormant, c.placed = c.constraints.isDormant(c.all, c.at) || c.isFailoverBlocked(), true
 	c.idle = c.constraints.wouldNotStartNow(c.all, c.at)
 	c.reserveSlot(c.v)
 }

@@ -95,6 +95,7 @@ func TestDeadlineSparesAHealthyOwner(t *testing.T) {
 		o.Adjust = withCoveredServices
 		for name, event := range events {
 			w, m := newDeadlineWorld(t, seed, o, false)
+			w.firstElectionWins = o.Profile == "fastest" // A repeated election can outlast its deadline (docs/concepts/address-deadline.md).
 			event(w, m)
 			for end := w.now + 8*time.Second; w.now < end && len(w.violations) == 0; w.run(2 * time.Millisecond) {
 				if !m.answersForAddress() || slices.ContainsFunc(m.runningResources(), m.isSilenced) {

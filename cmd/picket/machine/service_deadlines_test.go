@@ -162,10 +162,17 @@ func TestServiceCoverage(t *testing.T) {
 func TestSilencedServiceDoesNotFailItsCheck(t *testing.T) {
 	for left, wantCounted := range map[time.Duration]bool{0: false, time.Hour: true} {
 		s := confinedService{dir: testns.Cgroup(t)}
-		r := &Resources{Inspector: NewInspector(ResourceOptions{ServiceDeadlines: startConfined(t, t.TempDir(), s, left)})}
-		_, err := r.monitor(t.Context(), &instance{config: confinedConfig, resource: s}, resources.Request{Group: "web"})
-		if err == nil || errors.Is(err, resources.ErrNotAsked) == wantCounted {
-			t.Errorf("with %v left: %v", left, err)
+		deadlines := startConfined(t, t.TempDir(), s, left)
+		st := state.State{Groups: []state.Group{{Name: "web", Held: []state.ResourceConfig{confinedConfig}}}}
+		r := &Resources{Inspector: NewInspector(ResourceOptions{ServiceDeadlines: deadlines, State: func() state.State { return st }})}
+		for _, isInherited := range []bool{false, true} {
+			if isInherited {
+				deadlines.byID[confinedConfig.ID].group = ""
+			}
+			_, err := r.monitor(t.Context(), &instance{config: confinedConfig, resource: s}, resources.Request{Group: "web"})
+			if err == nil || errors.Is(err, resources.ErrNotAsked) == wantCounted {
+				t.Errorf("with %v left (inherited: %t): %v", left, isInherited, err)
+			}
 		}
 	}
 }

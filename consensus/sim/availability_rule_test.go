@@ -214,6 +214,17 @@ func (m *machine) cannotStopAnyOf(list []state.ResourceConfig) bool {
 	})
 }
 
+// cannotStopFormerRun reports whether the stop of an earlier ownership of g is stuck on m, even on a resource that the group has
+// since lost. Rule 31 then keeps the group away, because a restarted daemon repeats that stop for all of its resources.
+func (m *machine) cannotStopFormerRun(g *state.Group) bool {
+	for id, run := range m.running {
+		if run.group == g.Name && run.epoch != g.Epoch && m.opFaults["stop "+string(id)] != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // mayFenceForFailedStop reports whether rule 22 allows the owner m of g to be fenced because it cannot stop that group.
 func (j *availabilityJudge) mayFenceForFailedStop(m *machine, g *state.Group) bool {
 	st := &j.ledger.head
@@ -246,7 +257,7 @@ func (j *availabilityJudge) couldRun(m *machine, gc *state.GroupConfig) bool {
 	n, g := st.Node(m.name), st.Group(gc.Name)
 	isAllowed := slices.Contains(gc.Nodes, m.name) && !n.Standby && !n.Maintenance && g.BanFrom(m.name) == nil && j.constraintsAllow(m, gc)
 	return m.takesPart() && isAllowed && !m.failsToStart(gc) && !m.cannotStopAnyOf(gc.Resources) && !j.isBackingOff(m, g) &&
-		!st.HasPendingPowerOff(m.name) && (gc.Resource(dataResource) == nil || j.isInSync(m) && !j.isStillRestored(m))
+		!m.cannotStopFormerRun(g) && !st.HasPendingPowerOff(m.name) && (gc.Resource(dataResource) == nil || j.isInSync(m) && !j.isStillRestored(m))
 }
 
 // isBackingOff reports whether the documented delay after a failure of the group on m is still running. Only another attempt

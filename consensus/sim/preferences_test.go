@@ -53,8 +53,9 @@ func (w *lastingWorld) checkPreferences() {
 		return
 	}
 	first, earlier := w.optionalMoves, w.findSeparable()
+	waitedForLeader := false
 	for !w.shouldStop() {
-		moves, grants := w.optionalMoves, w.stats.Grants
+		moves, grants, elections := w.optionalMoves, w.stats.Grants, w.stats.Elections
 		w.run(moveFreeTime)
 		separable := w.findSeparable()
 		switch {
@@ -62,6 +63,9 @@ func (w *lastingWorld) checkPreferences() {
 			w.violationf("ENDLESS MOVES: working groups were stopped %d times without a new fault", w.optionalMoves-first)
 		case w.optionalMoves > moves:
 			earlier = separable
+			continue
+		case separable != "" && w.stats.Elections > elections && !waitedForLeader: // A new leader measures the health of a node anew.
+			waitedForLeader = true
 			continue
 		case separable != "" && separable == earlier && w.stats.Grants == grants:
 			w.violationf("NOT APART: group %s shares a node although another is free (%s)", separable, w.describePlan(separable))

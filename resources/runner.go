@@ -46,7 +46,7 @@ type Runner struct {
 	// that has not returned. No other health check of that resource begins until it returns, even after a new
 	// start.
 	hungMonitors map[ids.Resource]uint64
-	// opsToCancel holds, for each resource, the sequence number of an operation that the next stop must cancel
+	// opsToCancel holds, for each resource, the sequence number of an operation that the next stop or adoption must cancel
 	// (see Request.Ends).
 	opsToCancel map[ids.Resource]uint64
 
@@ -375,7 +375,7 @@ func (r *Runner) StopBeganAt() time.Duration {
 	return max(0, *r.stopBy-r.stopTimeout)
 }
 
-// Epoch returns the epoch of the last Start, or zero before the first.
+// Epoch returns the epoch of the last Start, AdoptOnly or Observe, or zero before the first.
 func (r *Runner) Epoch() ids.Epoch { return r.epoch }
 
 // Resources returns the state of every resource in group order, including dropped resources that have not been

@@ -165,7 +165,7 @@ func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Requ
 	}
 	err = flattenError(err)
 	switch {
-	case err == nil && req.Unstarted:
+	case err == nil && req.Unstarted: // Coverage is known only after a start.
 	case err == nil:
 		info.Coverage = services.checkCoverage(ctx, x.config, x.resource)
 	case !x.config.IsStorage() && services.wasSilentSince(r.opts.State(), req.Group, began):

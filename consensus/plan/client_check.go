@@ -214,9 +214,10 @@ func (p *placement) ranksByClientCheckFirst() bool {
 	return !p.usesScores() || p.group.Why.Code == reason.ClientCheckFailed
 }
 
-// moveTarget returns the node to which an operator has moved the group, unless clients cannot reach the group there.
+// moveTarget returns the node to which an operator has moved the group, unless clients cannot reach the group there or it lacks a
+// resource there.
 func (p *placement) moveTarget() ids.Node {
-	if p.clients.unreachable && p.group.MoveTo == p.group.Owner.Node {
+	if (p.clients.unreachable || !p.missingResource.IsZero()) && p.group.MoveTo == p.group.Owner.Node {
 		return ""
 	}
 	return p.group.MoveTo

@@ -260,6 +260,9 @@ func (c *situation) canAccompany(i int, n ids.Node) bool {
 	if !isAllowedOn(o.conf, o.group, n) || hasFailedOn(o.group, n) || isOutOfSync() {
 		return false
 	}
+	if o.group.Owner.Node != n && !c.v.get(n).unfinishedStopExclusion(&c.s, o.conf).IsZero() {
+		return false
+	}
 	return !slices.ContainsFunc(c.constraints.with[i], func(j int) bool {
 		anchor := &c.all[j]
 		if j == c.at || len(c.constraints.with[j]) > 0 { // Such an anchor chooses no node itself.

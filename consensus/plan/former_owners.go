@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"slices"
-
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -25,6 +23,35 @@ func (x *nodeView) unfinishedStopExclusion(s *state.State, conf *state.GroupConf
 		return reason.Reason{}
 	}
 	return x.stoppingReason(former)
+}
+
+// findMissingResource returns the reason why the owner cannot start a resource that the group has taken over from another group, or
+// the zero Reason. A stop that is still in progress is no such reason.
+func (c *situation) findMissingResource() reason.Reason {
+	former := c.s.AwaitedStop(c.group)
+	if former == nil || c.f.failedStop(former) == nil && !former.HasSuspendedDisk() {
+		return reason.Reason{}
+	}
+	return c.v.get(former.Owner.Node).stoppingReason(former)
+}
+
+// missingResourcePenalty returns 1 if node n runs the group without one of its resources, and 0 otherwise. The node is not
+// excluded, because the rest of the group is serving, and a move must not take that or another group down.
+func (p *placement) missingResourcePenalty(n ids.Node) int {
+	if n == p.group.Owner.Node && !p.missingResource.IsZero() {
+		return 1
+	}
+	return 0
+}
+
+// failedStop returns a former owner's report that its stop has failed, or nil.
+func (f *Facts) failedStop(former *state.FormerOwner) *GroupActivity {
+	for i := range f.Doings {
+		if d := &f.Doings[i]; d.Epoch == former.Epoch && d.Op == "stop" && d.Failed {
+			return d
+		}
+	}
+	return nil
 }
 
 func (x *nodeView) stoppingReason(former *state.FormerOwner) reason.Reason {
@@ -91,10 +118,9 @@ func formerOwnerConditions(s *state.State, f Facts, v nodeViews) (out []Conditio
 	for i := range s.FormerOwners {
 		former := &s.FormerOwners[i]
 		node, group := string(former.Owner.Node), string(former.Group)
-		failed := slices.IndexFunc(f.Doings, func(d GroupActivity) bool { return d.Epoch == former.Epoch && d.Op == "stop" && d.Failed })
+		d := f.failedStop(former)
 		switch x := v.get(former.Owner.Node); {
-		case failed >= 0:
-			d := &f.Doings[failed]
+		case d != nil:
 			why := reason.New(reason.FormerOwnerStuck, "group", group, "node", node, "resource", string(d.Resource), "why", d.Why)
 			out = append(out, Condition{group, x.withResetAdvice(why)})
 		case former.HasSuspendedDisk() && x != nil && x.present && x.boot == former.Owner.Boot: // A daemon without a record reports no failure.

@@ -58,6 +58,8 @@ type placement struct {
 	urgent bool
 	// stranded lists, for each node, the groups that must run with this one and could not run there.
 	stranded map[ids.Node][]ids.Group
+	// missingResource is the result of findMissingResource.
+	missingResource reason.Reason
 	// placed is true once the other fields are complete.
 	placed bool
 }
@@ -100,6 +102,7 @@ func (c *situation) place() {
 			c.clients = tallyClientCheck(&c.s, c.f, c.v, g)
 		}
 		c.constraints.fillAvoidedAndDisplaced(c.all, c.at)
+		c.missingResource = c.findMissingResource()
 		c.findStrandedCompanions()
 		c.rankReadNodes(&c.s, c.all)
 		c.rankByPreferences()
@@ -121,8 +124,8 @@ func (c *situation) place() {
 
 // candidateOrder returns the group's nodes in order of preference, ignoring connectivity. The target of an
 // operator's move comes first. The rest are ordered by the client check, recent failures, replica score,
-// degraded replicas, the colocated groups that could not follow, the need to displace another group, their rank
-// for a read group, the preferences, and finally their configured order.
+// degraded replicas, the colocated groups that could not follow, the need to displace another group, a resource
+// that the owner cannot start, their rank for a read group, the preferences, and finally their configured order.
 func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	// Nodes on which the group recently failed come last. For example, a service that lost its NIC must not be
 	// tried first on the node where the NIC is missing.
@@ -139,11 +142,14 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 			return d
 		}
 		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), reachability, p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b),
-			len(p.stranded[a])-len(p.stranded[b]), p.displacementPenalty(a)-p.displacementPenalty(b), p.compareReadNodes(s, a, b),
-			p.preferences.compare(a, b))
+			len(p.stranded[a])-len(p.stranded[b]), p.displacementPenalty(a)-p.displacementPenalty(b),
+			p.missingResourcePenalty(a)-p.missingResourcePenalty(b), p.compareReadNodes(s, a, b), p.preferences.compare(a, b))
 	})
 	order = moveToFront(order, p.promisedNode())
 	order = moveToFront(order, p.moveTarget())
+	if !p.missingResource.IsZero() {
+		return order // A node whose drain is suspended is still better than the owner.
+	}
 	return moveToBack(order, s.Drain.Node) // Even if its drain is suspended, it may go down at any time.
 }
 
@@ -327,6 +333,9 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 	}
 	if why := p.clientCheckReleaseReason(); !why.IsZero() {
 		return why
+	}
+	if !p.missingResource.IsZero() {
+		return p.missingResource
 	}
 	if worse, left := p.connectivity.moveReason(x.node.Name, p.best.Node); !worse.IsZero() {
 		if left > 0 {

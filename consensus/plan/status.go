@@ -59,6 +59,7 @@ var runningReasons = []func(*situation) reason.Reason{
 	(*situation).awaitsDependents,
 	(*situation).awaitsDisk,
 	(*situation).failsClientCheck,
+	(*situation).lacksResource,
 	(*situation).awaitsMove,
 	(*situation).lacksHealthCheck,
 	(*situation).followsReplica,
@@ -186,6 +187,7 @@ func (c *situation) statusOfRevoked() (state.GroupState, reason.Reason) {
 func (c *situation) awaitsDependents() reason.Reason { return c.releaseWait }
 func (c *situation) awaitsDisk() reason.Reason       { return c.s.DiskWaitReason(c.group) }
 func (c *situation) failsClientCheck() reason.Reason { return c.clientCheckStatus(&c.s, c.f) }
+func (c *situation) lacksResource() reason.Reason    { return c.missingResource }
 func (c *situation) awaitsMove() reason.Reason       { return c.pendingMoveReason(c.group.Owner.Node) }
 func (c *situation) lacksHealthCheck() reason.Reason { return c.failedTrialReason() }
 func (c *situation) followsReplica() reason.Reason   { return c.readStatus(&c.s) }

@@ -304,7 +304,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 			Do("until then the group cannot fail over, and you must not confirm that {node} is down unless it is")}},
 	{FormerOwner, Info, Informs,
 		"{resources} of group {group} may still be running on {node}, which has not reported a stop since the group failed over", nil},
-	{FormerOwnerStopping, Warning, NeedsRepair,
+	{FormerOwnerStopping, Warning, NeedsRepair | PreparesTarget,
 		"{node} has not finished stopping group {group}, which has failed over",
 		Remedy{Do("wait for the stop"),
 			Do("if it fails, stop the remaining resources of group {group} on {node} manually, or reboot {node}")}},

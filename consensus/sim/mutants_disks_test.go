@@ -21,6 +21,8 @@ var diskMutants = []mutant{
 		{"state/held.go", " || changesDisks(g.Held, gc.Resources) {", " {"}}, 100, caughtByAvailability},
 	{"stacks: groups that exchange disks wait for each other", []sourceEdit{
 		{"state/held.go", "gc == nil || g.mustStopToFreeResources(gc)", "gc == nil"}}, 100, caughtByAvailability},
+	{"stacks: a running group waits for a disk that its node cannot stop", []sourceEdit{
+		{"plan/former_owners.go", "former == nil || c.f.failedStop(former)", "true || c.f.failedStop(former)"}}, 1000, caughtByAvailability},
 	{"stacks: a volume on reserved disks needs fencing", []sourceEdit{
 		{"state/proof.go", "case r.Disks != nil && r.Disks.Life > 0:", "case r.IsDisk() && r.Disks.Life > 0:"}}, 0, caughtByReservedDisks},
 	{"stacks: the address deadline shortens the wait for a disk", []sourceEdit{

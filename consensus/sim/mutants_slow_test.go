@@ -35,6 +35,7 @@ var knownSeeds = map[string]uint64{
 	"availability: the report of a former primary blocks a renamed group":             207,
 	"availability: a node that cannot stop a renamed group is not fenced":             185,
 	"availability: a kept group fails over by expiry before its owner knows":          109,
+	"stacks: a running group waits for a disk that its node cannot stop":              861,
 
 	"replicas: an owner cannot return to the in-sync set":                                            116,
 	"replicas: a failover waits for every replica report without a timeout":                          127,

@@ -88,6 +88,20 @@ func (s *State) hasYetToStop(n ids.Node, r ResourceConfig) bool {
 	return len(s.FormerOwners) > 0 && IndexUnfinishedStops(s.FormerOwners, n).Blocking("", []ResourceConfig{r}) != nil
 }
 
+// AwaitedStop returns a former ownership that the owner of g must finish stopping before it can add a configured resource to g,
+// or nil.
+func (s *State) AwaitedStop(g *Group) *FormerOwner {
+	if len(s.FormerOwners) == 0 {
+		return nil
+	}
+	gc := s.Config.Group(g.Name)
+	if !g.differsFromConfig(gc) {
+		return nil
+	}
+	missing := slices.DeleteFunc(slices.Clone(gc.Resources), func(r ResourceConfig) bool { return containsResource(g.Held, r) })
+	return IndexUnfinishedStops(s.FormerOwners, g.Owner.Node).Blocking("", missing)
+}
+
 // IsFormerPrimary reports whether a primary of resource r on boot b of node n is one that its standbys have fenced (rule 28).
 func (s *State) IsFormerPrimary(r ids.Resource, n ids.Node, b ids.Boot) bool {
 	return slices.ContainsFunc(s.FormerOwners, func(f FormerOwner) bool {

@@ -88,9 +88,10 @@ func (f *weekFacts) checkNodeStatus(report reportFunc) {
 		if !ok {
 			continue
 		}
+		during := span{f.sinceStart(sample.from), s.to}
 		for _, n := range sample.Nodes {
 			switch {
-			case n.State == "lost" && f.wasReachableThroughout(n.Name, sample.node, s):
+			case n.State == "lost" && !f.hadImpact(nodeReloads, n.Name, "", during) && f.wasReachableThroughout(n.Name, sample.node, s):
 				report(s.to, "%s had been running and reachable for %s, and %s called it lost: %s", n.Name, statusLag, sample.node, sample.summary())
 			case n.State == "online" && sample.isCurrent() && f.wasOffThroughout(n.Name, s):
 				report(s.to, "%s had been off for %s, and %s called it online", n.Name, statusLag, sample.node)

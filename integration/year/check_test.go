@@ -219,6 +219,14 @@ func TestCheckers(t *testing.T) {
 			s.addStatus(50*sec, "ok", "").why = explanation{"web", "leader", []explanationLine{{Name: "node2", Verdict: "owner"}}}
 		}, ruleServiceStatus},
 		"a running node is called lost": {func(s *factsBuilder) { s.addStatus(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}} }, ruleNodeStatus},
+		"a node is called lost during its reload": {func(s *factsBuilder) {
+			s.addFault("picket-reload", "web", "node3", 48*sec, 51*sec)
+			s.addStatus(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}}
+		}, ""},
+		"a node is called lost after its reload": {func(s *factsBuilder) {
+			s.addFault("picket-reload", "web", "node3", 45*sec, 48*sec)
+			s.addStatus(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}}
+		}, ruleNodeStatus},
 		"an isolated node is called lost": {func(s *factsBuilder) {
 			s.addFault("isolated", "web", "node3", 40*sec, 60*sec)
 			s.addStatus(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}}

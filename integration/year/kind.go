@@ -30,6 +30,7 @@ const (
 	nodeUnreachable    // the node is unreachable and may be fenced
 	nodeLeaves         // the node releases its groups and stops voting
 	nodeDaemonRestarts // the daemon restarts, which may cost leases if another node is missing
+	nodeReloads        // the daemon sends no heartbeats while it replaces its program, which excuses no outage
 	nodeEvacuated      // the node must hand over its groups
 	nodeInMaintenance  // nothing on the node is started, stopped or fenced
 	nodePublicDown     // the link to the clients is down

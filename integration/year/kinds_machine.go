@@ -186,7 +186,7 @@ var daemonKinds = []eventKind{
 	{name: "picket-hangs", impact: nodeUnreachable, maxDuration: longDuration, uses: "daemon", inject: pauseDaemon},
 	{name: "no-descriptors-left", impact: nodeUnreachable, maxDuration: shortDuration, uses: "daemon",
 		inject: daemonShellAction("prlimit --pid PID --nofile=16:", "prlimit --pid PID --nofile=$(ulimit -Hn):")},
-	{name: "picket-reload", uses: "daemon", inject: shellAction("picket reload", "")},
+	{name: "picket-reload", impact: nodeReloads, uses: "daemon", inject: shellAction("picket reload", "")},
 	{name: "picket-restart", impact: nodeLeaves, uses: "daemon", inject: restartDaemon},
 	{name: "picket-restart-everywhere", impact: nodeLeaves | allNodes, uses: "daemon", inject: onAllNodes(restartDaemon)},
 	{name: "picket-stopped", impact: nodeLeaves, maxDuration: longDuration, uses: "daemon", inject: restartDaemon},

@@ -159,15 +159,15 @@ func finalizeUpgrade(t *eventTask) error {
 }
 
 var upgradeKinds = []eventKind{
-	{name: "upgrade", uses: "daemon", inject: installAndReload(currentProgramName)},
-	{name: "upgrade-all-at-once", impact: allNodes, uses: "daemon", inject: onAllNodes(installAndReload(currentProgramName))},
+	{name: "upgrade", impact: nodeReloads, uses: "daemon", inject: installAndReload(currentProgramName)},
+	{name: "upgrade-all-at-once", impact: nodeReloads | allNodes, uses: "daemon", inject: onAllNodes(installAndReload(currentProgramName))},
 	{name: "upgrade-broken", maxDuration: 3 * time.Second, uses: "daemon", inject: func(t *eventTask) error {
 		was := t.installedPicket(t.node)
 		err := t.installPicket(t.node, "note") // any program that is not picket
 		_ = t.runShell(nodeBin + "/" + was + " reload")
 		return errors.Join(err, t.installPicket(t.node, was))
 	}},
-	{name: "way-back", uses: "daemon", inject: installAndReload(func(t *eventTask) string {
+	{name: "way-back", impact: nodeReloads, uses: "daemon", inject: installAndReload(func(t *eventTask) string {
 		if t.finalized.Load() || t.release == "" {
 			return ""
 		}

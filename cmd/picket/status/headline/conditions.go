@@ -110,6 +110,7 @@ func markCovered(s *control.Status, h *control.Headline, p *reason.Problem, down
 			}
 		case aboutNode && (c.Code == h.Codes[0] || !hasOwnRemedy):
 		case down && slices.Contains(h.Groups, c.Subject) && (code == reason.GroupFailed || code == reason.NoCandidate || c.Code == h.Codes[0]):
+		case code == reason.WaitsForFence && code == p.Code && slices.Contains(h.Groups, c.Subject): // The daemon may still return.
 		case !hasOwnRemedy && states(p, c.Problem.Causes[0]):
 		default:
 			continue

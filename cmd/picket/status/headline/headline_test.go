@@ -206,3 +206,14 @@ func TestPastFailureIsExplained(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 }
+
+// TestRestartingDaemon checks that no headline speaks of a power-off while a daemon still has time to restart.
+func TestRestartingDaemon(t *testing.T) {
+	s := newStatus("lost", control.Trouble{State: control.TroubleDanger, Code: string(reason.WaitsForFence), Groups: []string{"web"},
+		Impact: "at risk", Cause: "the group is still running but is not monitored", Action: "read the log"})
+	s = withConditions(s, "web", reason.New(reason.WaitsForFence, "node", "node1"))
+	AddToStatus(&s)
+	if len(s.Headlines) != 1 || !strings.Contains(s.Headlines[0].Text, "web is at risk") {
+		t.Errorf("the headlines are %+v, want only that web is at risk", s.Headlines)
+	}
+}

@@ -108,14 +108,7 @@ func TestOwnerIsNotFencedWhenManagedAgain(t *testing.T) {
 // TestUnmanagedGroupIsCheckedAfterReload checks that a new process notices the failure and the recovery of an unmanaged group without
 // starting or stopping anything, and that a health check which hangs does not delay the adoption.
 func TestUnmanagedGroupIsCheckedAfterReload(t *testing.T) {
-	old := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
-	old.becomeOwner()
-	old.commit("unmanage web")
-	web := old.s.Group("web")
-	record := []RunEntry{{Group: web.Name, Epoch: web.Epoch, Held: web.Held, Grace: 3 * secs}}
-	b := newTestNode(t, "n1", old.s, Options{HasRecord: true, Record: record})
-	b.becomeFollower()
-	b.commitReports()
+	b := reloadedWithUnmanagedGroup(t)
 	for _, failure := range []string{"", "gone", ""} {
 		b.runErr = failure
 		out := b.advanceWithLease(12 * secs)
@@ -131,5 +124,38 @@ func TestUnmanagedGroupIsCheckedAfterReload(t *testing.T) {
 	b.advanceWithLease(secs)
 	if start := b.runs[len(b.runs)-1].Request; !hung.Unstarted || !start.Adopt || start.Ends != hung.Seq {
 		t.Errorf("%+v is not an adoption that cancels %+v", start, hung)
+	}
+}
+
+func reloadedWithUnmanagedGroup(t *testing.T) *testNode {
+	old := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	old.becomeOwner()
+	old.commit("unmanage web")
+	web := old.s.Group("web")
+	record := []RunEntry{{Group: web.Name, Epoch: web.Epoch, Held: web.Held, Grace: 3 * secs}}
+	b := newTestNode(t, "n1", old.s, Options{HasRecord: true, Record: record})
+	b.becomeFollower()
+	b.commitReports()
+	return b
+}
+
+// TestOutageLastsUntilAdoptionEnds checks that an owner keeps reporting a group that failed while it was unmanaged until it runs again.
+func TestOutageLastsUntilAdoptionEnds(t *testing.T) {
+	for _, failure := range []string{"gone", ""} {
+		b := reloadedWithUnmanagedGroup(t)
+		b.runErr = failure
+		b.advanceWithLease(12 * secs)
+		before := b.c.owner.activities()
+		b.runErr, b.holdRuns = "", true
+		b.commit("manage web")
+		b.advanceWithLease(secs)
+		got := b.c.owner.activities()
+		if isDown := len(got) == 1 && got[0].Failed && got[0].Op == "start" && got[0].For > before[0].For; isDown != (failure != "") {
+			t.Errorf("after the health check error %q, the owner reports %+v", failure, got)
+		}
+		b.holdRuns = false
+		b.finishOldestRun("")
+		b.advanceWithLease(secs)
+		wantCount(t, "activities after the adoption", len(b.c.owner.activities()), 0)
 	}
 }

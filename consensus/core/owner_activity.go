@@ -22,7 +22,7 @@ const (
 func (o *owner) activities() []plan.GroupActivity {
 	var out []plan.GroupActivity
 	for _, l := range o.sortedGroups() {
-		x, ok := l.runner.Problem(o.now)
+		x, ok := l.problem(o.now)
 		if !ok || !l.state.holdsGrant() || len(out) == maxActivities {
 			continue
 		}
@@ -45,9 +45,10 @@ func (o *owner) activities() []plan.GroupActivity {
 			d.Tolerated = !l.runner.MayBeFailing(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore })
 		}
 		// A group that an earlier process left running keeps serving while it is being adopted.
-		if l.leftover && l.runner.Phase() == resources.PhaseStopped {
+		isAdopting := l.leftover && !l.isRecoveringByAdoption()
+		if isAdopting && l.runner.Phase() == resources.PhaseStopped {
 			d.Op = string(resources.OpMonitor) // In an unmanaged group, a failed adoption of an address counts as a failed health check.
-		} else if l.leftover && x.Op != resources.OpStop {
+		} else if isAdopting && x.Op != resources.OpStop {
 			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.SlowOperationThreshold {
 				continue
 			}

@@ -160,7 +160,7 @@ func (o *owner) updateServing(l *localGroup) {
 	switch {
 	case !s.owned || !o.isHealthy(l, g):
 		s.status, s.drainUntil = ServiceUnavailable, 0
-		if l.leftover && !l.runner.IsObserving() {
+		if l.leftover && !l.runner.IsObserving() && !l.isRecoveringByAdoption() {
 			s.status = ServiceAdopting
 		}
 	case l.state == localActive && g.Phase == state.PhaseStarted && !o.awaitsRestart(l, g):
@@ -182,10 +182,15 @@ func shorterLifetime(a, b time.Duration) time.Duration {
 	return min(a, b)
 }
 
+// hasFailedResource reports whether a resource has failed that the group does not run without.
+func (l *localGroup) hasFailedResource(g *state.Group) bool {
+	return l.runner.HasFailed(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore && g.FindAdded(id) == nil })
+}
+
 // isHealthy reports whether the group's resources are running and none of them has failed. An inconclusive health
 // check is not a failure, and neither is the failure of a resource that the group runs without.
 func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
-	if l.runner.HasFailed(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore && g.FindAdded(id) == nil }) {
+	if l.hasFailedResource(g) {
 		return false
 	}
 	switch l.runner.Phase() {

@@ -48,7 +48,7 @@ var replicaMutants = []mutant{
 	{"second site: a drain counts a replica node toward quorum", []sourceEdit{
 		{"state/drain.go", "total := c.s.CountPossibleVoters()", "total := len(c.s.Nodes)"}}, 20, caughtByAvailability},
 	{"replicas: a failed switchover does not cancel the move", []sourceEdit{
-		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 1000, caughtByReplicas},
+		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 0, caughtByPlan},
 }
 
 // divergenceMutants each remove one of the leader's reactions to diverged states.

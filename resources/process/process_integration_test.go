@@ -5,6 +5,7 @@ package process
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
@@ -105,6 +107,8 @@ func TestTimeout(t *testing.T) {
 	t.Parallel()
 	proctest.SkipUnlessInstalled(t, "setsid")
 	forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
+		var warnings strings.Builder
+		opt.Logger = slog.New(slog.NewTextHandler(&warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		sv, began := newTestSupervisor(t, opt), filepath.Join(t.TempDir(), "began")
 		hang := Job{Resource: "ocf:heartbeat:Hangs", Action: "monitor", Path: writeScript(t, `trap '' TERM; setsid sleep 1000 & echo began >&2; : >`+began+`; while :; do sleep 0.1; done`), Env: plainEnv}
 		endless, cancel := context.WithCancel(t.Context())
@@ -121,6 +125,9 @@ func TestTimeout(t *testing.T) {
 		}
 		cancel()
 		<-done
+		if strings.Contains(warnings.String(), string(reason.ProcessTrackingFailed)) {
+			t.Errorf("a canceled probe was reported as a fault: %s", &warnings)
+		}
 		if err := sv.TerminateAll(wait.Context(t, time.Minute), hang.Resource); err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"slices"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -26,13 +28,38 @@ func (x *nodeView) unfinishedStopExclusion(s *state.State, conf *state.GroupConf
 }
 
 // findMissingResource returns the reason why the owner cannot start a resource that the group has taken over from another group, or
-// the zero Reason. A stop that is still in progress is no such reason.
+// the zero Reason.
 func (c *situation) findMissingResource() reason.Reason {
-	former := c.s.AwaitedStop(c.group)
-	if former == nil || c.f.failedStop(former) == nil && !former.HasSuspendedDisk() {
-		return reason.Reason{}
+	if former := awaitedFailedStop(&c.s, &c.f, c.group); former != nil {
+		return c.v.get(former.Owner.Node).stoppingReason(former)
 	}
-	return c.v.get(former.Owner.Node).stoppingReason(former)
+	return reason.Reason{}
+}
+
+// awaitedFailedStop is like [state.State.AwaitedStop], but it ignores a stop that is still in progress.
+func awaitedFailedStop(s *state.State, f *Facts, g *state.Group) *state.FormerOwner {
+	former := s.AwaitedStop(g)
+	if former == nil || f.failedStop(former) == nil && !former.HasSuspendedDisk() {
+		return nil
+	}
+	return former
+}
+
+// lacksResource applies to a running group with a resource that its owner cannot start because of a failed stop.
+func (c *troubleCase) lacksResource() *Trouble {
+	former := awaitedFailedStop(&c.s, &c.f, c.group)
+	if former == nil || !c.isRunning() {
+		return nil
+	}
+	for _, x := range c.p.Conditions {
+		isAboutStop := x.Reason.Code == reason.FormerOwnerStuck || x.Reason.Code == reason.FormerOwnerStopping
+		if isAboutStop && x.Subject == string(former.Group) && x.Reason.Get("node") == c.owner() {
+			p := x.Reason.Problem("")
+			p.Causes = slices.Insert(p.Causes, 0, reason.Remark("the group cannot start a resource that it has taken over from group {group}", "group", x.Subject))
+			return &Trouble{Down: true, Problem: p}
+		}
+	}
+	return nil
 }
 
 // missingResourcePenalty returns 1 if node n runs the group without one of its resources, and 0 otherwise. The node is not

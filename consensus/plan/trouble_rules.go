@@ -43,6 +43,7 @@ var troubleRules = []func(*troubleCase) *Trouble{
 	(*troubleCase).isHeldOrFailed,
 	(*troubleCase).hasUnheardOwner,
 	(*troubleCase).hasExpiredLease,
+	(*troubleCase).lacksResource,
 	(*troubleCase).failoverAwaitsDependent,
 	(*troubleCase).lacksStandbys,
 	(*troubleCase).isUnreachableForClients,

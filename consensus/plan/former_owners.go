@@ -28,38 +28,33 @@ func (x *nodeView) unfinishedStopExclusion(s *state.State, conf *state.GroupConf
 }
 
 // findMissingResource returns the reason why the owner cannot start a resource that the group has taken over from another group, or
-// the zero Reason.
+// the zero Reason. A stop that is still in progress is no such reason.
 func (c *situation) findMissingResource() reason.Reason {
-	if former := awaitedFailedStop(&c.s, &c.f, c.group); former != nil {
-		return c.v.get(former.Owner.Node).stoppingReason(former)
+	former := c.s.AwaitedStop(c.group)
+	if former == nil || c.f.failedStop(former) == nil && !former.HasSuspendedDisk() {
+		return reason.Reason{}
 	}
-	return reason.Reason{}
+	return c.v.get(former.Owner.Node).stoppingReason(former)
 }
 
-// awaitedFailedStop is like [state.State.AwaitedStop], but it ignores a stop that is still in progress.
-func awaitedFailedStop(s *state.State, f *Facts, g *state.Group) *state.FormerOwner {
-	former := s.AwaitedStop(g)
-	if former == nil || f.failedStop(former) == nil && !former.HasSuspendedDisk() {
-		return nil
-	}
-	return former
-}
-
-// lacksResource applies to a running group with a resource that its owner cannot start because of a failed stop.
+// lacksResource applies to a running group with a resource that its owner must first stop for another group. It relies on the log,
+// because a reload discards the report that the stop has failed, and that must not end the outage.
 func (c *troubleCase) lacksResource() *Trouble {
-	former := awaitedFailedStop(&c.s, &c.f, c.group)
+	former := c.s.AwaitedStop(c.group)
 	if former == nil || !c.isRunning() {
 		return nil
 	}
+	group := string(former.Group)
+	p := reason.New(reason.FormerOwnerStopping, "node", c.owner(), "group", group).Problem("")
+	p.Remedy = nil // Only the conditions know whether a manual stop is needed, and whether it is safe.
 	for _, x := range c.p.Conditions {
 		isAboutStop := x.Reason.Code == reason.FormerOwnerStuck || x.Reason.Code == reason.FormerOwnerStopping
-		if isAboutStop && x.Subject == string(former.Group) && x.Reason.Get("node") == c.owner() {
-			p := x.Reason.Problem("")
-			p.Causes = slices.Insert(p.Causes, 0, reason.Remark("the group cannot start a resource that it has taken over from group {group}", "group", x.Subject))
-			return &Trouble{Down: true, Problem: p}
+		if isAboutStop && x.Subject == group && x.Reason.Get("node") == c.owner() {
+			p = x.Reason.Problem("")
 		}
 	}
-	return nil
+	p.Causes = slices.Insert(p.Causes, 0, reason.Remark("the group cannot start a resource that it has taken over from group {group}", "group", group))
+	return &Trouble{Down: true, Problem: p}
 }
 
 // missingResourcePenalty returns 1 if node n runs the group without one of its resources, and 0 otherwise. The node is not

@@ -238,7 +238,7 @@ func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 		}
 	}
 	if !j.Service {
-		// A canceled probe leaves no time to see the killed processes exit. The next probe or stop reports any that survive.
+		// A canceled probe leaves no time to see the killed processes exit. The next probe reports any that survive, or fails because of them.
 		if err := sv.terminateClass(ctx, j.Resource, classProbe); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			sv.log.Warn("failed to remove the processes that a health check left behind",
 				"code", reason.ProcessTrackingFailed, "resource", j.Resource, "error", err)

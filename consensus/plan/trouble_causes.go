@@ -93,6 +93,9 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) *Trouble {
 	t := &Trouble{Down: true, Problem: reason.Problem{Code: gv.Reason.Code}}
 	p := &t.Problem
 	failed, barred, nextRetry := classifyExclusions(gv.Nodes)
+	if gv.Is(state.GroupStarting) { // The delay has ended, so no verdict may show that there are retries.
+		nextRetry = cmp.Or(nextRetry, "0s")
+	}
 	if len(failed) == 0 {
 		for _, f := range g.Failures { // The failed node is being retried, so no verdict has the cause.
 			if text, fix := reason.ParseResourceError(f.Why); text != "" {

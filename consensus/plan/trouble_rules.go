@@ -218,12 +218,27 @@ func (c *troubleCase) startsAfterFailure() *Trouble {
 		return nil
 	}
 	p := noCandidateTrouble(c.s, c.group, c.view).Problem
-	p.Causes, p.Remedy = append(p.Causes, c.view.Reason.Cause()), nil
+	p.Causes = append(p.Causes, c.view.Reason.Cause())
+	if c.repeatsFailedStart() { // An operator is needed during the attempt as much as before it.
+		p.Code = reason.StartFailedHere
+	} else {
+		p.Remedy = nil
+	}
 	if c.activity.check(c.group) != nil && c.activity.For >= SlowOperationThreshold {
 		p.Causes, p.Remedy = append(p.Causes, c.awaitedResource()), c.unblockingRemedy()
 		c.escalateFailingCheck(&p)
 	}
 	return &Trouble{Down: true, Problem: p}
+}
+
+// repeatsFailedStart reports whether the group is starting on a node where a start has already failed during this outage, and nothing
+// shows that the cause has been repaired.
+func (c *troubleCase) repeatsFailedStart() bool {
+	return slices.ContainsFunc(c.group.Failures, func(f state.Failure) bool {
+		isCurrent := func(x FailureFact) bool { return x.Entry == f.Index && !x.Repaired && x.Age <= c.outage.Age }
+		isTarget := c.code() == reason.Starting && string(f.Node) == c.view.Reason.Get("node")
+		return f.Start && isTarget && slices.ContainsFunc(c.f.Failures, isCurrent)
+	})
 }
 
 // stopsSlowly applies to a requested stop. The group is down once one of its resources has stopped. Until then, picket

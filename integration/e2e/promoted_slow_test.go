@@ -31,7 +31,8 @@ func TestPromotedPgsql(t *testing.T) {
 		"psql: "+agentPgBin+"/psql, socketdir: /tmp, tmpdir: "+agentPgHome+"/tmp, logfile: "+agentPgHome+"/log, restore_command: 'false'",
 		"install -d -o postgres "+agentPgHome+"/tmp; runuser -u postgres touch "+agentPgHome+"/tmp/recovery.conf "+agentPgHome+"/tmp/rep_mode.conf")
 	p.lossless, p.refusal = true, "You have to remove"
-	p.repair = agentPgBaseBackup(storeAddr) + "rm " + agentPgHome + "/tmp/PGSQL.lock"
+	// A start that began before maintenance mode may have created standby.signal in the old directory.
+	p.repair = agentPgBaseBackup(storeAddr) + "runuser -u postgres touch " + agentPgData + "/standby.signal; rm " + agentPgHome + "/tmp/PGSQL.lock"
 	testPromotableAgent(t, p)
 }
 

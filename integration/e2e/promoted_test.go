@@ -69,9 +69,10 @@ const (
 )
 
 // agentPgBaseBackup returns a script that replaces the data directory with a base backup from the host from.
-// The backup is renamed into place, so the agent never sees an incomplete one.
+// Both directories are renamed, so the agent never sees an incomplete one. Even its monitor action can write to the directory.
 func agentPgBaseBackup(from string) string {
-	return fmt.Sprintf("%s/pg_basebackup -c fast --no-sync -h %s -D %[3]s.new; rm -rf %[3]s; mv %[3]s.new %[3]s; ", agentPgAs, from, agentPgData)
+	return fmt.Sprintf("%s/pg_basebackup -c fast --no-sync -h %s -D %[3]s.new; "+
+		"[ ! -e %[3]s ] || mv -T %[3]s %[3]s.old; mv -T %[3]s.new %[3]s; rm -rf %[3]s.old; ", agentPgAs, from, agentPgData)
 }
 
 // postgresAgent describes a PostgreSQL agent whose primary already runs on node1 when the configuration is

@@ -27,6 +27,9 @@ const (
 // Clone is this node's instance of a cloned service. The instance on the group's owner is no different from the
 // others.
 type Clone struct {
+	// IsPassive, if it is not nil, returns the current value of View.Passive, which can change while a failed service is being stopped.
+	IsPassive func() bool
+
 	service resources.Resource
 	running func(context.Context) (bool, error)
 	wake    func()
@@ -66,6 +69,9 @@ func (c *Clone) Tend(ctx context.Context, v resources.View) resources.ReplicaSta
 	case c.failure != nil:
 		if err := c.Halt(ctx); err != nil {
 			return c.statusAndScheduleRestart(fmt.Errorf("the failed clone could not be stopped: %w", err))
+		}
+		if c.IsPassive != nil && c.IsPassive() {
+			return c.unmanagedStatus(ctx)
 		}
 	}
 	if v.Awaits != "" && !c.isRunning(ctx) {

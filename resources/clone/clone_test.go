@@ -145,3 +145,17 @@ func TestPassiveModeAndStartOrder(t *testing.T) {
 		b.expectTend(state.CopyReady, 1, 0)
 	})
 }
+
+// TestMaintenanceInterruptsRestart checks that a failed clone is not started if maintenance mode begins during its stop.
+func TestMaintenanceInterruptsRestart(t *testing.T) {
+	runWithFixture(t, func(b *fixture) {
+		b.clone.IsPassive = func() bool { return b.stops > 0 }
+		b.monitorErr = errors.New("gone")
+		b.expectTend(state.CopyReady, 1, 0)
+		b.expectTend(state.CopyFailed, 1, 0)
+		b.waitForWake()
+		b.expectTend(state.CopyStopped, 1, 1)
+		b.clone.IsPassive = func() bool { return false }
+		b.expectTend(state.CopyReady, 2, 1)
+	})
+}

@@ -114,6 +114,7 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 		}
 	}
 	r.inconclusiveMonitors = 0
+	v.Passive = v.Passive || r.cluster.View().Passive // Maintenance mode may have begun during the monitor.
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return r.lastStatus
@@ -140,7 +141,13 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 		// authoritative.
 		return startingStatus
 	}
-	if err := r.restartAfterFailure(ctx, code, err); err != nil {
+	if err := r.stopAfterFailure(ctx, code, err); err != nil {
+		return r.recordFailure(ctx, err)
+	}
+	if r.cluster.View().Passive { // An administrator may be replacing the data by now.
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
+	}
+	if err := r.startUnpromoted(ctx); err != nil {
 		return r.recordFailure(ctx, err)
 	}
 	return r.reconcileUnpromoted(ctx, v)
@@ -332,14 +339,18 @@ func (r *replica) updateInSyncSet(ctx context.Context, before clusterView) {
 	}
 }
 
-// restartAfterFailure starts a replica whose monitor returned the given exit code and failure. It first stops whatever may
-// be left of the service.
-func (r *replica) restartAfterFailure(ctx context.Context, code int, failure error) error {
+// stopAfterFailure stops whatever may be left of a replica whose monitor returned the given exit code and failure.
+func (r *replica) stopAfterFailure(ctx context.Context, code int, failure error) error {
 	if code != codeNotRunning || r.opt.Supervisor.IsTracked(r.opt.ID) {
 		if err := r.stopService(ctx, "start"); err != nil {
 			return fmt.Errorf("%w; stopping the replica also failed: %w", failure, err)
 		}
 	}
+	return nil
+}
+
+// startUnpromoted starts a stopped replica.
+func (r *replica) startUnpromoted(ctx context.Context) error {
 	return r.runWithNotifications(ctx, notifyEvent{action: "start", node: r.opt.Node}, func(ctx context.Context) error {
 		b := r.clusterView()
 		_, promotion := b.primary()
@@ -391,7 +402,10 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		// follow it.
 		return fmt.Errorf("the primary crashed on this node and may have lost writes that the replica on %s has", b.Nodes[i].Name)
 	case err != nil:
-		if err := r.restartAfterFailure(ctx, code, err); err != nil {
+		if err := r.stopAfterFailure(ctx, code, err); err != nil {
+			return err
+		}
+		if err := r.startUnpromoted(ctx); err != nil {
 			return err
 		}
 	}

@@ -343,6 +343,40 @@ func TestReplicaWaitsForClone(t *testing.T) {
 	p.checkActions("start post-start")
 }
 
+// passiveAfter is a cluster in which maintenance mode begins once a condition holds.
+type passiveAfter struct {
+	*fakeCluster
+	hasBegun func() bool
+}
+
+func (c passiveAfter) View() resources.View {
+	v := c.fakeCluster.View()
+	v.Passive = c.hasBegun()
+	return v
+}
+
+// TestMaintenanceInterruptsRestart checks that no further action begins if maintenance mode starts during the restart of a replica.
+func TestMaintenanceInterruptsRestart(t *testing.T) {
+	t.Parallel()
+	for during, c := range map[string]struct{ trigger, want string }{"monitor": {"", ""}, "stop": {"stop", "pre-stop stop"}} {
+		t.Run(during, func(t *testing.T) {
+			p := newPairFixture(t, "")
+			p.setMonitorExitCode(1)
+			p.reconcileOnce()
+			p.lastFailureAt = p.lastFailureAt.Add(-p.restartDelay)
+			p.cluster = passiveAfter{p.log, func() bool { return strings.Contains(p.readFile("did"), c.trigger) }}
+			p.reconcileOnce()
+			p.checkActions(c.want)
+
+			p.cluster = p.log
+			p.reconcileOnce()
+			if got := p.readFile("did"); !strings.Contains(got, "post-start") {
+				t.Errorf("agent actions after maintenance mode = %q, want a start", got)
+			}
+		})
+	}
+}
+
 func TestRestartBackoff(t *testing.T) {
 	t.Parallel()
 	p := newPairFixture(t, `start) [ ! -e $D/broken ] || exit 1; echo $1 >>$D/did; echo 0 >$D/code ;;`)

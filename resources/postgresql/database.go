@@ -136,6 +136,9 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 		}
 	}
 	st := d.queryStatus(ctx)
+	if !st.isResponsive() { // Maintenance mode may have begun while the query was waiting.
+		v.Passive = v.Passive || d.cluster.View().Passive
+	}
 	d.recordWorkingSettings(ctx, st)
 	d.applyDeclared(ctx, v, st)
 	d.recordWorkingRevision(v, st)

@@ -81,3 +81,22 @@ func TestInterruptedCreation(t *testing.T) {
 		t.Error("the advice is to delete a cluster that has a table")
 	}
 }
+
+// TestMaintenanceBeginsDuringStep checks that a step which began before maintenance mode does not start a stopped standby.
+func TestMaintenanceBeginsDuringStep(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	p.must(p.b.db.Halt(p.ctx()))
+	before := p.b.View()
+	for _, passive := range []bool{true, false} {
+		p.mu.Lock()
+		p.view.Passive = passive
+		p.mu.Unlock()
+		status := p.b.db.Tend(p.ctx(), before)
+		if isRunning := len(p.b.db.processes()) > 0; isRunning == passive {
+			t.Errorf("maintenance mode = %v, but running = %v: %s", passive, isRunning, status.Why)
+		}
+	}
+}

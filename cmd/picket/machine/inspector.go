@@ -69,7 +69,9 @@ func (insp *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster
 		return nil, err
 	}
 	if c.Copies == state.Cloned && !c.IsCheck() {
-		return clone.New(r, func(ctx context.Context) (bool, error) { return k.Running(ctx, c, env) }, cluster.Wake), nil
+		x := clone.New(r, func(ctx context.Context) (bool, error) { return k.Running(ctx, c, env) }, cluster.Wake)
+		x.IsPassive = func() bool { return cluster.View().Passive }
+		return x, nil
 	}
 	x, ok := r.(resources.Replica)
 	if !ok {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/harness/pgtest"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
 // TestPostgreSQLMishapsOnPrimary checks that a standby takes over from a primary whose files or programs are broken.
@@ -42,6 +43,13 @@ func TestPostgreSQLMishapsInReplication(t *testing.T) {
 // applyAndRestartServers puts keys of the postgresql resource into effect that change the given parameter.
 func (s *dbScenario) applyAndRestartServers(parameter, keys string) {
 	s.Helper()
+	s.restartServersWith(parameter, keys)
+	s.awaitInSync()
+}
+
+// restartServersWith is like applyAndRestartServers, but the cluster need not be healthy afterward.
+func (s *dbScenario) restartServersWith(parameter, keys string) {
+	s.Helper()
 	s.healFaults()
 	s.awaitInSync()
 	s.must(s.Apply(s.ctx, s.db.configFile(keys)))
@@ -52,6 +60,20 @@ func (s *dbScenario) applyAndRestartServers(parameter, keys string) {
 		})
 	}
 	s.runPicket("node3", "postgresql", "restart", "db")
+}
+
+// turnArchivingOff follows the manual. picket must report the WAL that is not archived until the operator has accepted that.
+func (s *dbScenario) turnArchivingOff() {
+	s.Helper()
+	s.restartServersWith("archive_command", "")
+	s.awaitStatus("db runs", func(st cluster.Status) bool {
+		s.updateRoles(st)
+		return s.primary != ""
+	})
+	s.awaitWrites()
+	s.query(s.primary, "select pg_switch_wal()")
+	s.awaitDBCondition("DATABASE_ARCHIVE_GAP")
+	s.runPicket("node3", "postgresql", "accept-archive-gap", "db")
 	s.awaitInSync()
 }
 
@@ -88,7 +110,7 @@ func testDBArchiveCommandHangs(s *dbScenario) {
 	const flag = "/var/lib/postgresql/archive-hangs"
 	s.applyAndRestartServers("archive_command",
 		", parameters: {archive_mode: 'on', archive_command: 'while test -e "+flag+"; do touch "+flag+".seen; sleep 1; done'}")
-	defer s.applyAndRestartServers("archive_command", "")
+	defer s.turnArchivingOff()
 	s.runScript(s.primary, "touch "+flag)
 	defer s.runScript(s.primary, "rm -f "+flag+" "+flag+".seen")
 	s.query(s.primary, "select pg_switch_wal()")

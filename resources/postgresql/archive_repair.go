@@ -75,7 +75,7 @@ func (k *archiveKeeper) supplyFile(ctx context.Context, disk *diskState, l archi
 	case v.Passive:
 		return errors.New("the group is unmanaged, or the node is in maintenance mode")
 	case canonicalValue(cmp.Or(disk.localSettings["archive_mode"], "off")) == "off":
-		return fmt.Errorf("archive_mode is off on %s", v.Self)
+		return fmt.Errorf("archive_mode is off on %s; if that is intended, accept the gap", v.Self)
 	case disk.isInArchive(ctx, l.name(f), l.SegmentSize):
 	case disk.archiverAcceptsDuplicates() && isInside(disk.retainedPath(l, f), disk.walDir()):
 		return k.updateArchiveLedger(ctx, disk, func(now *archiveLedger) error {

@@ -26,6 +26,10 @@ type attempt struct {
 	hadNoEffect  bool // ended without a command, or confirmed a machine that was already off
 	target       targetState
 	heartbeatAge time.Duration // age of the target's newest heartbeat when the attempt began
+	beganAt      time.Duration
+	// targetReturned is true if an unreachable target sent a heartbeat during the attempt, less than minHibernateTime before the
+	// power command.
+	targetReturned bool
 }
 
 // targetState is what the heartbeats showed about the boot to be fenced when an attempt began. It is determined once
@@ -56,7 +60,20 @@ const assumedLoginTime = 500 * time.Millisecond
 // boot that is marked for fencing does. Many boards cut the power during a reset, and the power-off command
 // then keeps the machine off. The machine was running a moment earlier, so it cannot be hibernating.
 func (a *attempt) targetWasResetting(r fencing.Report) bool {
-	return a.target == targetAlive && r.Sent > 0 && a.targetWasRecentlyAlive(r.Login)
+	return r.Sent > 0 && (a.targetReturned || a.target == targetAlive && a.targetWasRecentlyAlive(r.Login))
+}
+
+// noteReturnOfTarget sets targetReturned. A network repair can bring back a node and its fence device together, and the node then
+// resets itself just before the device is read.
+func (x *executor) noteReturnOfTarget(k attemptKey) {
+	a, f := x.attempts[k], x.st.Fence(k.fence)
+	if f == nil || a.target != targetSilent {
+		return
+	}
+	peer := x.peers.view(f.Target.Node)
+	if peer.Beat.Boot == f.Target.Boot && peer.Age < min(x.now-a.beganAt, minHibernateTime) {
+		a.targetReturned = true
+	}
 }
 
 // expectsSelfReset reports whether f was opened for a boot that could still learn of it. Such a boot resets itself at once, so it may
@@ -142,7 +159,7 @@ func (x *executor) step() {
 			} else if peer.Silent && !expectsSelfReset(f) {
 				target = targetSilent
 			}
-			x.attempts[k] = &attempt{deadline: a.Deadline, target: target, heartbeatAge: peer.Age}
+			x.attempts[k] = &attempt{deadline: a.Deadline, target: target, heartbeatAge: peer.Age, beganAt: x.now}
 			if dev == nil {
 				r := fencing.Report{Op: a.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven}
 				r.Detail = "the fence device was reconfigured before it was used"
@@ -193,6 +210,7 @@ func (x *executor) handleGateAsked(e GateAsked) {
 		x.emit(GateAnswer{Token: e.Token})
 		return
 	}
+	x.noteReturnOfTarget(k)
 	n := x.nextID()
 	x.gates[n] = gate{token: e.Token, leader: x.leader, key: k, askedAt: x.now}
 	x.emit(Send{x.leader, Message{Ask: &PermissionRequest{Fence: e.Fence, N: e.N, Nonce: n}}})

@@ -53,7 +53,7 @@ import (
 //	disk node=N hangs=D        stall all disk writes
 //	calendar node=N off=D      set the error of the wall clock
 //	watchdog node=N dead|works break or repair the watchdog
-//	bmc node=N honest|dead|slow|late|ok|off|wrong|stale|refuses|dips
+//	bmc node=N honest|dead|slow|distant|late|ok|off|wrong|stale|refuses|dips
 //	device node=N [nobody|spare]  misconfigure or correct the fence device
 //	fault node=N op=start|stop|monitor group=G mode=fail|hang|late|slow|advance|none
 //	elect node=N               make the node the leader, if a quorum can vote for it
@@ -266,6 +266,8 @@ func (s *scenarioRunner) setBMCMode(m *machine, how string) {
 		b.dead = true
 	case "slow":
 		b.latency, b.effectDelay = 3*time.Second, 10*time.Second
+	case "distant":
+		b.latency = 600 * time.Millisecond
 	case "late":
 		b.effectDelay = 40 * time.Second
 	case "ok", "off":

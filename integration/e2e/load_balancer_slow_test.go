@@ -156,6 +156,7 @@ func TestHealthEndpointIsExclusive(t *testing.T) {
 			s.Error("the observer accepted an endpoint that repeats its last answer")
 		}
 		s.healFaults()
+		s.restartUntilServed(old)
 	})
 	tc.runStep("random faults", func(s *scenario) {
 		s.startedAt = check.Now()

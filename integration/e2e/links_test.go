@@ -169,7 +169,11 @@ func (s *scenario) assertMovesToReachableNode() {
 func (s *scenario) awaitLinkCondition(codes ...string) {
 	s.Helper()
 	var c cluster.Condition
-	s.awaitStatus(fmt.Sprintf("status names it %v", codes), func(st cluster.Status) bool {
+	timeout := actionTimeout
+	if slices.Contains(codes, "LINK_MTU") {
+		timeout += 30 * time.Second // A healthy link is tested with large packets only this often.
+	}
+	s.awaitStatusWithin(timeout, fmt.Sprintf("status names it %v", codes), func(st cluster.Status) bool {
 		for _, code := range codes {
 			if found, ok := st.FindCondition(code, ""); ok {
 				c = found

@@ -95,6 +95,9 @@ func TestMaintenanceBeginsDuringStep(t *testing.T) {
 		p.view.Passive = passive
 		p.mu.Unlock()
 		status := p.b.db.Tend(p.ctx(), before)
+		if passive { // It may also begin after the health check.
+			status = p.b.db.standby.tendStandby(p.ctx(), before, serverStatus{})
+		}
 		if isRunning := len(p.b.db.processes()) > 0; isRunning == passive {
 			t.Errorf("maintenance mode = %v, but running = %v: %s", passive, isRunning, status.Why)
 		}

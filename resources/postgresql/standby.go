@@ -87,17 +87,7 @@ func (sb *standby) perform(ctx context.Context, next decision, f *standbyFacts) 
 	switch next.action {
 	case actNone:
 	case actStart:
-		if sb.rec.Promoted && v.Owner == v.Self {
-			sb.primaryExitErr = cmp.Or(sb.primaryExitErr, sb.notRunningError())
-		}
-		lacksWAL := next.isRetry && sb.lacksCheckpointWAL(ctx)
-		st, err := sb.restart(ctx)
-		sb.observeServer(f, st)
-		if errors.Is(ctx.Err(), context.Canceled) {
-			// A demotion has interrupted the start, which does not count as an attempt.
-			err, sb.machine.lastStart.at = nil, time.Time{}
-		}
-		f.started = &startOutcome{err: err, lacksWAL: lacksWAL}
+		return sb.performStart(ctx, next.isRetry, f)
 	case actPollSoon:
 		time.AfterFunc(replayPollDelay, sb.cluster.Wake)
 	case actCompareWAL:
@@ -126,6 +116,34 @@ func (sb *standby) perform(ctx context.Context, next decision, f *standbyFacts) 
 	case actResync:
 		sb.launchResync(v, o, next.resync)
 	}
+	return nil
+}
+
+// performStart performs actStart, unless maintenance mode begins while a failed server is being stopped.
+func (sb *standby) performStart(ctx context.Context, isRetry bool, f *standbyFacts) error {
+	if sb.rec.Promoted && f.view.Owner == f.view.Self {
+		sb.primaryExitErr = cmp.Or(sb.primaryExitErr, sb.notRunningError())
+	}
+	lacksWAL := isRetry && sb.lacksCheckpointWAL(ctx)
+	var st serverStatus
+	var err error
+	if !f.server.isResponsive() { // The restart of a working standby is always completed, because commits may be waiting for it.
+		sb.disconnect()
+		err = sb.stopServer(ctx)
+		if sb.cluster.View().Passive { // An administrator may be replacing the data by now.
+			f.view.Passive, f.server, sb.machine.lastStart.at = true, st, time.Time{}
+			return err
+		}
+	}
+	if err == nil {
+		st, err = sb.restart(ctx)
+	}
+	sb.observeServer(f, st)
+	if errors.Is(ctx.Err(), context.Canceled) {
+		// A demotion has interrupted the start, which does not count as an attempt.
+		err, sb.machine.lastStart.at = nil, time.Time{}
+	}
+	f.started = &startOutcome{err: err, lacksWAL: lacksWAL}
 	return nil
 }
 

@@ -137,7 +137,7 @@ var healthFaults = []struct {
 // partitions, pauses and crashes. The group app fails over by fencing. The group web fails over by address expiry when the
 // BMC is unreachable, which leaves its former node running and able to answer.
 func TestHealthEndpointIsExclusive(t *testing.T) {
-	tc := newCluster(t, func(o *cluster.Options) {
+	tc := newSerialCluster(t, func(o *cluster.Options) {
 		o.File = cluster.ConfigText([]string{"node1", "node2", "node3"}, "", "    proof: expiry\n") + balancedGroup()
 		o.BeforeApply = lbtest.Prepare
 	})

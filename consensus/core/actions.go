@@ -107,6 +107,8 @@ type Power struct {
 	Deadline time.Duration
 	// Ran is true if the machine sent a heartbeat so recently that it cannot have hibernated or rebooted since.
 	Ran bool
+	// HibernationIn is how soon such a machine could have finished hibernating. It is valid only if Ran is true.
+	HibernationIn time.Duration
 }
 
 // GateAnswer answers a GateAsked. If OK is true, the command may be sent until the time Until on this node's

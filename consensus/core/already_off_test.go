@@ -38,17 +38,7 @@ func TestAlreadyOffResetOrHibernation(t *testing.T) {
 			b.commit("intent n2 why=" + c.why)
 			b.commit("begin n2 exec=n1 dev=ipmi-1")
 			b.step(Tick{})
-			f := b.s.Fences[0].ID
-			r := offReport(fencing.IdentityTrusted)
-			r.AlreadyOff, r.Login = true, c.login
-			b.takeActions()
-			b.step(PowerDone{Fence: f, N: 1, Report: r})
-			b.advance(100*time.Millisecond, "n3")
-			b.commitReports()
-			got := b.s.Fences[0].Attempts[0].Report
-			if got == nil || got.AlreadyOff != c.left {
-				t.Errorf("the Raft log has report %+v, want AlreadyOff = %t", got, c.left)
-			}
+			b.wantAlreadyOff(t, c.login, c.left)
 		})
 	}
 }
@@ -76,16 +66,75 @@ func TestTargetReturnsDuringAttempt(t *testing.T) {
 			b.step(Tick{})
 			b.advance(c.reachable, "n2", "n3")
 			b.advance(c.quiet, "n3")
-			f, r := b.s.Fences[0].ID, offReport(fencing.IdentityTrusted)
-			r.AlreadyOff, r.Login = true, c.reachable+c.quiet
-			b.step(GateAsked{Fence: f, N: 1})
-			b.takeActions()
-			b.step(PowerDone{Fence: f, N: 1, Report: r})
-			b.advance(100*time.Millisecond, "n3")
-			b.commitReports()
-			if got := b.s.Fences[0].Attempts[0].Report; got == nil || got.AlreadyOff != c.left {
-				t.Errorf("the Raft log has report %+v, want AlreadyOff = %t", got, c.left)
-			}
+			b.step(GateAsked{Fence: b.s.Fences[0].ID, N: 1})
+			b.wantAlreadyOff(t, c.reachable+c.quiet, c.left)
 		})
+	}
+}
+
+// TestQueuedHeartbeatsAreNotRecent checks an attempt that begins after pauses in which the target may have hibernated or been suspended.
+func TestQueuedHeartbeatsAreNotRecent(t *testing.T) {
+	for name, c := range map[string]struct {
+		pauses    []time.Duration
+		reachable time.Duration // how long heartbeats are read afterward
+		left      bool
+	}{
+		"a short pause":                  {[]time.Duration{secs}, secs / 10, false},
+		"a long pause":                   {[]time.Duration{minHibernateTime}, secs / 10, true},
+		"two pauses in a row":            {[]time.Duration{2 * secs, 2 * secs}, secs / 10, true},
+		"new heartbeats after the pause": {[]time.Duration{minHibernateTime}, secs, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c", "up n2 boot=b", "grant web n2"), Options{HasRecord: true})
+			b.becomeFollower()
+			b.commitReports()
+			b.advance(secs, "n2", "n3")
+			for _, pause := range c.pauses {
+				b.now += pause
+				b.step(ProcessDelayed{By: pause})
+			}
+			b.advance(c.reachable, "n2", "n3")
+			b.commit("intent n2 why=STOP_FAILED")
+			b.commit("begin n2 exec=n1 dev=ipmi-1")
+			b.step(Tick{})
+			for _, a := range b.takeActions() {
+				if power, ok := a.(Power); ok && power.Ran == c.left {
+					t.Errorf("Ran = %t, want %t", power.Ran, !c.left)
+				}
+			}
+			b.wantAlreadyOff(t, 0, c.left)
+		})
+	}
+}
+
+// TestSlowReadingAfterQuickLogin checks that the time between the login and the reading counts as time in which the target may hibernate.
+func TestSlowReadingAfterQuickLogin(t *testing.T) {
+	for delay, left := range map[time.Duration]bool{secs: false, minHibernateTime: true} {
+		b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c", "up n2 boot=b", "grant web n2"), Options{HasRecord: true})
+		b.becomeFollower()
+		b.commitReports()
+		b.advance(secs, "n2", "n3")
+		b.commit("intent n2 why=STOP_FAILED")
+		b.commit("begin n2 exec=n1 dev=ipmi-1")
+		b.step(Tick{})
+		for _, wait := range []time.Duration{delay, minHibernateTime} { // The second gate is for a repeated command.
+			b.advance(wait, "n3")
+			b.step(GateAsked{Fence: b.s.Fences[0].ID, N: 1})
+		}
+		b.wantAlreadyOff(t, secs/10, left)
+	}
+}
+
+// wantAlreadyOff ends the first attempt with the report of a machine that read as off, and checks what reaches the Raft log.
+func (b *testNode) wantAlreadyOff(t *testing.T, login time.Duration, want bool) {
+	t.Helper()
+	r := offReport(fencing.IdentityTrusted)
+	r.AlreadyOff, r.Login = true, login
+	b.takeActions()
+	b.step(PowerDone{Fence: b.s.Fences[0].ID, N: 1, Report: r})
+	b.advance(100*time.Millisecond, "n3")
+	b.commitReports()
+	if got := b.s.Fences[0].Attempts[0].Report; got == nil || got.AlreadyOff != want {
+		t.Errorf("the Raft log has report %+v, want AlreadyOff = %t", got, want)
 	}
 }

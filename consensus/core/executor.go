@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"sort"
 	"time"
@@ -25,8 +26,9 @@ type attempt struct {
 	done         bool
 	hadNoEffect  bool // ended without a command, or confirmed a machine that was already off
 	target       targetState
-	heartbeatAge time.Duration // age of the target's newest heartbeat when the attempt began
+	heartbeatAge time.Duration // maximum age of the target's newest heartbeat when the attempt began
 	beganAt      time.Duration
+	readAt       time.Duration // when the first gate was asked, which follows the first reading of the power status
 	// targetReturned is true if an unreachable target sent a heartbeat during the attempt, less than minHibernateTime before the
 	// power command.
 	targetReturned bool
@@ -60,7 +62,7 @@ const assumedLoginTime = 500 * time.Millisecond
 // boot that is marked for fencing does. Many boards cut the power during a reset, and the power-off command
 // then keeps the machine off. The machine was running a moment earlier, so it cannot be hibernating.
 func (a *attempt) targetWasResetting(r fencing.Report) bool {
-	return r.Sent > 0 && (a.targetReturned || a.target == targetAlive && a.targetWasRecentlyAlive(r.Login))
+	return r.Sent > 0 && (a.targetReturned || a.target == targetAlive && a.targetWasRecentlyAlive(max(r.Login, a.readAt-a.beganAt)))
 }
 
 // noteReturnOfTarget sets targetReturned. A network repair can bring back a node and its fence device together, and the node then
@@ -71,7 +73,7 @@ func (x *executor) noteReturnOfTarget(k attemptKey) {
 		return
 	}
 	peer := x.peers.view(f.Target.Node)
-	if peer.Beat.Boot == f.Target.Boot && peer.Age < min(x.now-a.beganAt, minHibernateTime) {
+	if peer.Beat.Boot == f.Target.Boot && peer.Age < x.now-a.beganAt && x.peers.maxHeartbeatAge(peer) < minHibernateTime {
 		a.targetReturned = true
 	}
 }
@@ -83,10 +85,10 @@ func expectsSelfReset(f *state.Fence) bool {
 	return isRequested || f.IsForGroupFailure()
 }
 
-// targetWasRecentlyAlive reports whether the target sent a heartbeat less than minHibernateTime before the end of a login
-// to its fence device that took the given time.
-func (a *attempt) targetWasRecentlyAlive(login time.Duration) bool {
-	return a.target != targetUnknown && a.heartbeatAge+login < minHibernateTime
+// targetWasRecentlyAlive reports whether the target sent a heartbeat less than minHibernateTime before a reading of its
+// power status that took place the given time into the attempt.
+func (a *attempt) targetWasRecentlyAlive(elapsed time.Duration) bool {
+	return a.target != targetUnknown && a.heartbeatAge+elapsed < minHibernateTime
 }
 
 // gate is a power command that is waiting for the leader's permission.
@@ -159,7 +161,7 @@ func (x *executor) step() {
 			} else if peer.Silent && !expectsSelfReset(f) {
 				target = targetSilent
 			}
-			x.attempts[k] = &attempt{deadline: a.Deadline, target: target, heartbeatAge: peer.Age, beganAt: x.now}
+			x.attempts[k] = &attempt{deadline: a.Deadline, target: target, heartbeatAge: x.peers.maxHeartbeatAge(peer), beganAt: x.now}
 			if dev == nil {
 				r := fencing.Report{Op: a.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven}
 				r.Detail = "the fence device was reconfigured before it was used"
@@ -167,14 +169,15 @@ func (x *executor) step() {
 				continue
 			}
 			x.emit(Power{
-				Fence:    f.ID,
-				N:        a.N,
-				Node:     f.Target.Node,
-				Device:   *dev,
-				Op:       a.Op,
-				UUID:     f.UUID,
-				Deadline: a.Deadline,
-				Ran:      x.attempts[k].targetWasRecentlyAlive(assumedLoginTime),
+				Fence:         f.ID,
+				N:             a.N,
+				Node:          f.Target.Node,
+				Device:        *dev,
+				Op:            a.Op,
+				UUID:          f.UUID,
+				Deadline:      a.Deadline,
+				Ran:           x.attempts[k].targetWasRecentlyAlive(assumedLoginTime),
+				HibernationIn: minHibernateTime - x.attempts[k].heartbeatAge,
 			})
 		}
 	}
@@ -210,6 +213,7 @@ func (x *executor) handleGateAsked(e GateAsked) {
 		x.emit(GateAnswer{Token: e.Token})
 		return
 	}
+	x.attempts[k].readAt = cmp.Or(x.attempts[k].readAt, x.now)
 	x.noteReturnOfTarget(k)
 	n := x.nextID()
 	x.gates[n] = gate{token: e.Token, leader: x.leader, key: k, askedAt: x.now}

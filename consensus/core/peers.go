@@ -32,6 +32,7 @@ type peers struct {
 	// linksDirty is true if a link has changed, according to this node's detector or a peer's heartbeat.
 	linksDirty bool
 	isolatedAt time.Duration // when this node last could reach no peer, after having reached one
+	backlogs   []backlog     // those that ended less than minHibernateTime before the latest one
 }
 
 func newPeers(s *shared) *peers {
@@ -221,6 +222,7 @@ func (p *peers) silentFor(n ids.Node) time.Duration {
 // discountProcessPause removes the time in which this process did not run from the ages that count against peers.
 func (p *peers) discountProcessPause(by time.Duration, shift func(time.Duration) time.Duration) {
 	p.detector.DiscountStall(p.now, by)
+	p.recordBacklog(by)
 	p.discountPauseFromProgress(shift)
 	p.discountPauseFromPaths(shift)
 }

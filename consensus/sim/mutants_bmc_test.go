@@ -14,6 +14,8 @@ var bmcMutants = []mutant{
 		{"plan/power_on.go", "r.Sent > 0 && !r.AlreadyOff", "reportsOff(a) && !r.AlreadyOff"}}, 1, ""},
 	{"a machine that returns and resets itself during a fence attempt is left off", []sourceEdit{
 		{"core/executor.go", "a.targetReturned = true", "a.targetReturned = false"}}, 1, ""},
+	{"heartbeats that were queued during a pause count as recent", []sourceEdit{
+		{"core/heartbeat_age.go", "sentAt <= b.until", "false"}}, 1, ""},
 	{"a recovered BMC does not end the backoff of a fence", []sourceEdit{
 		{"plan/devices.go", "d.OK && d.Age < ff.SinceEnd", "false"}}, 1, ""},
 	{"a machine that resumes from hibernation does not reset itself", []sourceEdit{

@@ -181,6 +181,9 @@ func (at *attempt) readPower(first bool) {
 			}
 			back, ok := at.p.lastNoAnswer[at.b]
 			at.report.AlreadyOff = at.offBeforeCommand && (at.deviceKnowsPowerState() || !ok || at.p.m.clock()-back >= minAnsweringTime)
+			if at.offBeforeCommand && at.p.m.clock()-at.startedAt >= at.a.HibernationIn {
+				at.report.AlreadyOff = true
+			}
 			at.requestPermission()
 		case on || !off:
 			at.p.after(200*time.Millisecond, func() { at.readPower(at.report.Sent == 0) })

@@ -78,6 +78,9 @@ type Device struct {
 	// is left alone until the device knows its state: powering it off would not confirm the fence any sooner
 	// than its new boot does.
 	Unsure, Restarted, HeardLately bool
+	// HibernationAt, unless it is zero, is the earliest time at which the machine could have finished hibernating. A machine
+	// that first reads as off after that time is reported as having been off, so that it is not powered on again.
+	HibernationAt time.Time
 	// Settle is how long to wait after a power-off command if the device reported off before the command and
 	// SeenOn is false, because such a status would not show when the machine goes off. The default is 4.5 s,
 	// because holding the power button cuts the power after 4 s (the ACPI power button override).
@@ -107,22 +110,23 @@ func New(s Server, params device.Params) *Device {
 		params.Log = slog.New(slog.DiscardHandler)
 	}
 	d := &Device{
-		PollMin:      100 * time.Millisecond,
-		PollMax:      500 * time.Millisecond,
-		ConfirmGap:   25 * time.Millisecond,
-		Settle:       4500 * time.Millisecond,
-		ResendAfter:  5 * time.Second,
-		Limit:        time.Minute,
-		SeenOn:       params.SeenOn,
-		Awake:        params.Awake,
-		Unsure:       params.Unsure && !params.SeenOn,
-		Restarted:    params.Restarted,
-		HeardLately:  params.HeardLately,
-		server:       s,
-		node:         params.Node,
-		declaredUUID: params.UUID,
-		log:          params.Log.With("fence", s.Kind, "node", string(params.Node)),
-		slot:         make(chan struct{}, 1),
+		PollMin:       100 * time.Millisecond,
+		PollMax:       500 * time.Millisecond,
+		ConfirmGap:    25 * time.Millisecond,
+		Settle:        4500 * time.Millisecond,
+		ResendAfter:   5 * time.Second,
+		Limit:         time.Minute,
+		SeenOn:        params.SeenOn,
+		Awake:         params.Awake,
+		Unsure:        params.Unsure && !params.SeenOn,
+		Restarted:     params.Restarted,
+		HeardLately:   params.HeardLately,
+		HibernationAt: params.HibernationAt,
+		server:        s,
+		node:          params.Node,
+		declaredUUID:  params.UUID,
+		log:           params.Log.With("fence", s.Kind, "node", string(params.Node)),
+		slot:          make(chan struct{}, 1),
 	}
 	if params.Takeover {
 		d.PollMin = 20 * time.Millisecond // every pause between readings delays the failover

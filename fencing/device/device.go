@@ -97,6 +97,8 @@ type Params struct {
 	// HeardLately is true if the machine was sending heartbeats a moment ago. Otherwise, power may just have
 	// returned to both the device and the machine, and the machine may be booting.
 	Unsure, Restarted, HeardLately bool
+	// HibernationAt, unless it is zero, is the earliest time at which the machine could have finished hibernating.
+	HibernationAt time.Time
 	// Boot is the boot of the node that is being fenced. SeenBoot is true if the device has reported the
 	// machine as on since that boot began. Lived reports whether any daemon knows that the machine has been
 	// alive since that daemon started. If so, the machine may still be running even though this device has

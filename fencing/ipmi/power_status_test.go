@@ -69,6 +69,18 @@ func TestUnreliableStatusAfterBMCRestart(t *testing.T) {
 			}
 		})
 	})
+	t.Run("it may have hibernated since", func(t *testing.T) {
+		for left, want := range map[time.Duration]bool{time.Minute: false, 0: true} {
+			synctest.Test(t, func(t *testing.T) {
+				r := newFixture(t)
+				r.machine.on.Store(false)
+				r.dev.Unsure, r.dev.Restarted, r.dev.HeardLately, r.dev.HibernationAt = true, true, true, time.Now().Add(left)
+				if rep := r.power(fencing.OpOff, 5*time.Second, openGate); rep.Outcome != fencing.OutcomeOff || rep.AlreadyOff != want {
+					t.Errorf("with %v left: report = %+v, want a confirmed power-off with AlreadyOff = %t", left, rep, want)
+				}
+			})
+		}
+	})
 	t.Run("it stays off", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newFixture(t)

@@ -262,15 +262,17 @@ func (d *FenceDevices) isStillHeartbeating(ctx context.Context, node ids.Node) b
 // Power runs a power attempt against the machine identity that the fence has pinned. It uses the early login to
 // the device if there is one.
 func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
+	hibernationAt := time.Now().Add(p.HibernationIn)
 	r, early := d.powerViaEarlyLogin(ctx, p, gate)
 	if !early {
 		params := device.Params{
-			Node:        p.Node,
-			UUID:        func() string { return p.UUID },
-			Log:         d.opts.Log,
-			Takeover:    true,
-			HeardLately: p.Ran,
-			Lived:       d.seenAliveFunc(p.Node),
+			Node:          p.Node,
+			UUID:          func() string { return p.UUID },
+			Log:           d.opts.Log,
+			Takeover:      true,
+			HeardLately:   p.Ran,
+			HibernationAt: hibernationAt,
+			Lived:         d.seenAliveFunc(p.Node),
 		}
 		s := d.opts.State()
 		if f := s.Fence(p.Fence); f != nil {

@@ -75,8 +75,6 @@ func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 		done:      make(chan struct{}),
 		startedAt: time.Now(),
 	}
-	ctx, cancel := context.WithCancel(d.opts.Context)
-	e.cancel, rec.early, rec.lastEarlyLogin = cancel, e, e.startedAt
 	e.params = rec.paramsWithHistory(x.OptionsKey(), device.Params{
 		Node:        node,
 		UUID:        func() string { return e.uuid },
@@ -86,6 +84,11 @@ func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 		Boot:        n.Up.Boot,
 		Lived:       d.seenAliveFunc(node),
 	})
+	if e.params.Unsure && e.params.Restarted {
+		return // The meaning of an off reading then depends on the age of the last heartbeat, which only the power request knows.
+	}
+	ctx, cancel := context.WithCancel(d.opts.Context)
+	e.cancel, rec.early, rec.lastEarlyLogin = cancel, e, e.startedAt
 	d.sessions.Go(func() { d.runEarlyLogin(ctx, node, e) })
 }
 

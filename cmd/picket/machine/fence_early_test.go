@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
@@ -100,6 +101,25 @@ func TestEarlyLogin(t *testing.T) {
 	}
 	if d.LogInEarly("node2", "node1"); d.currentEarlyLogin() != nil {
 		t.Error("a second early login started right after the first")
+	}
+}
+
+// TestRestartedDeviceAndHibernation checks that the power request alone decides whether a restarted BMC's off reading is believed.
+func TestRestartedDeviceAndHibernation(t *testing.T) {
+	d, _, _, request := newFenceFixture(t)
+	rec := d.recordFor("node2", "ipmi-1")
+	rec.lastOn, rec.tracksPower, rec.lastFailure = time.Time{}, false, time.Now()
+	if d.LogInEarly("node2", "node1"); d.currentEarlyLogin() != nil {
+		t.Fatal("an early login started, which would take a hibernated machine for a running one")
+	}
+	var got device.Params
+	open := d.opts.Device
+	d.opts.Device = func(x state.FenceDevice, p device.Params) device.Device { got = p; return open(x, p) }
+	request.Ran, request.HibernationIn = true, time.Hour
+	before := time.Now()
+	d.Power(t.Context(), request, func(context.Context) error { return nil })
+	if began := got.HibernationAt.Add(-time.Hour); began.Before(before) || began.After(time.Now()) {
+		t.Errorf("HibernationAt = %v, want an hour after the request", got.HibernationAt)
 	}
 }
 

@@ -22,15 +22,21 @@ const (
 	pollInterval = 500 * time.Millisecond
 )
 
+// clusterTiming allows for three machines under TCG on two busy cores. All of them can stall for 3 s, and a leader that steps down then
+// may get no successor before the leases expire. The drain time is shortened, because no writes are in flight to the shared disk once
+// QEMU has exited.
+const (
+	clusterTiming = "{profile: cautious, drain: 2s, raft_heartbeat: 2s, raft_election: 2s, disk_stall: 4s, " + leaseTiming + "}"
+	leaseTiming   = "lease: 19s, watchdog: 19s"
+)
+
 // clusterConfig returns the standard cluster configuration: the group web, and a BMC and a watchdog for each
 // machine. A virtual or software watchdog counts as fencing evidence only if anyEvidence is true.
 //
-// The BMCs use cipher suite 3, the only one that ipmi_sim supports. The timing profile is cautious, because
-// machines under TCG stall for a few hundred milliseconds on a busy host. The drain time is shortened, because
-// no writes are in flight to the shared disk once QEMU has exited.
+// The BMCs use cipher suite 3, the only one that ipmi_sim supports.
 func clusterConfig(anyEvidence bool) string {
 	var b strings.Builder
-	b.WriteString("cluster: demo\nquarantine: off\ntiming: {profile: cautious, drain: 2s}\nheartbeat: {interval: 500ms, warn: 2s, dead: 4s}\n")
+	b.WriteString("cluster: demo\nquarantine: off\ntiming: " + clusterTiming + "\nheartbeat: {interval: 500ms, warn: 2s, dead: 4s}\n")
 	if anyEvidence {
 		b.WriteString("watchdog_evidence: any\n")
 	}
@@ -46,7 +52,11 @@ func clusterConfig(anyEvidence bool) string {
 // runPicket runs a picket command in a machine. The caller must check the exit code.
 func runPicket(t testing.TB, ctx context.Context, m *Machine, args ...string) proto.Response {
 	t.Helper()
-	a, err := m.Do(ctx, proto.Request{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: commandTimeout.Milliseconds()})
+	timeout := commandTimeout
+	if args[0] == "reload" { // It waits for a trial run of the program, and then for the new daemon.
+		timeout *= 3
+	}
+	a, err := m.Do(ctx, proto.Request{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: timeout.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}

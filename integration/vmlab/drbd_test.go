@@ -152,10 +152,8 @@ func (s *pairTest) setUpDRBD() {
 	}
 	base, _, _ := strings.Cut(clusterConfig(true), "      - filesystem:")
 	base = strings.Replace(base, "[node1, node2]", "[node1]", 1)
-	// Three machines with DRBD saturate two CPUs, so use longer timeouts and fewer heartbeats. During a resynchronization, all of them
-	// can stall for 3 s, and a leader that steps down then may get no successor before the leases expire.
+	// Three machines with DRBD saturate two CPUs, so use longer timeouts and fewer heartbeats.
 	base = strings.Replace(base, "interval: 500ms, warn: 2s, dead: 4s", "interval: 1s, warn: 3s, dead: 5s", 1)
-	base = strings.Replace(base, "drain: 2s", "drain: 2s, raft_heartbeat: 2s, raft_election: 2s, disk_stall: 4s, lease: 19s, watchdog: 19s", 1)
 	formClusterWith(s.T, s.ctx, s.l, base)
 	base, _, _ = strings.Cut(base, "  web:")
 

@@ -66,7 +66,7 @@ func TestDaemonRestarts(t *testing.T) {
 	defer cancel()
 	l := startLabWith(t, ctx, func(o *Options) { o.Lean = true })
 	formClusterWith(t, ctx, l, strings.NewReplacer(
-		"drain: 2s", fmt.Sprintf("drain: 2s, lease: %v, watchdog: %[1]v, restart_grace: 15s", restartWatchdog),
+		leaseTiming, fmt.Sprintf("lease: %v, watchdog: %[1]v, restart_grace: 15s", restartWatchdog),
 		"dead: 4s", "dead: 10s").Replace(clusterConfig(true)))
 	c := &testCluster{ctx: ctx, l: l}
 	c.runScenario(t, "kill-and-respawn", testDaemonKilled)
@@ -241,7 +241,7 @@ func testHypervisorPause(s *scenario) {
 	s.recordMeasurement("takeover after", time.Duration(took-paused))
 	f := s.checkOneFence("node1", boot, "power-off")
 	s.checkEventOrder(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
-	time.Sleep(time.Until(time.Now().Add(25*time.Second - time.Duration(check.Now()-paused))))
+	time.Sleep(time.Until(time.Now().Add(45*time.Second - time.Duration(check.Now()-paused))))
 	_ = one.Resume() // The machine has rebooted or is off by now, so the paused boot cannot continue.
 	s.measureOutage("the hypervisor pauses the owner", paused)
 	if now := one.BootID(); now == boot {

@@ -78,7 +78,7 @@ func formatMeasurements(measurements []measurement, rounds, cuts int, failed boo
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Machines with kernels of their own\n\n`make vm-figures`, %s, %d rounds, %d cuts that only the bound of the watchdog proves. Three QEMU machines\n",
 		time.Now().UTC().Format(time.DateOnly), rounds, cuts)
-	b.WriteString("under TCG on one computer, `timing: {profile: cautious, drain: 2s}`: safety is shown here, speed is not.\n\n")
+	b.WriteString("under TCG on one computer, `timing: " + clusterTiming + "`: safety is shown here, speed is not.\n\n")
 	if failed {
 		b.WriteString("**A scenario failed in this run: see its log.**\n\n")
 	}

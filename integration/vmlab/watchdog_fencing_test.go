@@ -11,7 +11,7 @@ import (
 )
 
 // watchdogFailoverTimeout limits a failover that waits for the watchdog bound W (see consensus/DESIGN.md),
-// which is 35 s with the cautious profile.
+// which is 62 s with clusterTiming.
 const watchdogFailoverTimeout = 3 * time.Minute
 
 // setWatchdogEvidence applies the cluster configuration with or without "watchdog_evidence: any", and retries
@@ -103,7 +103,7 @@ func testPowerUnpluggedWithoutEvidence(s *scenario) {
 		web := st.Group("web")
 		return web.State == "held" && strings.Contains(web.Reason.Action, "picket fence confirm node1")
 	})
-	time.Sleep(time.Until(time.Now().Add(45*time.Second - time.Duration(check.Now()-cut)))) // longer than the watchdog bound W
+	time.Sleep(time.Until(time.Now().Add(75*time.Second - time.Duration(check.Now()-cut)))) // longer than the watchdog bound W
 	if seen := s.observations("node2", vip, cut); len(seen) > 0 {
 		s.Error("node2 took the address, and nothing proves that node1 is dead")
 	}

@@ -103,7 +103,7 @@ func testPowerUnpluggedWithoutEvidence(s *scenario) {
 		web := st.Group("web")
 		return web.State == "held" && strings.Contains(web.Reason.Action, "picket fence confirm node1")
 	})
-	time.Sleep(time.Until(time.Now().Add(75*time.Second - time.Duration(check.Now()-cut)))) // longer than the watchdog bound W
+	time.Sleep(time.Until(time.Now().Add(100*time.Second - time.Duration(check.Now()-cut)))) // longer than the watchdog bound W and an election
 	if seen := s.observations("node2", vip, cut); len(seen) > 0 {
 		s.Error("node2 took the address, and nothing proves that node1 is dead")
 	}

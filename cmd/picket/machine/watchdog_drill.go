@@ -47,7 +47,7 @@ type WatchdogDrills struct {
 // Register installs the handler for the leader's drill requests.
 func (d *WatchdogDrills) Register(t cluster.CallMux) {
 	t.Handle(rpcDrill, func(ctx context.Context, c cluster.Call) ([]byte, error) {
-		a, err := d.handleDrillRequest(ctx, string(c.Body)+" at "+string(c.From))
+		a, err := d.handleDrillRequest(ctx, string(c.Body), c.From)
 		if err != nil {
 			return nil, cluster.EncodeRemoteError(err)
 		}
@@ -199,7 +199,7 @@ func checkNodeIdle(s state.State, name ids.Node) error {
 
 // handleDrillRequest starts a drill of this node's watchdog, and responds once the watchdog is armed and no
 // longer being fed.
-func (d *WatchdogDrills) handleDrillRequest(ctx context.Context, operator string) (control.Answer, error) {
+func (d *WatchdogDrills) handleDrillRequest(ctx context.Context, operator string, leader ids.Node) (control.Answer, error) {
 	if d.Guard == nil {
 		return control.Answer{}, control.Refused(string(reason.WatchdogMissing), "this daemon does not use a watchdog", "")
 	}
@@ -222,7 +222,7 @@ func (d *WatchdogDrills) handleDrillRequest(ctx context.Context, operator string
 	if !d.Guard.drilling.CompareAndSwap(false, true) {
 		return refuse(reason.RefusedOpen, "a watchdog drill on "+string(self)+" is already in progress", "wait for it to finish; to check, run: picket events")
 	}
-	d.Log.Warn("a watchdog test was requested; this machine is about to be reset", "code", reason.WatchdogDrill, "operator", operator)
+	d.Log.Warn("a watchdog test was requested; this machine is about to be reset", "code", reason.WatchdogDrill, "operator", operator, "leader", leader)
 	begun, ended := d.startDrill()
 	wait := time.NewTimer(drillStartTimeout)
 	defer wait.Stop()

@@ -97,10 +97,14 @@ func TestQueuedHeartbeatsAreNotRecent(t *testing.T) {
 			b.commit("intent n2 why=STOP_FAILED")
 			b.commit("begin n2 exec=n1 dev=ipmi-1")
 			b.step(Tick{})
+			var ran []bool
 			for _, a := range b.takeActions() {
-				if power, ok := a.(Power); ok && power.Ran == c.left {
-					t.Errorf("Ran = %t, want %t", power.Ran, !c.left)
+				if power, ok := a.(Power); ok {
+					ran = append(ran, power.Ran)
 				}
+			}
+			if len(ran) != 1 || ran[0] == c.left {
+				t.Errorf("Ran of the Power actions = %v, want [%t]", ran, !c.left)
 			}
 			b.wantAlreadyOff(t, 0, c.left)
 		})

@@ -224,7 +224,7 @@ func (s *scenario) checkNoResources(node string, since int64) {
 	}
 }
 
-// testHypervisorPause pauses the active node for 25 s. Its BMC keeps working, and the watchdog does not count
+// testHypervisorPause pauses the active node. Its BMC keeps working, and the watchdog does not count
 // as evidence. The node must be powered off before another node acquires any of its resources.
 func testHypervisorPause(s *scenario) {
 	s.setWatchdogEvidence(false)

@@ -17,7 +17,7 @@ import (
 
 // pairConfig has the same timing as TestDRBD. The BMCs are its only fence devices.
 const pairConfig = `cluster: demo
-timing: {profile: cautious, drain: 2s, raft_heartbeat: 2s, raft_election: 2s, lease: 16s, watchdog: 16s}
+timing: ` + clusterTiming + `
 heartbeat: {interval: 1s, warn: 3s, dead: 5s}
 nodes:
   node1:
@@ -207,7 +207,7 @@ func (s *pairTest) checkKeepsWaiting(m *Machine, code string) (why cluster.Condi
 		return has
 	}
 	s.waitUntil(m.Name+" says "+code, reportsCode)
-	time.Sleep(20 * time.Second)
+	time.Sleep(25 * time.Second)
 	s.waitUntil(m.Name+" still says "+code, reportsCode)
 	s.Logf("%s", runPicket(s, s.ctx, m, "status").Out)
 	if log := mustExec(s, s.ctx, m, "dmesg"); strings.Contains(log, "role( Secondary -> Primary )") {

@@ -19,7 +19,7 @@ import (
 // storageTiming allows for machines that stall while they run LVM, udev and agents on one emulated core.
 const storageTiming = `cluster: demo
 quarantine: off
-timing: {profile: cautious, raft_heartbeat: 3s, raft_election: 3s, lease: 40s, watchdog: 40s, restart_grace: 10s}
+timing: {profile: cautious, raft_heartbeat: 3s, raft_election: 3s, disk_stall: 4s, lease: 40s, watchdog: 40s, restart_grace: 10s}
 heartbeat: {interval: 1s, warn: 5s, dead: 10s}
 `
 

@@ -100,7 +100,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		"{node} was suspended for {slept} while it ran group {group}, and its lease expired: another node may be running the group",
 		Remedy{Do("{node} resets itself"), Run("to prevent it from being suspended again, run on {node}", "systemctl mask sleep.target")}},
 	{NodeLeftOff, Warning, NeedsRepair | AboutLostNode,
-		"{node} was already off when picket fenced it (powered off manually, or hibernating), so it is left off",
+		"{node} was already off when picket fenced it (powered off manually, hibernating, or in a slow reset), so it is left off",
 		Remedy{Do("find out why it was off, then power {node} on manually"),
 			Do("it rejoins automatically, after a reset if it was hibernating")}},
 	{NodeNotListed, Info, Informs, "{node} is not in the group's list of nodes", nil},

@@ -89,6 +89,8 @@ type Links struct {
 	lacksRoute func(subnet netip.Prefix) bool
 	// lacksRouteTo reports whether the kernel has no route from a link to an address.
 	lacksRouteTo func(nic string, src, dst netip.Addr) bool
+	// nextAnnouncement is the earliest time at which announceContested, its only user, announces again.
+	nextAnnouncement time.Duration
 
 	mu               sync.Mutex
 	nics             map[string]linkmon.Event
@@ -97,6 +99,7 @@ type Links struct {
 	addrTaken        map[string]bool           // NICs whose link address the kernel rejected as a duplicate
 	findings         map[string]*finding       // keyed by subject
 	damper           *heartbeat.Damper
+	returnedOwners   map[ids.Node]returnedOwner
 	mtuBlackHoles    map[heartbeat.Path]bool
 	peerIncarnations map[ids.Node]ids.Incarnation // the incarnation of each peer for which damper has counted changes
 }
@@ -112,6 +115,7 @@ func NewLinks(o LinkOptions) *Links {
 		peerViews:        map[ids.Node]peerView{},
 		conflicts:        map[addrConflict]sighting{},
 		addrTaken:        map[string]bool{},
+		returnedOwners:   map[ids.Node]returnedOwner{},
 		findings:         map[string]*finding{},
 		damper:           heartbeat.NewDamper(maxLinkChanges, flapWindow),
 		peerIncarnations: map[ids.Node]ids.Incarnation{},

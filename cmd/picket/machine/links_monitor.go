@@ -27,6 +27,7 @@ func (ls *Links) RunDiagnostics(ctx context.Context) error {
 		for _, p := range settled {
 			ls.reportStoppedFlapping(p)
 		}
+		ls.announceContested(now)
 		found := ls.diagnose(now)
 		ls.opts.Walled(heartbeatBlockedNICs(found))
 		ls.recheckTCP(found)
@@ -38,7 +39,7 @@ func (ls *Links) RunDiagnostics(ctx context.Context) error {
 		}
 		ls.mu.Lock()
 		defer ls.mu.Unlock()
-		if len(ls.findings) > 0 {
+		if len(ls.findings) > 0 || len(ls.returnedOwners) > 0 {
 			return faultyDiagnosisInterval
 		}
 		return healthyDiagnosisInterval
@@ -140,6 +141,7 @@ func (ls *Links) LinkChanged(l core.LinkChanged) {
 		}
 		ls.opts.Mesh.CheckBad(l.Peer, l.Interface)
 		ls.opts.Announce(l.Interface)
+		ls.recordReturn(l.Peer)
 	}
 	if shouldReport {
 		ls.opts.Tell(l.Told)

@@ -16,11 +16,7 @@ import (
 
 // reservedDiskConfig configures a cluster without fence devices. A reservation makes its disk reject writes
 // from a former owner.
-var reservedDiskConfig = fmt.Sprintf(`cluster: demo
-quarantine: off
-timing: {profile: cautious}
-heartbeat: {interval: 500ms, warn: 2s, dead: 4s}
-nodes: {node1: {}, node2: {}, node3: {}}
+var reservedDiskConfig = storageTiming + fmt.Sprintf(`nodes: {node1: {}, node2: {}, node3: {}}
 groups:
   web:
     nodes: [node1, node2]
@@ -137,7 +133,6 @@ func TestReservedDisk(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	l := startISCSILab(t, ctx)
-	skipIfTooSlow(t, ctx, l)
 	formClusterWith(t, ctx, l, reservedDiskConfig)
 	one, two := l.Machines[0], l.Machines[1]
 	rewriteBlock := func(m *Machine) string { // It rewrites the last block of the file system unchanged.

@@ -19,8 +19,7 @@ import (
 func TestSnapshotRollback(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 9*time.Minute)
 	defer cancel()
-	l := startLab(t, ctx)
-	skipIfTooSlow(t, ctx, l)
+	l := startLabWith(t, ctx, func(o *Options) { o.Lean = true })
 	formCluster(t, ctx, l)
 	one, reverted := l.Machine("node1"), l.Machine("node3")
 	online := func(s cluster.Status) bool { return s.NodeNamed("node3").State == "online" }

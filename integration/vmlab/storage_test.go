@@ -149,7 +149,12 @@ func (s storageTest) checkHead(example, attach, verify string) {
 		s.sh(m, verify)
 	}
 	moveTo(two, "paused machine", func() { s.must(one.Pause()) })
+	// The guide says to disconnect the machine first. Its clock has not counted the pause, so its kernel would answer the client
+	// before picket runs, and the client could lose its lock.
+	s.must(s.l.Cut(one.Name, Public, Both))
 	s.must(one.Resume())
+	s.waitLong("node1 removes the address", func() bool { return !strings.Contains(s.sh(one, "ip address"), vip) })
+	s.must(s.l.Heal(one.Name, Public))
 	s.waitStandby(one)
 	moveTo(one, "switchover", func() { s.retry(two, "picket group move db --to node1") })
 	if out := s.sh(client, "cat /run/writer-error; dmesg | grep -E 'I/O error|lost [0-9]+ locks|reclaim failed' || true"); out != "" {

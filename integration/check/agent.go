@@ -254,7 +254,11 @@ func (a *agent) reportAndLockVIP(ip netip.Addr, from, to int64) error {
 	switch {
 	case err == nil:
 		h.locked = true
-		return a.send(Record{Stream: StreamLock, Kind: KindLocked, VIP: ip.String(), Wait: Now() - h.lockRequestedAt})
+		r := Record{Stream: StreamLock, Kind: KindLocked, VIP: ip.String()}
+		if !first { // If the first attempt succeeds, the elapsed time shows only that this process was not scheduled.
+			r.Wait = Now() - h.lockRequestedAt
+		}
+		return a.send(r)
 	case !errors.Is(err, unix.EWOULDBLOCK):
 		return fmt.Errorf("lock %s: %w", ip, err)
 	case first:

@@ -175,8 +175,20 @@ func TestReservedDisk(t *testing.T) {
 	if err := one.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	// When the disk rejects the old owner's journal writes, the kernel records an error for the device's page
-	// cache. One later direct write returns that error without reaching the disk, so it proves nothing.
+	// Whenever the disk rejects a write of the old owner's file system, the kernel records an error for the device's page cache.
+	// The next direct write returns that error without reaching the disk, which can recur until the file system is unmounted.
+	wantWriteFailed := func() {
+		t.Helper()
+		if got := rewriteBlock(one); !strings.Contains(got, "Invalid exchange") && !strings.Contains(got, "Input/output error") {
+			t.Fatalf("a write by the former active node was not rejected: %s", got)
+		}
+	}
+	wantWriteFailed()
+	awaitMachineStatus(t, ctx, two, formTimeout, "node1 has given up what it had", func(cluster.Status) bool {
+		wantWriteFailed()
+		a, err := one.Do(ctx, proto.Request{Look: true})
+		return err == nil && a.Sight != nil && len(a.Sight.Mounts) == 0
+	})
 	for refusals, writes := 0, 0; refusals < 3; writes++ {
 		switch got := rewriteBlock(one); {
 		case strings.Contains(got, "Invalid exchange"):
@@ -185,10 +197,6 @@ func TestReservedDisk(t *testing.T) {
 			t.Fatalf("a write by the former active node was not rejected with a reservation conflict: %s", got)
 		}
 	}
-	awaitMachineStatus(t, ctx, two, formTimeout, "node1 has given up what it had", func(cluster.Status) bool {
-		a, err := one.Do(ctx, proto.Request{Look: true})
-		return err == nil && a.Sight != nil && len(a.Sight.Mounts) == 0
-	})
 	mustExec(t, ctx, two, "picket", "group", "start", "web")
 	awaitMachineStatus(t, ctx, two, formTimeout, "the group runs again", func(s cluster.Status) bool {
 		return s.Group("web").State == "running"

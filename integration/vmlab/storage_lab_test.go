@@ -238,6 +238,8 @@ func (s storageTest) write(m *Machine) string {
 // checkFilesystem stops the group, and runs fsck without permission to repair anything.
 func (s storageTest) checkFilesystem(owner *Machine) {
 	s.retry(owner, "picket group stop db")
+	// The volume disappears before its stop has finished, and that stop could deactivate it again.
+	s.waitLong("db has stopped", func() bool { return machineStatus(s, s.ctx, owner).Group("db").State == "stopped" })
 	s.waitStandby(owner)
 	s.Log(s.sh(owner, "vgchange -ay shared; e2fsck -fn /dev/shared/data"))
 }

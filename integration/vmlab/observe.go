@@ -28,18 +28,18 @@ const DiskResource = "disk"
 // resource was certainly present at some instant between From and To. If the machine stops responding because
 // it is dead or paused, it is assumed to hold its resources until a power record shows that it is down.
 func (l *Lab) pollMachineOwnership(ctx context.Context, m *Machine, vip string) {
-	type hold struct{ seq uint64 }
-	holds, boot := map[string]*hold{}, ""
+	held, boot := heldResources{}, ""
+	var previous, from int64 // when the last two polls began, whether or not the machine responded
 	for ctx.Err() == nil {
 		time.Sleep(observeInterval)
 		now := m.BootID()
 		if now != boot {
-			holds, boot = map[string]*hold{}, now
+			held, boot = heldResources{}, now
 		}
 		if boot == "" {
 			continue
 		}
-		from := check.Now()
+		previous, from = from, check.Now()
 		limit, cancel := context.WithTimeout(ctx, 2*time.Second)
 		a, err := m.Do(limit, proto.Request{Look: true})
 		cancel()
@@ -53,22 +53,39 @@ func (l *Lab) pollMachineOwnership(ctx context.Context, m *Machine, vip string) 
 			answers, err := m.Answers(vip)
 			present[vip], to = answers || err != nil, check.Now()
 		}
-		for resource, isPresent := range present {
-			h, kind := holds[resource], check.KindWrite
-			switch {
-			case isPresent && h == nil:
-				h, kind = &hold{}, check.KindAcquire
-				holds[resource] = h
-			case !isPresent && h != nil:
-				kind = check.KindRelease
-				delete(holds, resource)
-			case !isPresent:
-				continue
-			}
-			h.seq++
-			l.rec.Add(check.Record{Stream: check.StreamWriter, Kind: kind, Node: m.Name, Boot: boot, VIP: resource, From: from, To: to, Seq: h.seq})
+		for _, r := range held.update(present, previous, from, to) {
+			r.Node, r.Boot = m.Name, boot
+			l.rec.Add(r)
 		}
 	}
+}
+
+// heldResources counts the sightings of each resource that a machine currently holds.
+type heldResources map[string]uint64
+
+// update returns the records for a poll that ran between from and to. The poll before it began at previous.
+//
+// The checker counts a released resource as present until the From of the release record. That must not be the poll that found it
+// absent, because a switchover can take less time than the interval between two polls.
+func (h heldResources) update(present map[string]bool, previous, from, to int64) (records []check.Record) {
+	for resource, isPresent := range present {
+		r := check.Record{Stream: check.StreamWriter, Kind: check.KindWrite, VIP: resource, From: from, To: to, Seq: h[resource] + 1}
+		wasPresent := h[resource] > 0
+		switch {
+		case isPresent:
+			h[resource]++
+			if !wasPresent {
+				r.Kind = check.KindAcquire
+			}
+		case wasPresent:
+			r.Kind, r.From = check.KindRelease, previous
+			delete(h, resource)
+		default:
+			continue
+		}
+		records = append(records, r)
+	}
+	return records
 }
 
 // A clockOffset bounds the offset of a machine's wall clock during one boot. The wall clock equals the harness

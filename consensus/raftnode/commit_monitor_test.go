@@ -99,24 +99,21 @@ func TestLeaderWithoutProgressIsReplaced(t *testing.T) {
 		defer wg.Wait()
 		stop := make(chan struct{})
 		defer close(stop)
-		for range 4 { // A batch accumulates while the previous one is written, so entries wait nearly twice the delay.
-			wg.Go(func() {
-				for {
-					select {
-					case <-stop:
-						return
-					default:
-					}
-					_, _, err := c.members[0].node.Propose(wait.Context(t, 5*time.Second), []byte("slow"))
-					if err != nil {
-						time.Sleep(20 * time.Millisecond)
-					}
+		// An entry that arrives while a batch is being written waits for up to twice the delay. The proposals must not wait
+		// for their results, because they could then all fall into the same batch every time, and none would be overdue.
+		wg.Go(func() {
+			for {
+				select {
+				case <-stop:
+					return
+				case <-time.After(stall / 20):
 				}
-			})
-		}
+				wg.Go(func() { _, _, _ = c.members[0].node.Propose(wait.Context(t, 5*time.Second), []byte("slow")) })
+			}
+		})
 		var worst time.Duration
 		began := time.Now()
-		wait.Until(t, 30*time.Second, "another node leads", func() bool {
+		wait.Until(t, 10*time.Second, "another node leads", func() bool {
 			worst = max(worst, c.members[0].node.StoreStall())
 			return c.members[1].node.IsLeader() || c.members[2].node.IsLeader()
 		})

@@ -173,7 +173,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if f.Hang {
 		_, _ = io.Copy(io.Discard, r.Body) // the server detects a closed connection only after the body has been read
 		<-r.Context().Done()
-		return
+		// Returning would send status 200, which the client can still read while it closes a TLS connection.
+		panic(http.ErrAbortHandler)
 	}
 	if f.Delay > 0 {
 		select {

@@ -220,7 +220,12 @@ func TestCheckCachesResults(t *testing.T) {
 
 func TestCallEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	_, address := startFakeBucket(t, func(_ http.ResponseWriter, r *http.Request) bool { cancel(); <-r.Context().Done(); return true })
+	_, address := startFakeBucket(t, func(_ http.ResponseWriter, r *http.Request) bool {
+		cancel()
+		<-r.Context().Done()
+		// Returning would send status 200, which the client can still read while it closes the TLS connection.
+		panic(http.ErrAbortHandler)
+	})
 	wantError(t, newTestStore(t, address).Claim(ctx, 1, testClaim), "canceled")
 }
 

@@ -47,7 +47,10 @@ from shortly before the reported time.`,
 		},
 	},
 	waits: groupSettleWaits,
-	Run:   runAcceptLoss,
+	pending: func(op control.Operation) string {
+		return fmt.Sprintf("group %s is set to use the data on %s and to overwrite writes that exist only on other nodes", op.Group, op.Node)
+	},
+	Run: runAcceptLoss,
 }
 
 // runAcceptLoss makes an outdated replica authoritative. It refuses to do so while an online node has usable
@@ -58,6 +61,11 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 		return control.Answer{}, err
 	}
 	s, name, node := r.State(), ids.Group(op.Group), ids.Node(op.Node)
+	// A group can still list a node that has joined again as a witness. Choosing it would mark every real replica as outdated.
+	if n := s.Node(node); n != nil && n.Role == state.Witness {
+		return control.Answer{}, control.Refused(string(reason.RefusedNotAllowed),
+			fmt.Sprintf("%s is a witness, so it has no replica of group %s", node, name), "choose a node that has a replica; see: picket why "+op.Group)
+	}
 	accept := state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorNameWithReason(op)}
 	if op.Force {
 		accept.Restored = ids.Resource(op.Resource)

@@ -107,6 +107,16 @@ func Observe(d Disk) (Observation, error) {
 	return o, nil
 }
 
+// checkEnforced returns an error if d lets this machine write although another machine has reserved it.
+func checkEnforced(d Disk) error {
+	seen, err := Observe(d)
+	if err == nil && seen.Access == AccessUnenforced {
+		return errors.New("it accepts writes in spite of a reservation, so it would not reject a former active node: " +
+			"remove 'proof' from the group, and configure fencing")
+	}
+	return err
+}
+
 // probeAccess returns the most permissive Access among the paths of d that respond.
 func probeAccess(d Disk, status Status) Access {
 	var unregistered []writeProber

@@ -3,6 +3,9 @@ package reservation
 import (
 	"bytes"
 	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // TestWriteProbe checks how each response to the probe is judged, and that the probe cannot change data.
@@ -88,5 +91,41 @@ func TestReturningPathIsRegistered(t *testing.T) {
 	}
 	if !m.canWrite("new") {
 		t.Error("the new session is not registered")
+	}
+}
+
+// probedPath is a path whose write probe has a fixed result.
+type probedPath struct {
+	*fakePath
+	access Access
+}
+
+func (p probedPath) probeWrite() Access { return p.access }
+
+// TestTakeoverNeedsEnforcement checks that a disk that ignores its reservation is taken over only from an owner that is confirmed down.
+func TestTakeoverNeedsEnforcement(t *testing.T) {
+	for _, c := range []struct {
+		access           Access
+		isProof, isTaken bool
+	}{
+		{AccessRejected, true, true},
+		{AccessUnknown, true, true},
+		{AccessUnenforced, true, false},
+		{AccessUnenforced, false, true},
+	} {
+		m := newFakeDisk()
+		if err := newTestHold(5, &fakePath{disk: m, initiator: "a"}).Take(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		h, path := newTestHold(6), probedPath{&fakePath{disk: m, initiator: "b"}, c.access}
+		h.Find = func() ([]Disk, error) { return []Disk{{Name: "sdb", Paths: []Path{path}}}, nil }
+		if c.isProof {
+			h.GrantedUntil = func() time.Duration { return deadline.Now() + time.Hour }
+		}
+		err := h.Take(t.Context())
+		h.Close()
+		if (err == nil) != c.isTaken || m.canWrite("b") != c.isTaken || m.canWrite("a") == c.isTaken {
+			t.Errorf("%+v: Take returns %v and leaves %+v", c, err, m.status())
+		}
 	}
 }

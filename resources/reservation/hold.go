@@ -124,6 +124,11 @@ func pathID(p Path) string {
 }
 
 func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
+	if h.GrantedUntil != nil { // The previous owner may still be running.
+		if err := checkEnforced(d); err != nil {
+			return err
+		}
+	}
 	registered := false
 	for range maxSteps {
 		if err := ctx.Err(); err != nil {

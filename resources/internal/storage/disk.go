@@ -93,7 +93,7 @@ func (d *disk) start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	if (adopt || dev.CheckUnused() != nil) && reservation.CheckHeld(paths) == nil {
 		err = h.Adopt(ctx)
 	} else {
-		err = d.take(ctx, h, dev, paths)
+		err = d.take(ctx, h, dev)
 	}
 	if err != nil {
 		h.Close()
@@ -115,23 +115,13 @@ func (d *disk) claim(ctx context.Context) (ids.Epoch, error) {
 
 // take reserves a disk to which another machine may have written. Whatever this machine remembers of the disk is discarded
 // first, because the registration would let it reach the disk.
-func (d *disk) take(ctx context.Context, h *reservation.Hold, dev blockdev.Device, paths reservation.Disk) error {
+func (d *disk) take(ctx context.Context, h *reservation.Hold, dev blockdev.Device) error {
 	if err := retryBriefly(ctx, func() error { return forgetContents(dev) }); err != nil {
 		return fmt.Errorf("%s was not reserved, because this node may have outdated data of it in memory (%w): "+
 			"stop whatever uses the disk, or reboot the node", d.path, err)
 	}
 	if err := checkNotWitness(d.path); err != nil {
 		return err
-	}
-	if d.isProof {
-		seen, err := reservation.Observe(paths)
-		if err != nil {
-			return err
-		}
-		if seen.Access == reservation.AccessUnenforced {
-			return fmt.Errorf("%s accepts writes in spite of a reservation, so it would not reject a former active node: "+
-				"remove 'proof' from the group, and configure fencing", d.path)
-		}
 	}
 	if err := h.Take(ctx); err != nil {
 		return err

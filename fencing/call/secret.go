@@ -9,6 +9,9 @@ import (
 	"syscall"
 )
 
+// maxSecretBytes is the size limit of a secret's file.
+const maxSecretBytes = 64 << 10
+
 // ReadSecret returns the single line in the file at path, which must be a regular file that only its owner can
 // access. Devices call it on every use, so that a changed file takes effect without a restart. Errors name the
 // file but never include its content.
@@ -29,9 +32,12 @@ func ReadSecret(path string) (string, error) {
 	if perm := st.Mode().Perm(); perm&0o077 != 0 {
 		return "", fmt.Errorf("password file %s has mode %04o, so other users can access it: run 'chmod 600 %s'", path, perm, path)
 	}
-	raw, err := io.ReadAll(io.LimitReader(f, 1024))
+	raw, err := io.ReadAll(io.LimitReader(f, maxSecretBytes+1))
 	if err != nil {
 		return "", fmt.Errorf("password file %s cannot be read: %w", path, err)
+	}
+	if len(raw) > maxSecretBytes {
+		return "", fmt.Errorf("password file %s is longer than %d bytes: keep only the password in it", path, maxSecretBytes)
 	}
 	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) {
 		return "", fmt.Errorf("password file %s is UTF-16: save it as UTF-8", path)

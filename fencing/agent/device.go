@@ -48,8 +48,8 @@ func New(o Options, trusted bool, callParams device.Params) *Device {
 	// Every reading starts a program, which takes longer than any pause between readings.
 	_, defaultTimeout := o.powerTimeouts()
 	d.PollMin, d.Limit = 100*time.Millisecond, cmp.Or(o.Timeout, defaultTimeout)
-	// A platform that runs the machine always knows its current state. unprovenOffReason separately decides
-	// whether its "off" proves anything.
+	// A platform that runs the machine tracks its state. unprovenOffReason separately decides
+	// whether its "off" proves anything. Unsure stays set, because a cloud's API can lag behind a recent start.
 	d.SeenOn = d.SeenOn || !d.offSemantics.MayBeStale
 	return d
 }

@@ -163,6 +163,12 @@ func TestPower(t *testing.T) {
 			detail:   "was already off before",
 			commands: []string{stopCommand},
 		},
+		"off already when the daemon starts": {
+			with:     func(r *fixture) { r.params.Unsure, r.params.Restarted, r.c.VMs[1].On = true, true, false },
+			outcome:  fencing.OutcomeOff,
+			detail:   "was already off before",
+			commands: []string{stopCommand},
+		},
 		"does not go off": {
 			with:     vm(func(v *proxmoxsim.VM) { v.IgnoresStop = true }),
 			within:   time.Second,

@@ -178,8 +178,15 @@ func deservesReplicaGracePeriod(st *control.Status, c control.Condition) bool {
 		if slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.Is(state.NodeLost, state.NodeFenced) }) {
 			return false
 		}
-		return age < catchUpGracePeriod ||
-			slices.ContainsFunc(st.Conditions, func(o control.Condition) bool { return o.Code == string(reason.NodeAway) })
+		return age < catchUpGracePeriod || concernsRebootingNode(st, c)
 	}
 	return false
+}
+
+// concernsRebootingNode reports whether a cause of c names a node that is away for a planned reboot.
+func concernsRebootingNode(st *control.Status, c control.Condition) bool {
+	return c.Problem != nil && slices.ContainsFunc(st.Conditions, func(away control.Condition) bool {
+		namesNode := func(x reason.Cause) bool { return x.Get("node") == away.Subject }
+		return away.Code == string(reason.NodeAway) && slices.ContainsFunc(c.Problem.Causes, namesNode)
+	})
 }

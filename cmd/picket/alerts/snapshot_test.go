@@ -64,3 +64,15 @@ func TestFailoverNamesFailedRestart(t *testing.T) {
 		t.Errorf("got %s", body)
 	}
 }
+
+// TestRebootExcusesOnlyItsOwnReplica checks that a planned reboot does not delay the alert about another node's replica.
+func TestRebootExcusesOnlyItsOwnReplica(t *testing.T) {
+	st := control.Status{AsOf: time.Unix(1000, 0), Conditions: []control.Condition{{Code: string(reason.NodeAway), Subject: "n3"}}}
+	for node, want := range map[string]bool{"n2": false, "n3": true} {
+		p := reason.New(reason.CopyBehind, "node", node, "group", "db", "resource", "drbd:r0", "why", "it is disconnected").Problem("db")
+		c := control.Condition{Code: string(p.Code), Subject: p.Subject, Since: st.AsOf.Add(-catchUpGracePeriod), Problem: &p}
+		if got := deservesReplicaGracePeriod(&st, c); got != want {
+			t.Errorf("the alert about %s waits: %t, want %t", node, got, want)
+		}
+	}
+}

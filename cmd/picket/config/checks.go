@@ -250,14 +250,14 @@ func (r *clusterReader) readCheckedService(g *state.GroupConfig, f field) []ids.
 }
 
 // defaultCheckedServices returns the resources that the failure of a check restarts unless it names one. These are the
-// group's services, or else its primaries. Restarting an address or a file system would not repair a service.
+// group's services, or else its primaries. Restarting an address, a file system or a pgbouncer resource would not repair a service.
 func defaultCheckedServices(g *state.GroupConfig) []ids.Resource {
 	var services, primaries []ids.Resource
 	for _, res := range g.Resources {
 		switch {
 		case res.Copies == state.Promoted:
 			primaries = append(primaries, res.ID)
-		case res.Copies == "" && res.IP == nil && !res.IsStorage():
+		case res.Copies == "" && res.IP == nil && !res.IsStorage() && !res.PausesClients():
 			services = append(services, res.ID)
 		}
 	}

@@ -32,6 +32,8 @@ func TestChecksBecomeResources(t *testing.T) {
 		{checkedVIP, "tcp: 127.0.0.1:80", "1 tcp:web:127.0.0.1:80 move []"},
 		{checkedVIP + ", {systemd: web, clone: true}", "tcp: 127.0.0.1:80", "2 tcp:web:127.0.0.1:80 move []"},
 		{"{postgresql: 15/main}, " + checkedVIP, "tcp: 127.0.0.1:80", "2 tcp:web:127.0.0.1:80  [postgresql:15/main]"},
+		{"{postgresql: 15/main}, " + checkedVIP + ", {pgbouncer: [192.168.60.50], databases: [shop], password_file: /etc/p}", "tcp: 127.0.0.1:80",
+			"3 tcp:web:127.0.0.1:80  [postgresql:15/main]"},
 		{"{drbd: r0}, {systemd: db}", "tcp: 127.0.0.1:80", "2 tcp:web:127.0.0.1:80  [systemd:db.service]"},
 		{"{drbd: r0}, {systemd: db}", "{tcp: '127.0.0.1:80', precondition: true}", "0 tcp:web:127.0.0.1:80 move []"},
 	} {
@@ -45,7 +47,7 @@ func TestChecksBecomeResources(t *testing.T) {
 		if got := fmt.Sprintf("%d %s %s %v", i, list[i].ID, list[i].OnFail, list[i].Check.Services); got != tc.want {
 			t.Errorf("%s: got %q, want %q", tc.check, got, tc.want)
 		}
-		if format, _ := state.RequiredFormat(&c.Config); format != 9 {
+		if format, _ := state.RequiredFormat(&c.Config); format != 9 && !slices.ContainsFunc(list, state.ResourceConfig.PausesClients) {
 			t.Errorf("%s: requires format %d, which nodes without checks support", tc.check, format)
 		}
 		if slices.ContainsFunc(c.Warnings, func(w string) bool { return strings.Contains(w, string(list[i].ID)) }) {

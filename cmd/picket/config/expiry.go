@@ -101,6 +101,10 @@ func (r *clusterReader) applyExpiryProof() {
 			r.warn(at, "", "duplicate address detection is unavailable with 'announce: %s', so nothing detects a failed node of group %s "+
 				"whose kernel hangs and keeps %s", g.Resources[i].IP.Announce, g.Name, g.Resources[i].IP.Prefix.Addr())
 		}
+		if g.OnStopFail != "" && g.Proof().NeedsOnlyTime() {
+			r.warn(at, "remove 'on_stop_fail', or remove 'proof' and configure fencing",
+				"group %s has 'proof: expiry', so it fails over after a failed stop in spite of 'on_stop_fail: %s'", g.Name, g.OnStopFail)
+		}
 		r.warnIfLeaseOutlastsVIPs(g.Name)
 	}
 }

@@ -99,3 +99,20 @@ func TestAddressDeadline(t *testing.T) {
 		}
 	}
 }
+
+// TestStopFailurePolicyWithProof checks that there is a warning exactly if the group's proof makes on_stop_fail ineffective.
+func TestStopFailurePolicyWithProof(t *testing.T) {
+	service, database := resourcesLine(vipResource, "{systemd: web}"), resourcesLine("{postgresql: 15/main}", vipResource)
+	for group, want := range map[string]bool{
+		service + "    proof: expiry\n    on_stop_fail: block\n":       true,
+		service + "    proof: expiry\n    on_stop_fail: fence\n":       true,
+		service + "    proof: expiry\n":                                false,
+		service + "    on_stop_fail: block\n":                          false,
+		database + "    proof: replication\n    on_stop_fail: block\n": false,
+	} {
+		_, warnings := parseValid(t, replicatedPreamble+group)
+		if strings.Contains(strings.Join(warnings, "\n"), "on_stop_fail") != want {
+			t.Errorf("%s gives the warnings %q", group, warnings)
+		}
+	}
+}

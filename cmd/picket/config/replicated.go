@@ -117,13 +117,18 @@ func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 	promoted, other := g.Resources[first].ID, g.Resources[plain].ID
 	at := r.astNodes["id/"+string(promoted)]
 	onDRBD := func(res state.ResourceConfig) bool { return strings.HasPrefix(res.Device(), "/dev/drbd") }
+	// The standbys of pgsql and pgsqlms connect to the virtual IP, and must catch up during a demotion.
+	needsAddress := programNameHasPrefix(&g.Resources[first], []string{"pgsql"})
+	early := slices.IndexFunc(g.Resources[:first], func(res state.ResourceConfig) bool {
+		return res.Copies == "" && !res.IsCheck() && (res.IP == nil || !needsAddress)
+	})
 	switch disk := slices.IndexFunc(g.Resources[:first], onDRBD); {
 	case g.Parallel:
 		r.fail(at, "remove 'parallel' from the group", "group %s is parallel, so %s would not wait until %s is promoted", g.Name, other, promoted)
 	case disk >= 0:
 		r.fail(at, "move this entry above it", "%s is promoted after %s, which needs a primary", promoted, g.Resources[disk].ID)
-	case plain < first:
-		r.warn(at, "move this entry above it", "%s starts before %s is promoted, and stops after it is demoted", other, promoted)
+	case early >= 0:
+		r.warn(at, "move this entry above it", "%s starts before %s is promoted, and stops after it is demoted", g.Resources[early].ID, promoted)
 	}
 }
 

@@ -122,3 +122,15 @@ func TestIgnoredMonitorIntervalOfDRBDIsReported(t *testing.T) {
 		}
 	}
 }
+
+// TestAddressMayPrecedePostgreSQLAgent checks that the order that these agents need causes no advice to change it.
+func TestAddressMayPrecedePostgreSQLAgent(t *testing.T) {
+	for _, agent := range []string{"pgsql", "pgsqlms"} {
+		for first, want := range map[string]bool{vipResource: false, vipResource + ", {systemd: app}": true} {
+			_, warnings := parseValid(t, replicatedPreamble+resourcesLine(first, "{ocf: heartbeat:"+agent+", promote: true}"))
+			if strings.Contains(strings.Join(warnings, "\n"), "move this entry above it") != want {
+				t.Errorf("%s before %s gives the warnings %q", first, agent, warnings)
+			}
+		}
+	}
+}

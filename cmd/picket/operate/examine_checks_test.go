@@ -79,6 +79,7 @@ func TestApplyProbesClientCheck(t *testing.T) {
 		result                    core.ServiceProbed
 		unit                      string
 		owner                     ids.Node
+		isReplica                 bool
 		force, unchanged, refused bool
 		warnings                  int
 	}{
@@ -89,6 +90,7 @@ func TestApplyProbesClientCheck(t *testing.T) {
 		"the node cannot probe":    {result: core.ServiceProbed{Err: failed.Err, Local: true}, unit: "web", owner: "node2", warnings: 1},
 		"the check is not new":     {result: failed, unit: "web", owner: "node2", unchanged: true},
 		"the owner makes no probe": {result: failed, unit: "web", owner: "node1"},
+		"a replica makes no probe": {result: failed, unit: "web", owner: "node2", isReplica: true},
 		"the group is not running": {result: failed, unit: "web"},
 	} {
 		old, c := parseCheckedGroup(t, "web", ""), parseCheckedGroup(t, x.unit, "")
@@ -96,6 +98,9 @@ func TestApplyProbesClientCheck(t *testing.T) {
 			old = c
 		}
 		s := state.State{Format: state.Format, Config: old.Config, Nodes: []state.Node{{Name: "node1", Role: state.Witness}}, Groups: []state.Group{{Name: "web"}}}
+		if x.isReplica {
+			s.Nodes[0].Role = state.ReplicaOnly
+		}
 		if g := &s.Groups[0]; x.owner != "" {
 			g.Phase, g.Owner.Node, g.Epoch, g.LastEpoch, g.Held = state.PhaseStarted, x.owner, 1, 1, old.Config.Groups[0].Resources
 		}

@@ -31,7 +31,7 @@ func addClientProbes(requests map[ids.Node]examineRequest, c state.Config, s sta
 			continue
 		}
 		for _, n := range s.Nodes {
-			if q := requests[n.Name]; n.Name != g.Owner.Node {
+			if q := requests[n.Name]; n.Name != g.Owner.Node && n.Role != state.ReplicaOnly {
 				if q.ClientChecks == nil {
 					q.ClientChecks = map[ids.Group]state.ClientCheck{}
 				}

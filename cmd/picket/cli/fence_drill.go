@@ -129,7 +129,7 @@ func (r *runner) runDrills(cmd *cobra.Command, node, device, confirm string, pri
 	var out []control.Drill
 	for i, d := range devices {
 		if i > 0 {
-			if err := r.waitForRejoin(cmd.Context(), node); err != nil {
+			if err := r.waitForRejoin(cmd.Context(), node, s); err != nil {
 				return out, err
 			}
 		}
@@ -244,15 +244,21 @@ func (r *runner) watchDrill(ctx context.Context, fence uint64, node, device stri
 	}
 }
 
-// waitForRejoin waits until the node is online and a voter again after a drill.
-func (r *runner) waitForRejoin(ctx context.Context, node string) error {
+// hasRejoined reports whether the node is online, and is a voter again if it was one before.
+func hasRejoined(node string, before, now control.Status) bool {
+	wasVoter := slices.ContainsFunc(before.Nodes, func(n control.NodeStatus) bool { return n.Name == node && n.Voter })
+	return slices.ContainsFunc(now.Nodes, func(n control.NodeStatus) bool {
+		return n.Name == node && n.Is(state.NodeOnline) && (n.Voter || !wasVoter)
+	})
+}
+
+// waitForRejoin waits until the node has rejoined the cluster after a drill.
+func (r *runner) waitForRejoin(ctx context.Context, node string, before control.Status) error {
 	for end := time.Now().Add(rejoinTimeout); ; {
 		reqCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		s, err := r.client().Status(reqCtx)
 		cancel()
-		if err == nil && slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool {
-			return n.Name == node && n.Is(state.NodeOnline) && (n.Voter || n.IsReplicaOnly())
-		}) {
+		if err == nil && hasRejoined(node, before, s) {
 			return nil
 		}
 		if time.Now().After(end) {

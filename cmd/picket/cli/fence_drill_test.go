@@ -46,3 +46,23 @@ func TestInterruptedDrill(t *testing.T) {
 		t.Errorf("exit %d: %s", code, output)
 	}
 }
+
+// TestDrillWaitsOnlyForFormerVote checks that the next drill can begin on a node that has no vote, such as the fourth of four.
+func TestDrillWaitsOnlyForFormerVote(t *testing.T) {
+	status := func(state string, isVoter bool) control.Status {
+		return control.Status{Nodes: []control.NodeStatus{{Name: "node1", State: "online", Voter: true}, {Name: "node4", State: state, Voter: isVoter}}}
+	}
+	for _, c := range []struct {
+		state                   string
+		wasVoter, isVoter, want bool
+	}{
+		{"online", false, false, true},
+		{"online", true, true, true},
+		{"online", true, false, false},
+		{"fenced", false, false, false},
+	} {
+		if got := hasRejoined("node4", status("online", c.wasVoter), status(c.state, c.isVoter)); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}

@@ -30,9 +30,9 @@ running or there is no quorum or leader. With --check, it is 5 if a group that s
 running is down or does not respond to its health check.
 
 The exit code does not check that every node is online, or that the cluster would survive the
-loss of another node. It is 0, even with --check, while a node that was shut down gracefully is
-away. To wait until every node is back, use "picket wait healthy". Before you take a node down,
-use "picket node drain" or "picket wait safe-to-stop".`,
+loss of another node. It is 0, even with --check, for up to 10 minutes after a node was shut down
+gracefully. To wait until every node is back, use "picket wait healthy". Before you take a node
+down, use "picket node drain" or "picket wait safe-to-stop".`,
 		Args: exactArgs(),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			if watch {

@@ -123,7 +123,7 @@ var (
 		metricSendErrors, metricSocketOpen, metricAccepted, metricDropped, metricQueueFull, metricLinkState, metricLinkAge, metricNodeState, metricGroupState, metricGroupOwner, metricTrouble, metricDownTime, metricLastOutage, metricClusterState, metricConditionCount,
 		metricLeaseRemaining, metricLeaseAge, metricRenewalAge, metricFencesOpen, metricFenceDeviceOK, metricVoters, metricVotersReachable, metricQuorum, metricIsLeader, metricHasLeader, metricRevision,
 		metricTerm, metricLastIndex, metricCommitIndex, metricAppliedIndex, metricLogEntries, metricLogBytes, metricSnapshotBytes, metricStoreStall, metricTroubleCause, metricCondition, metricElections,
-		metricClientCheckState, metricClientCheckMoves,
+		metricService, metricClientCheckState, metricClientCheckMoves,
 		metricReplicaState, metricReplicaInSync, metricReplicaBehind, metricReplicaLag, metricConfirmLeft, metricRolledBack, metricNodeDrain, metricSafeToStop}
 	nodeStates    = ids.Strings(state.NodeStates())
 	groupStates   = ids.Strings(state.GroupStates())

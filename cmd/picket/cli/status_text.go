@@ -155,12 +155,14 @@ func renderRecent(b *strings.Builder, s control.Status, now time.Time, all bool)
 	if len(recent) > 0 {
 		b.WriteString("\n")
 	}
+	label := "recent"
 	for i, h := range recent {
 		if i == maxRecentEvents && !all {
 			writeLabeled(b, "", fmt.Sprintf("%d more; run: picket status --all", len(recent)-maxRecentEvents))
 			break
 		}
-		writeLabeled(b, map[bool]string{true: "recent"}[i == 0], recentEventText(h, now))
+		writeLabeled(b, label, recentEventText(h, now))
+		label = ""
 	}
 }
 

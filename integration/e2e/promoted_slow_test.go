@@ -44,6 +44,7 @@ func TestPromotedPAF(t *testing.T) {
 	p := postgresAgent("pgsqlms", "bindir: "+agentPgBin+", pghost: /tmp", follow+"; "+rejectSelf)
 	p.refusal, p.repairOnlyAfterCrash, p.comparesReplicas = "has probably crashed", true, true
 	p.repair = agentPgBaseBackup(storeAddr) + follow
+	p.abort = agentPgAs + "/pg_ctl -D " + agentPgData + " -m immediate stop"
 	testPromotableAgent(t, p)
 }
 

@@ -36,6 +36,8 @@ type promotableAgent struct {
 	// kill terminates the service without the agent's knowledge. restart puts the service into the state that
 	// it would have after a fresh start.
 	kill, restart string
+	// abort is like kill, but leaves no child process behind. It is empty unless the agent can recover a crashed service.
+	abort string
 	// stall stops the replication on a replica, and resume starts it again. They are empty if picket cannot notice that.
 	stall, resume string
 	// mayRestart means that the agent also fails the replica when the primary dies, so that either node may be
@@ -132,6 +134,10 @@ func testPromotableAgent(t *testing.T, p promotableAgent) {
 	if tier.Slow {
 		run("killed daemon", x.testKilledDaemon)
 		run("killed service", x.testKilledService)
+		if p.abort != "" {
+			run("killed service before a move", x.testKilledServiceBeforeMove)
+			run("killed daemon and only service", x.testKilledDaemonAndOnlyService)
+		}
 		run("missed writes", x.testMissedWrites)
 		if p.comparesReplicas {
 			run("promoted again", x.testPromotedAgain)
@@ -303,6 +309,33 @@ func (x *promotionTest) testServiceLoss(s *scenario, script string) {
 	x.awaitPrimaryOn(s, other)
 	s.runPicket(other, "group", "cleanup", "store")
 	x.rejoinAsReplica(s, owner, !x.repairOnlyAfterCrash)
+	s.assertNoFencing()
+}
+
+// testKilledServiceBeforeMove checks that a primary is released although no health check has found its crash.
+func (x *promotionTest) testKilledServiceBeforeMove(s *scenario) {
+	owner, other := x.ownerAndPeer(s.before)
+	s.runOn(owner, "sh", "-c", x.kill)
+	_, _ = s.PicketQuiet(s.ctx, "node3", "group", "move", "store", "--to", other) // A health check can start the failover first.
+	x.awaitPrimaryOn(s, other)
+	s.runPicket(other, "group", "cleanup", "store")
+	x.rejoinAsReplica(s, owner, false)
+	s.assertNoFencing()
+}
+
+// testKilledDaemonAndOnlyService checks that a restarted daemon recovers a crashed primary that no replica can replace.
+func (x *promotionTest) testKilledDaemonAndOnlyService(s *scenario) {
+	owner, other := x.ownerAndPeer(s.before)
+	s.runPicket(owner, "node", "maintenance", other)
+	s.runOn(other, "sh", "-c", x.abort)
+	s.pollUntil(other+" leaves the set", func() bool { return strings.Contains(s.eventLog(), "COPY_BEHIND") })
+	s.must(s.Lab.Kill(s.ctx, owner))
+	s.runOn(owner, "sh", "-c", x.kill)
+	s.must(s.Lab.StartDaemon(s.ctx, owner))
+	s.pollUntil("the adoption has ended", func() bool { return strings.Contains(s.eventLog(), owner+": acquired agent") })
+	x.awaitPrimaryOn(s, owner)
+	s.runPicket(owner, "node", "online", other)
+	x.checkReplication(s)
 	s.assertNoFencing()
 }
 

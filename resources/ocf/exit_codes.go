@@ -31,6 +31,9 @@ func isPromotedCode(code int) bool {
 	return code == codeRunningPromoted || code == codeDegradedPromoted
 }
 
+// isCrashCode reports whether the exit code of a primary's monitor means that the service is gone.
+func isCrashCode(code int) bool { return code == codeNotRunning || code == codeFailedPromoted }
+
 // isCannotOperateCode reports whether an exit code means that the agent cannot operate on this node or with these
 // parameters. That applies to the standard's codes 2 to 6, and to the shell's codes for a program that cannot
 // be run.

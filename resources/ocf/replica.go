@@ -240,12 +240,16 @@ func (r *replica) monitorAndRecordRole(ctx context.Context) (code int, err error
 		_, has := b.score(b.Self)
 		probe := b.role(b.Self) == "" || !has && !r.lastMonitorLeftNoScore
 		r.shimState.setRecurringMonitor(primary != "")
-		code, err = r.runMonitor(ctx, invocation{action: "monitor", probe: probe, expectPrimary: owns})
+		monitor := invocation{action: "monitor", probe: probe, expectPrimary: owns}
+		code, err = r.runMonitor(ctx, monitor)
+		if owns && code == codeError && !errors.Is(err, resources.ErrUnsure) {
+			code, err = r.recheckForCrash(ctx, monitor, err)
+		}
 		r.shimState.setRecurringMonitor(false)
 		_, has = r.clusterView().score(b.Self)
 		r.lastMonitorLeftNoScore = !has
 		switch {
-		case owns && (code == codeNotRunning || code == codeFailedPromoted):
+		case owns && isCrashCode(code):
 			r.crashedEpoch = b.Epoch
 		case owns && err == nil && !isPromotedCode(code): // Something other than the agent has restarted the service.
 			r.crashedEpoch = b.Epoch
@@ -264,6 +268,19 @@ func (r *replica) monitorAndRecordRole(ctx context.Context) (code int, err error
 	})
 	r.lastMonitorAt, r.lastMonitorFailed = time.Now(), err != nil
 	return code, err
+}
+
+// recheckForCrash repeats a monitor of the primary that has failed with a generic error, which is all that an agent can report
+// if the service crashes between two of its queries. It returns that failure unless the second monitor shows a crash.
+func (r *replica) recheckForCrash(ctx context.Context, monitor invocation, failure error) (code int, err error) {
+	if ctx.Err() != nil {
+		return codeError, failure
+	}
+	out, err := r.invoke(ctx, monitor)
+	if err != nil || !isCrashCode(out.Code) {
+		return codeError, failure
+	}
+	return out.Code, r.actionError("monitor", out)
 }
 
 // recordRunningRole records the role of a running service, regardless of who started it. The caller must hold
@@ -402,10 +419,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		// follow it.
 		return fmt.Errorf("the primary crashed on this node and may have lost writes that the replica on %s has", b.Nodes[i].Name)
 	case err != nil:
-		if err := r.stopAfterFailure(ctx, code, err); err != nil {
-			return err
-		}
-		if err := r.startUnpromoted(ctx); err != nil {
+		if err := r.restartUnpromoted(ctx, code, err); err != nil {
 			return err
 		}
 	}
@@ -428,6 +442,27 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		return err
 	}
 	return r.withAgentLock(ctx, func() error { return r.excludeLaggingReplicas(ctx) })
+}
+
+// restartUnpromoted restarts the owner's replica, whose monitor returned the given exit code and failure.
+func (r *replica) restartUnpromoted(ctx context.Context, code int, failure error) error {
+	if code == codeFailedPromoted && r.hasCrashed(r.clusterView()) { // PAF cannot stop a crashed primary, but recovers it for a demotion.
+		if err := r.demote(ctx); err != nil {
+			return err
+		}
+		if code, failure = r.monitorAndRecordRole(ctx); failure == nil {
+			return nil
+		}
+	}
+	if err := r.stopAfterFailure(ctx, code, failure); err != nil {
+		return err
+	}
+	return r.startUnpromoted(ctx)
+}
+
+// hasCrashed reports whether this node is the owner and its primary has crashed since the grant.
+func (r *replica) hasCrashed(b clusterView) bool {
+	return b.Owner == b.Self && r.crashedEpoch == b.Epoch
 }
 
 // promote runs the promote action. The promotion counts as unfinished until a monitor confirms it, unless the agent itself reports
@@ -497,9 +532,11 @@ func (r *replica) provesNotPromoted(code int) bool {
 // fails, leaves it not running, or follows a promotion that was never seen to complete.
 func (r *replica) demote(ctx context.Context) error {
 	b := r.clusterView()
+	// A recovery runs the service as a primary. The view alone does not permit that, because it may describe an earlier boot.
+	mayRecover := r.mayBePromoted && b.Owner == b.Self && !r.hasCrashed(b)
 	r.mayBePromoted, r.lastStatus = false, resources.ReplicaStatus{}
 	e := notifyEvent{action: "demote", node: b.Self}
-	if r.crashedEpoch == b.Epoch && b.Owner == b.Self {
+	if r.hasCrashed(b) {
 		e.nextAction = "promote"
 	}
 	half, cancel := withTimeoutFraction(ctx, 2, time.Hour)
@@ -525,6 +562,11 @@ func (r *replica) demote(ctx context.Context) error {
 			return fmt.Errorf("%s: demote succeeded, but monitor exited with code %d (%s)", r.name(), code, describeExitCode(code))
 		}
 	})
+	// The primary may have crashed since its last monitor. A demotion that hung leaves no time to find out.
+	if mayRecover && err != nil && half.Err() == nil && r.monitorExitCode(ctx) == codeFailedPromoted {
+		r.crashedEpoch = b.Epoch
+		return r.demote(ctx)
+	}
 	if err != nil {
 		r.log.Warn("failed to demote the replica; stopping it instead", "code", reason.ReplicaActionFailed, "error", err)
 	} else if !down && !r.opt.Supervisor.MayBePromoting(r.opt.ID) { // Agents do nothing to demote a server that is not a primary yet.

@@ -31,7 +31,7 @@ type SetAddressDeadlines struct {
 	Block       []netip.Addr
 	From, Until time.Duration
 	Clear       []netip.Addr
-	// Retire lists blocked addresses that the machine has given up without a handover. It must not send translated packets from
+	// Retire lists blocked addresses that the machine has given up. It must not send translated packets from
 	// them either, until they are blocked or cleared again, or until an action sets ClearRetired.
 	Retire       []netip.Addr
 	ClearRetired bool
@@ -79,9 +79,8 @@ type addressDeadline struct {
 type guardedAddress struct {
 	group    *localGroup
 	lifetime time.Duration
-	silentAt time.Duration // when the kernel blocks the address, or 0 if this process has not set that
-	startSeq uint64        // the start that has not returned yet, or 0
-	stopSeq  uint64        // the request that is stopping the address, or 0
+	startSeq uint64 // the start that has not returned yet, or 0
+	stopSeq  uint64 // the request that is stopping the address, or 0
 }
 
 // deadlineInputs holds everything whose change requires that all deadlines are written again.
@@ -267,9 +266,6 @@ func (d *addressDeadline) emitDeadline(list []netip.Addr, at, lifetime time.Dura
 	default: // The deadline is suspended, but the end of the lifetime alone would not stop translated packets.
 		at = d.leaseStart + lease.SilenceAfter(lifetime, 0)
 	}
-	for _, addr := range list {
-		d.addrs[addr].silentAt = at
-	}
 	d.emit(SetAddressDeadlines{Block: list, From: at, Until: d.now + lease.ExpiryWait(lifetime)})
 }
 
@@ -323,13 +319,10 @@ func (d *addressDeadline) afterRun(l *localGroup, res *resources.Result) {
 	}
 }
 
+// forget retires an address even after a planned stop, because the connections that the machine has translated outlive the address.
 func (d *addressDeadline) forget(addr netip.Addr) {
-	a := d.addrs[addr]
 	delete(d.addrs, addr)
-	isHandover := d.now < a.silentAt && d.mayMoveDeadline(a.group)
 	switch {
-	case d.filter.Open && isHandover:
-		d.emit(SetAddressDeadlines{Clear: []netip.Addr{addr}})
 	case d.filter.Open:
 		d.hasRetired, d.rejoinedAt = true, 0
 		d.emit(SetAddressDeadlines{Retire: []netip.Addr{addr}})

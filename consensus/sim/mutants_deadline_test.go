@@ -19,8 +19,8 @@ var deadlineMutants = []mutant{
 		{"core/owner_deadline.go", "l.deadline = at; d.filter.Open || d.enforced > 0", "l.deadline = at; false"}}, 300, caughtByDeadline},
 	{"deadline: a failed stop lifts the deadline", []sourceEdit{
 		{"core/owner_deadline.go", ` && res.Err == "":`, ":"}}, 300, caughtByDeadline},
-	{"deadline: an isolated node lifts the block of an address that it has stopped", []sourceEdit{
-		{"core/owner_deadline.go", "case d.filter.Open && isHandover:", "case d.filter.Open && (true || isHandover):"}}, 12, caughtByDeadline},
+	{"deadline: a node lifts the block of an address that it has stopped", []sourceEdit{
+		{"core/owner_deadline.go", "SetAddressDeadlines{Retire: []netip.Addr{addr}}", "SetAddressDeadlines{Clear: []netip.Addr{addr}}"}}, 12, caughtByDeadline},
 	{"deadline of services: a failed stop lifts it", []sourceEdit{
 		{"core/owner_service_deadline.go", ` && res.Err == "":`, ":"}}, 300, caughtByDeadline},
 	{"deadline of services: a stop does not lift it", []sourceEdit{

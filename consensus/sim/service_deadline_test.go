@@ -63,7 +63,7 @@ func TestDeadlineSilencesAServiceThatCannotStop(t *testing.T) {
 }
 
 // TestDeadlineOutlastsTheAddress checks that an isolated node keeps dropping translated packets from an address that it has given up, also
-// after a restart of its daemon, and that it stops doing so when it is back. A planned move retires nothing.
+// after a restart of its daemon, and that it stops doing so when it is back. A planned move retires the address for a while too.
 func TestDeadlineOutlastsTheAddress(t *testing.T) {
 	const seed = 1
 	w, m := newDeadlineWorld(t, seed, Options{}, false)
@@ -94,6 +94,8 @@ func TestDeadlineOutlastsTheAddress(t *testing.T) {
 	next := w.machine(w.ledger.head.Group("db").Owner.Node)
 	w.submitOperatorCommand(state.Move{Group: "db", To: m.name, Operator: "root"})
 	w.runUntil("the group is back", m.answersForAddress)
-	expectRetired("after a planned move", next, false)
+	expectRetired("after a planned move", next, true)
+	w.run(30 * time.Second)
+	expectRetired("long after a planned move", next, false)
 	w.reportViolations(t, seed)
 }

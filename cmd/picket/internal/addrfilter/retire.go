@@ -12,7 +12,7 @@ import (
 )
 
 // Retire reduces the blocks of addresses that the machine has given up to what they are after their Until. It ignores an address without a
-// block. Watch lifts the block if an administrator adds the address again.
+// block. Watch lifts the block if the machine has the address on another interface, or an administrator adds it again.
 func (f *Filter) Retire(addrs []netip.Addr) error { return f.table.retire(addrs) }
 
 // ClearRetired has Watch remove the blocks of all retired addresses, after it has deleted the connections that the machine forwards for them.
@@ -35,6 +35,10 @@ func (t *table) retire(addrs []netip.Addr) error {
 		}
 		t.until[a.As16()] = 0
 		delete(t.ending, a.As16())
+		select {
+		case t.hasNewRetired <- struct{}{}:
+		default:
+		}
 	}
 	return nil
 }

@@ -3,6 +3,7 @@
 package addrfilter
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -105,6 +106,17 @@ func TestTranslatedSource(t *testing.T) {
 	f.table.tendRetired()
 	send(t, inside)
 	receiveNothing(t, outside)
+}
+
+// TestRetiredAddressThatIsStillPresent checks that such an address does not wait for the regular check.
+func TestRetiredAddressThatIsStillPresent(t *testing.T) {
+	n := newNetwork(t)
+	f := open(t)
+	n.watch(f, time.Hour)
+	for range 2 { // The first check of Watch may come after the first retirement.
+		must(t, errors.Join(f.Set(blocks(0, time.Hour)), f.Retire(vips)))
+		n.awaitAnswers()
+	}
 }
 
 // TestRoutingToTheNextOwner checks that a former owner can still be the router between clients and the address.

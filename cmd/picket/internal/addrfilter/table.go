@@ -41,6 +41,8 @@ type table struct {
 	until map[key]time.Duration // for every key that may be in the kernel's map; nil after close
 	// ending holds the retired addresses whose blocks Watch is to remove.
 	ending map[key]bool
+	// hasNewRetired wakes Watch.
+	hasNewRetired chan struct{}
 }
 
 // mapSpec describes the map. The kernel finds the spin lock through the type information.
@@ -79,7 +81,7 @@ func openTable() (*table, error) {
 			return nil, fmt.Errorf("cannot create the eBPF map: %w", err)
 		}
 	}
-	t := &table{kernel: m, clock: c, until: map[key]time.Duration{}}
+	t := &table{kernel: m, clock: c, until: map[key]time.Duration{}, hasNewRetired: make(chan struct{}, 1)}
 	if err := t.load(); err != nil {
 		_ = t.close()
 		return nil, fmt.Errorf("cannot read the eBPF map: %w", err)

@@ -15,6 +15,9 @@ const (
 	checkInterval = 3 * time.Second
 	// checkPause is the least time between two checks. It limits the cost of a burst of link events.
 	checkPause = 20 * time.Millisecond
+	// retirePause delays the check that follows a retirement, so that one check serves many addresses of a switchover. That check
+	// lifts the block on a machine that also has the address on lo, as a real server of a load balancer does.
+	retirePause = 100 * time.Millisecond
 )
 
 // Watch keeps the programs first on every interface, until ctx is canceled or the filter is closed. It calls report with
@@ -46,6 +49,8 @@ func (f *Filter) watch(ctx context.Context, interval time.Duration, report func(
 		select {
 		case <-ctx.Done():
 		case <-time.After(interval):
+		case <-f.table.hasNewRetired:
+			time.Sleep(retirePause)
 		case _, open := <-changed:
 			if !open {
 				changed = nil

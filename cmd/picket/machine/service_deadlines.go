@@ -138,7 +138,8 @@ func (d *ServiceDeadlines) Set(a core.SetServiceDeadline) {
 func (s *guardedService) isSilent(now time.Duration) bool { return s.filter != nil && s.at <= now }
 
 // lift lets the closed sockets of a service that has stopped in time deliver their last data. Those of a silenced service may hold
-// outdated answers, so they stay silent, unless the cgroup is still there for other processes to use.
+// outdated answers, so they stay silent, unless the cgroup is still there for other processes to use. They do receive again, or a
+// client would get no error until the kernel gives up on the socket, minutes later.
 func (s *guardedService) lift(now time.Duration) {
 	if s.filter == nil {
 		return
@@ -146,6 +147,7 @@ func (s *guardedService) lift(now time.Duration) {
 	if !s.isSilent(now) || !s.filter.IsCgroupGone() {
 		s.filter.SetDeadline(addrfilter.Never)
 	}
+	s.filter.AdmitIncoming()
 	_ = s.filter.Close()
 }
 

@@ -30,21 +30,24 @@ const (
 	cgroupDiscard = 2
 )
 
+// The offsets of the deadlines in the map's value.
+const outgoingOffset, incomingOffset = 0, 8
+
 var cgroupDirections = []direction{
-	{"picket_svc_in", ebpf.AttachCGroupInetIngress, cgroupProgram(cgroupDrop)},
-	{"picket_svc_out", ebpf.AttachCGroupInetEgress, cgroupProgram(cgroupDiscard)},
+	{"picket_svc_in", ebpf.AttachCGroupInetIngress, cgroupProgram(incomingOffset, cgroupDrop)},
+	{"picket_svc_out", ebpf.AttachCGroupInetEgress, cgroupProgram(outgoingOffset, cgroupDiscard)},
 }
 
 // Offsets in struct __sk_buff and struct bpf_sock.
 const skbSocket, socketType = 168, 8
 
-func cgroupProgram(lateDatagram int32) func(mapFD int) asm.Instructions {
+func cgroupProgram(deadlineOffset int16, lateDatagram int32) func(mapFD int) asm.Instructions {
 	return func(mapFD int) asm.Instructions {
 		return asm.Instructions{
 			asm.Mov.Reg(regPacket, asm.R1),
 			asm.FnKtimeGetBootNs.Call(),
 			asm.LoadMapValue(asm.R1, mapFD, 0),
-			asm.LoadMem(asm.R1, asm.R1, 0, asm.DWord),
+			asm.LoadMem(asm.R1, asm.R1, deadlineOffset, asm.DWord),
 			asm.JGE.Reg(asm.R0, asm.R1, "late"),
 			asm.Mov.Imm(asm.R0, cgroupPass), asm.Return(),
 
@@ -66,7 +69,7 @@ type CgroupFilter struct {
 	dir    string
 	cgroup os.FileInfo
 	kernel *ebpf.Map
-	memory []byte // the map's value, which is the deadline
+	memory []byte // the map's value, which has a deadline for each direction
 	clock  clock
 }
 
@@ -145,8 +148,8 @@ func findCgroupPrograms(cgroup *os.File) (m *ebpf.Map, missing []direction, err 
 func newCgroupFilter(m *ebpf.Map) (*CgroupFilter, error) {
 	c, err := readClock()
 	if err == nil && m == nil {
-		m, err = ebpf.NewMap(&ebpf.MapSpec{Name: cgroupMapName, Type: ebpf.Array, Flags: unix.BPF_F_MMAPABLE, MaxEntries: 1, KeySize: 4, ValueSize: 8,
-			Contents: []ebpf.MapKV{{Key: uint32(0), Value: int64(Never)}}})
+		m, err = ebpf.NewMap(&ebpf.MapSpec{Name: cgroupMapName, Type: ebpf.Array, Flags: unix.BPF_F_MMAPABLE, MaxEntries: 1, KeySize: 4, ValueSize: 16,
+			Contents: []ebpf.MapKV{{Key: uint32(0), Value: [2]int64{int64(Never), int64(Never)}}}})
 	}
 	var memory []byte
 	if err == nil {
@@ -175,19 +178,26 @@ func (f *CgroupFilter) attach(cgroup *os.File, d direction) error {
 	return nil
 }
 
-func (f *CgroupFilter) value() *atomic.Int64 { return (*atomic.Int64)(unsafe.Pointer(&f.memory[0])) }
+func (f *CgroupFilter) value(offset int) *atomic.Int64 {
+	return (*atomic.Int64)(unsafe.Pointer(&f.memory[offset]))
+}
 
 // SetDeadline sets the deadline to a reading of CLOCK_BOOTTIME in the calling process, or to Never.
 func (f *CgroupFilter) SetDeadline(at time.Duration) {
 	if at != Never {
 		at = f.clock.toKernel(at)
 	}
-	f.value().Store(int64(at))
+	f.value(incomingOffset).Store(int64(at))
+	f.value(outgoingOffset).Store(int64(at))
 }
+
+// AdmitIncoming lifts the deadline for incoming packets only. A closed socket still sends nothing that it has queued, but the
+// kernel resets its connection when the client sends more.
+func (f *CgroupFilter) AdmitIncoming() { f.value(incomingOffset).Store(int64(Never)) }
 
 // Deadline returns the deadline that this process or an earlier one has set.
 func (f *CgroupFilter) Deadline() time.Duration {
-	at := time.Duration(f.value().Load())
+	at := time.Duration(f.value(outgoingOffset).Load())
 	if at == Never {
 		return at
 	}

@@ -62,8 +62,9 @@ func newService(t testing.TB) service {
 	must(t, err)
 	fds, err := unix.ParseUnixRights(&messages[0])
 	must(t, err)
-	s.tcp, err = net.FileListener(ownFile(t, fds[0]))
-	must(t, err)
+	listener := ownFile(t, fds[0])
+	s.tcp, err = net.FileListener(listener)
+	must(t, errors.Join(err, listener.Close()))
 	s.udp, err = net.FilePacketConn(ownFile(t, fds[1]))
 	must(t, err)
 	t.Cleanup(func() { s.tcp.Close(); s.udp.Close() })
@@ -173,6 +174,29 @@ func TestCgroupFilterOutlivesItsCgroup(t *testing.T) {
 	receiveNothing(t, client)
 	f.SetDeadline(Never)
 	receive(t, client)
+}
+
+// TestStoppedServiceResetsItsClients checks that a client gets an error from a silenced service that has stopped, but none of the data
+// that the service had queued.
+func TestStoppedServiceResetsItsClients(t *testing.T) {
+	n := newNetwork(t)
+	s := newService(t)
+	f := s.adopt(t)
+	waiting, first := s.dial(t, n.client, "10.0.0.1")
+	idle, second := s.dial(t, n.client, "10.0.0.1")
+	f.SetDeadline(deadline.Now())
+	send(t, waiting, first, second)
+	must(t, errors.Join(first.Close(), second.Close(), s.tcp.Close(), os.Remove(s.dir)))
+	receiveNothing(t, waiting, idle)
+
+	f.AdmitIncoming()
+	send(t, idle)
+	for _, client := range []net.Conn{waiting, idle} {
+		must(t, client.SetReadDeadline(time.Now().Add(patience)))
+		if read, err := client.Read(make([]byte, 1)); read > 0 || !errors.Is(err, unix.ECONNRESET) {
+			t.Errorf("read %d bytes and got %v, want only a reset", read, err)
+		}
+	}
 }
 
 // BenchmarkCgroupRoundTrip is like BenchmarkRoundTrip for the filter of a cgroup. It alternates between two connections.

@@ -30,6 +30,7 @@ func (sv *Supervisor) Escape(r ids.Resource) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	list = append(list, sv.liveSimilarProcs(r)...) // Coverage must not be claimed while one of them may be serving clients.
 	if len(list) == 0 {
 		return "picket finds no process of it, so anything that another daemon or the kernel runs for it escapes", nil
 	}

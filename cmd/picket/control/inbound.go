@@ -68,6 +68,9 @@ type ReversePathTest struct {
 	ReplyInterface string `json:"reply_interface,omitempty"`
 	// Strict is true if Addr is an IPv4 address and rp_filter is strict on Interface.
 	Strict bool `json:"strict,omitempty"`
+	// SubnetInterface is set if rp_filter is strict on Interface, and replies to the subnet of Addr leave through this other
+	// interface. The kernel then drops even the packets of clients in that subnet.
+	SubnetInterface string `json:"subnet_interface,omitempty"`
 }
 
 // Inbound makes the other nodes send test packets to the responding node (GET /v1/inbound).

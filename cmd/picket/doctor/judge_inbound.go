@@ -165,7 +165,7 @@ func describeResult(r control.PacketResult) string {
 	return "from " + r.From + ": " + r.Detail
 }
 
-// checkRemoteClients checks that a reverse path filter does not keep clients behind a router from the virtual IPs.
+// checkRemoteClients checks that a reverse path filter does not keep clients from the virtual IPs, especially those behind a router.
 func (j *checker) checkRemoteClients() {
 	if j.facts.Daemon == nil || j.facts.NoInbound != "" {
 		j.reportSkipped("the reverse path filter for virtual IPs: " + cmp.Or(j.facts.NoInbound, needsDaemonText))
@@ -174,11 +174,15 @@ func (j *checker) checkRemoteClients() {
 	for _, t := range j.facts.Inbound.ReversePaths {
 		routes := fmt.Sprintf("%s is on %s, but replies to other subnets leave through %s", t.Addr, t.Interface, t.ReplyInterface)
 		remedy := "check the source filters of the switch and the firewall, such as IPv6_rpfilter in firewalld.conf"
-		if t.Strict { // Slashes keep sysctl from splitting a name such as bond0.20.
-			routes += " and rp_filter is strict"
-			remedy = "sysctl net/ipv4/conf/" + t.Interface + "/rp_filter=2, and add that setting to a file in /etc/sysctl.d"
+		// Slashes keep sysctl from splitting a name such as bond0.20.
+		loosen := "sysctl net/ipv4/conf/" + t.Interface + "/rp_filter=2, and add that setting to a file in /etc/sysctl.d"
+		if t.Strict {
+			routes, remedy = routes+" and rp_filter is strict", loosen
 		}
 		switch {
+		case t.SubnetInterface != "":
+			j.report(t.Interface, Warn, fmt.Sprintf("%s is on %s, but replies to its own subnet leave through %s and rp_filter is strict, "+
+				"so the kernel drops the packets of clients in that subnet", t.Addr, t.Interface, t.SubnetInterface), loosen)
 		case t.ReplyInterface == t.Interface:
 			j.report(t.Interface, OK, fmt.Sprintf("%s is on %s, which also has the default route, so a reverse path filter admits the clients behind that route", t.Addr, t.Interface), "")
 		case t.Result == control.PacketArrived:

@@ -39,6 +39,9 @@ func TestOnlyArrivedPacketsAreOK(t *testing.T) {
 		{"health-endpoint", addPort(control.PortHealth), []Level{OK, Warn, Warn, Skipped, Skipped}},
 		{"remote-clients", addVIP(false), []Level{OK, Skipped, Warn, Skipped, Skipped}},
 		{"remote-clients", addVIP(true), []Level{OK, Warn, Warn, Warn, Warn}},
+		{"remote-clients", func(f *Facts, r control.PacketResult) { // Without a default route, only the virtual IP's own subnet has clients.
+			f.Inbound.ReversePaths = []control.ReversePathTest{{Interface: "vip0", SubnetInterface: "eth0", PacketResult: r}}
+		}, []Level{Warn, Warn, Warn, Warn, Warn}},
 	} {
 		expect := func(want Level, change func(*Facts)) {
 			f := healthyFacts()

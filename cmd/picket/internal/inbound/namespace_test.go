@@ -77,3 +77,88 @@ func TestRoutesOfVirtualIPs(t *testing.T) {
 	expect("10.1.0.9/24", "eth0", "10.1.0.1", "eth0")
 	expect("10.2.0.9/24", "svc0", "10.2.0.1", "svc0")
 }
+
+// newMacvlanNode returns a machine whose virtual IP belongs on vip0, a macvlan of eth0, and the peer that eth0 leads to.
+func newMacvlanNode(t *testing.T) (node, peer *testns.NS) {
+	node, peer = testns.New(t), testns.New(t)
+	testns.Veth(t, node, "eth0", "10.1.0.1/24", peer, "eth0", "10.1.0.2/24")
+	runIn(t, node, "sh", "-ec", "ip link add vip0 link eth0 type macvlan mode bridge; ip link set vip0 up")
+	return node, peer
+}
+
+// TestEchoChangesNoNeighbor checks that an echo request with the source address of another interface arrives, and does not make the
+// receiver send that address's traffic to the interface that was tested.
+func TestEchoChangesNoNeighbor(t *testing.T) {
+	sender, receiver := newMacvlanNode(t)
+	runIn(t, receiver, "ip", "addr", "add", "10.1.0.9/24", "dev", "eth0")
+	p := probe{To: netip.MustParseAddrPort("10.1.0.9:0"), Payload: "hello", Interface: "vip0", Source: netip.MustParseAddr("10.1.0.1")}
+	var listener net.PacketConn
+	err := receiver.Do(func() error {
+		nic, err := net.InterfaceByName("eth0")
+		if err == nil {
+			p.MAC = nic.HardwareAddr
+			listener, err = net.ListenPacket("ip4:1", "")
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	runIn(t, receiver, "sh", "-ec", "ip neigh add 10.1.0.1 dev eth0 lladdr 02:00:00:00:00:01 nud reachable")
+	var sent control.PacketResult
+	_ = sender.Do(func() error { sent = p.sendEcho(t.Context()); return nil })
+	if arrived := receiveEchoes(listener, []probe{p}); sent.Result != echoSent || !arrived[0] {
+		t.Errorf("the result is %+v, and arrived = %v", sent, arrived)
+	}
+	runIn(t, receiver, "sh", "-ec", "ip neigh show 10.1.0.1 | grep 02:00:00:00:00:01")
+	runIn(t, sender, "sh", "-ec", `test -z "$(ip -4 neigh show dev vip0 nud all)"`)
+}
+
+func TestCompetingInterface(t *testing.T) {
+	node, _ := newMacvlanNode(t)
+	expect := func(vip, iface, want string) {
+		t.Helper()
+		err := node.Do(func() error {
+			nic, err := net.InterfaceByName(iface)
+			if err != nil {
+				return err
+			}
+			if got := competingInterface(netip.MustParsePrefix(vip), nic); got != want {
+				t.Errorf("%s on %s: got %q, want %q", vip, iface, got, want)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	runIn(t, node, "ip", "route", "add", "default", "via", "10.1.0.2")
+	expect("10.1.0.9/24", "eth0", "")
+	expect("10.1.0.9/24", "vip0", "eth0")
+	expect("10.1.0.9/32", "vip0", "eth0")
+	expect("10.1.0.2/24", "vip0", "eth0")
+	expect("10.1.0.9/28", "vip0", "")
+	expect("10.2.0.9/24", "vip0", "")
+	runIn(t, node, "ip", "addr", "add", "10.1.0.9/24", "dev", "vip0")
+	expect("10.1.0.9/24", "vip0", "eth0")
+	runIn(t, node, "sh", "-ec", "ip route add 10.1.0.0/24 dev vip0 table 7; ip rule add from 10.1.0.8/30 table 7")
+	expect("10.1.0.9/24", "vip0", "")
+	expect("10.1.0.10/24", "vip0", "")
+}
+
+// TestIsRejected checks that a rule on either machine is told from a daemon that is not running.
+func TestIsRejected(t *testing.T) {
+	sender, target := testns.New(t), testns.New(t)
+	testns.Veth(t, sender, "eth0", "10.1.0.1/24", target, "eth0", "10.1.0.2/24")
+	runIn(t, target, "nft", "table inet t { chain in { type filter hook input priority 0; tcp dport 1 reject; }; }")
+	runIn(t, sender, "nft", "table inet t { chain out { type filter hook output priority 0; tcp dport 2 reject; }; }")
+	runIn(t, sender, "ip", "link", "set", "lo", "up")
+	for to, want := range map[string]bool{"10.1.0.2:1": true, "10.1.0.2:2": true, "10.1.0.2:3": false} {
+		var got bool
+		err := sender.Do(func() error { got = IsRejected(t.Context(), "eth0", netip.MustParseAddrPort(to)); return nil })
+		if err != nil || got != want {
+			t.Errorf("%s: got %t (%v), want %t", to, got, err, want)
+		}
+	}
+}

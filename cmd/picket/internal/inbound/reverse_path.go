@@ -55,19 +55,25 @@ func (t *Tester) testReversePath(ctx context.Context, vip virtualIP, paths []pat
 		return out
 	}
 	out.Interface = nic.Name // sysctl does not know alternative names.
+	isStrict := addr.Is4() && linkmon.RPFilter(nic.Name) == 1
+	if isStrict {
+		out.SubnetInterface = competingInterface(vip.Prefix, nic)
+	}
 	reply, err := replyInterface(addr, nic)
 	if err != nil {
 		out.PacketResult = untested(err.Error())
 		return out
 	}
-	out.ReplyInterface, out.Strict = reply.Name, addr.Is4() && linkmon.RPFilter(nic.Name) == 1
+	out.ReplyInterface, out.Strict = reply.Name, isStrict
 	switch {
 	case reply.Index == nic.Index:
 		out.PacketResult = untested("the route is symmetric")
 	case !isLocal(addr):
 		out.PacketResult = untested("this node does not have the address now")
+	case addr.Is4() && (vip.Announce == state.AnnounceNone || len(nic.HardwareAddr) == 0):
+		out.PacketResult = untested("the other nodes may not share an Ethernet segment with it")
 	default:
-		out.PacketResult = t.imitateRemoteClient(ctx, vip, slices.DeleteFunc(slices.Clone(paths), func(p path) bool {
+		out.PacketResult = t.imitateRemoteClient(ctx, vip, nic.HardwareAddr, slices.DeleteFunc(slices.Clone(paths), func(p path) bool {
 			return p.addr.Is4() != addr.Is4() || !slices.Contains(vip.nodes, p.Peer) || routeIndex(addr, p.Far.Addr) != reply.Index
 		}))
 	}
@@ -77,7 +83,7 @@ func (t *Tester) testReversePath(ctx context.Context, vip virtualIP, paths []pat
 // imitateRemoteClient makes the far ends of paths send an echo request through the interface of the virtual IP. A second request
 // takes the path itself, to show that echo requests are admitted at all. The replies are ignored, because the sender's own filter
 // may drop them.
-func (t *Tester) imitateRemoteClient(ctx context.Context, vip virtualIP, paths []path) control.PacketResult {
+func (t *Tester) imitateRemoteClient(ctx context.Context, vip virtualIP, mac net.HardwareAddr, paths []path) control.PacketResult {
 	network, _ := icmpFor(vip.Prefix.Addr())
 	listener, err := net.ListenPacket(network, "")
 	if err != nil {
@@ -88,7 +94,7 @@ func (t *Tester) imitateRemoteClient(ctx context.Context, vip virtualIP, paths [
 	var probes []probe
 	for _, p := range paths {
 		client, reference := p.probeTo(0), p.probeTo(0)
-		client.To, client.Interface = netip.AddrPortFrom(vip.Prefix.Addr(), 0), vip.Interface
+		client.To, client.Interface, client.MAC = netip.AddrPortFrom(vip.Prefix.Addr(), 0), vip.Interface, mac
 		client.Payload, reference.Payload = rand.Text(), rand.Text()
 		probes = append(probes, client, reference)
 	}

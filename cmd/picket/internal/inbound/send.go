@@ -42,6 +42,8 @@ type probe struct {
 	// Interface and Source belong to the sender. Without them, its routing table decides.
 	Interface string     `json:"interface,omitempty"`
 	Source    netip.Addr `json:"source,omitzero"`
+	// MAC is the receiver's hardware address. If it is set, an IPv4 echo request is sent to it without ARP.
+	MAC net.HardwareAddr `json:"mac,omitempty"`
 }
 
 // Register lets this node send probes for the other nodes.
@@ -77,8 +79,14 @@ func decodeProbes(body []byte) (probes []probe, err error) {
 	return probes, nil
 }
 
-// connect opens a connection, and closes it without sending data.
-func (p probe) connect(ctx context.Context) control.PacketResult {
+type dialResult struct {
+	err error
+	// isRejected is true if the connection was refused with an ICMP error, and not with a reset.
+	isRejected bool
+}
+
+// dial opens a connection, and closes it without sending data.
+func (p probe) dial(ctx context.Context) dialResult {
 	var queue errorQueue
 	defer queue.close()
 	d := net.Dialer{Timeout: dialTimeout, Control: func(network, address string, raw syscall.RawConn) error {
@@ -86,16 +94,26 @@ func (p probe) connect(ctx context.Context) control.PacketResult {
 	}}
 	if p.Source.IsValid() {
 		d.LocalAddr = &net.TCPAddr{IP: p.Source.AsSlice()}
-	} else if isLocal(p.To.Addr()) {
-		return untested("it has that address itself")
 	}
 	c, err := d.DialContext(ctx, "tcp", p.To.String())
+	if err == nil {
+		_ = c.Close()
+	}
+	return dialResult{err, errors.Is(err, unix.ECONNREFUSED) && queue.hasError()}
+}
+
+// connect dials, and interprets the result.
+func (p probe) connect(ctx context.Context) control.PacketResult {
+	if !p.Source.IsValid() && isLocal(p.To.Addr()) {
+		return untested("it has that address itself")
+	}
+	result := p.dial(ctx)
+	err := result.err
 	netErr, isNetErr := errors.AsType[net.Error](err)
 	switch {
 	case err == nil:
-		_ = c.Close()
 		return control.PacketResult{Result: control.PacketArrived}
-	case errors.Is(err, unix.ECONNREFUSED) && queue.hasError():
+	case result.isRejected:
 		return control.PacketResult{Result: control.PacketBlocked, Detail: "rejected by a firewall"}
 	case errors.Is(err, unix.ECONNREFUSED):
 		return control.PacketResult{Result: control.PacketRefused, Detail: "connection refused"}
@@ -112,6 +130,12 @@ func (p probe) sendEcho(ctx context.Context) control.PacketResult {
 	packet, err := (&icmp.Message{Type: echoType, Body: &icmp.Echo{Data: []byte(p.Payload)}}).Marshal(nil)
 	if err != nil {
 		return untested(err.Error())
+	}
+	if len(p.MAC) > 0 && p.To.Addr().Is4() {
+		if err := p.sendFrames(packet); err != nil {
+			return untested(err.Error())
+		}
+		return control.PacketResult{Result: echoSent}
 	}
 	d := net.Dialer{Control: p.bindToInterface, LocalAddr: &net.IPAddr{IP: p.Source.AsSlice()}}
 	c, err := d.DialContext(ctx, network, p.To.Addr().String())
@@ -140,13 +164,24 @@ func (p probe) bindToInterface(_, _ string, raw syscall.RawConn) error {
 	if p.Interface == "" {
 		return nil
 	}
-	nic, err := netif.ByName(p.Interface)
+	nic, err := p.workingInterface()
 	if err != nil {
 		return err
 	}
-	if nic.Flags&net.FlagRunning == 0 {
-		return fmt.Errorf("its interface %s has no carrier", p.Interface)
-	}
 	controlErr := raw.Control(func(fd uintptr) { err = unix.BindToDevice(int(fd), nic.Name) })
 	return errors.Join(controlErr, err)
+}
+
+func (p probe) workingInterface() (*net.Interface, error) {
+	nic, err := netif.ByName(p.Interface)
+	if err == nil && nic.Flags&net.FlagRunning == 0 {
+		return nil, fmt.Errorf("its interface %s has no carrier", p.Interface)
+	}
+	return nic, err
+}
+
+// IsRejected reports whether a firewall answers a TCP connection from this node with an ICMP error. connect(2) reports that
+// as it reports a port on which nothing listens.
+func IsRejected(ctx context.Context, iface string, to netip.AddrPort) bool {
+	return probe{To: to, Interface: iface}.dial(ctx).isRejected
 }

@@ -24,6 +24,8 @@ type Attachment struct {
 	Carrier bool `json:"carrier,omitempty"`
 	// Addrs lists the addresses other than link-local ones, sorted, with IPv4 first.
 	Addrs []netip.Prefix `json:"addrs,omitempty"`
+	// OtherSubnets maps the subnets of the machine's other interfaces to the name of such an interface.
+	OtherSubnets map[netip.Prefix]string `json:"other_subnets,omitempty"`
 }
 
 // AttachmentOf describes an interface of this machine.
@@ -41,11 +43,15 @@ func AttachmentOf(name string) (Attachment, error) {
 	if err != nil {
 		return Attachment{}, err
 	}
-	out := Attachment{MAC: l.hw.String(), NoARP: l.noARP, Carrier: l.carrier}
+	out := Attachment{MAC: l.hw.String(), NoARP: l.noARP, Carrier: l.carrier, OtherSubnets: map[netip.Prefix]string{}}
 	for addr, same := range all {
 		for _, f := range same {
-			if f.index == l.index && !addr.IsLinkLocalUnicast() {
+			switch subnet := f.prefix().Masked(); {
+			case addr.IsLinkLocalUnicast():
+			case f.index == l.index:
 				out.Addrs = append(out.Addrs, f.prefix())
+			case !addr.IsLoopback() && !subnet.IsSingleIP() && out.OtherSubnets[subnet] == "":
+				out.OtherSubnets[subnet] = s.linkName(f.index)
 			}
 		}
 	}

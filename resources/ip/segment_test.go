@@ -37,7 +37,7 @@ func TestAttachmentOf(t *testing.T) {
 	if eth0.NoARP || !eth0.Carrier || eth0.MAC != l.n1.mac("eth0").String() || !slices.Equal(eth0.Addrs, []netip.Prefix{netip.MustParsePrefix("10.1.0.1/24")}) {
 		t.Errorf("eth0 = %+v", eth0)
 	}
-	if !lo.NoARP {
-		t.Errorf("lo = %+v, want NoARP", lo)
+	if subnet := netip.MustParsePrefix("10.1.0.0/24"); !lo.NoARP || lo.OtherSubnets[subnet] != "eth0" || eth0.OtherSubnets[subnet] != "" {
+		t.Errorf("lo = %+v and eth0 = %+v, want NoARP and the subnet of eth0 only for lo", lo, eth0)
 	}
 }

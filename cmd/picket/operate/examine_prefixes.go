@@ -2,13 +2,15 @@ package operate
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// prefixWarnings warns about each virtual IP whose prefix length contradicts its interface, given the responses to
+// prefixWarnings warns about each virtual IP whose prefix length or subnet contradicts its interface, given the responses to
 // addInterfaceChecks.
 func (e examineResults) prefixWarnings(c config.Cluster, old state.Config) (warnings []string) {
 	vips := virtualIPs(c.Config, old)
@@ -17,26 +19,50 @@ func (e examineResults) prefixWarnings(c config.Cluster, old state.Config) (warn
 			if !r.AnnouncedWithARP() {
 				continue
 			}
-			vip := r.IP.Prefix
 			nodes, _ := e.attachedNodes(g, r.IP.Interface, vips)
 			for _, n := range nodes {
-				subnet := contradictedSubnet(vip, n.Addrs)
-				if !subnet.IsValid() {
-					continue
+				if text, fix := n.describeContradiction(r.IP); text != "" {
+					at := c.DiagAtResource(r.ID)
+					at.Text, at.Fix = text, fix
+					warnings = append(warnings, at.OneLine())
+					break
 				}
-				at := c.DiagAtResource(r.ID)
-				at.Text = fmt.Sprintf("the prefix length of %s contradicts the subnet %s of %s on %s, so the active node would get an extra route to %s",
-					vip, subnet, r.IP.Interface, n.name, vip.Masked())
-				at.Fix = "check the address and its prefix length"
-				if subnet.Contains(vip.Addr()) {
-					at.Fix = fmt.Sprintf("write %s/%d", vip.Addr(), subnet.Bits())
-				}
-				warnings = append(warnings, at.OneLine())
-				break
 			}
 		}
 	}
 	return warnings
+}
+
+// describeContradiction says why a virtual IP does not fit the node's interface, and how to correct that. text is "" if it fits.
+func (n attachedNode) describeContradiction(r *state.IPResource) (text, fix string) {
+	vip := r.Prefix
+	if subnet := contradictedSubnet(vip, n.Addrs); subnet.IsValid() {
+		fix = "check the address and its prefix length"
+		if subnet.Contains(vip.Addr()) {
+			fix = fmt.Sprintf("write %s/%d", vip.Addr(), subnet.Bits())
+		}
+		return fmt.Sprintf("the prefix length of %s contradicts the subnet %s of %s on %s, so the active node would get an extra route to %s",
+			vip, subnet, r.Interface, n.name, vip.Masked()), fix
+	}
+	if other := n.otherInterfaceFor(vip); other != "" {
+		return fmt.Sprintf("%s belongs to a subnet of %s on %s, but would be announced on %s, so clients could lose the address when it moves",
+			vip.Addr(), other, n.name, r.Interface), fmt.Sprintf("write 'interface: %s', unless both interfaces are on the same Ethernet segment", other)
+	}
+	return "", ""
+}
+
+// otherInterfaceFor returns the interface that has the subnet of vip, or "" if there is none or the examined interface has it too.
+// A subnet that is larger than that of vip does not count, because the route that vip adds takes precedence.
+func (n attachedNode) otherInterfaceFor(vip netip.Prefix) string {
+	if slices.ContainsFunc(n.Addrs, func(p netip.Prefix) bool { return p.Contains(vip.Addr()) }) {
+		return ""
+	}
+	for _, subnet := range slices.SortedFunc(maps.Keys(n.OtherSubnets), netip.Prefix.Compare) {
+		if subnet.Contains(vip.Addr()) && (vip.IsSingleIP() || subnet.Bits() >= vip.Bits()) {
+			return n.OtherSubnets[subnet]
+		}
+	}
+	return ""
 }
 
 // contradictedSubnet returns a subnet of the addresses own that overlaps that of vip without being the same, or the

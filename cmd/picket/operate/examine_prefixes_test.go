@@ -35,3 +35,25 @@ func TestPrefixWarnings(t *testing.T) {
 		}
 	}
 }
+
+// TestWrongInterfaceWarning gives eth1 the subnet 10.10.0.0/16, and puts the virtual IP on eth0.
+func TestWrongInterfaceWarning(t *testing.T) {
+	for _, c := range []struct {
+		vip, own string
+		warns    bool
+	}{
+		{"10.10.0.200/16", "192.168.60.11/24", true},
+		{"10.10.0.200/32", "192.168.60.11/24", true},
+		{"10.10.0.200/24", "192.168.60.11/24", false},
+		{"10.10.0.200/16", "10.10.0.12/16", false},
+		{"10.20.0.200/16", "192.168.60.11/24", false},
+	} {
+		eth0 := ip.Attachment{Carrier: true, Addrs: []netip.Prefix{netip.MustParsePrefix(c.own)},
+			OtherSubnets: map[netip.Prefix]string{netip.MustParsePrefix("10.10.0.0/16"): "eth1"}}
+		e := examineResults{responses: map[ids.Node]examineResponse{"b": {Interfaces: map[string]ip.Attachment{"eth0": eth0}}}}
+		got := strings.Join(e.prefixWarnings(segmentTestConfig(t, "a, b, c", "ip: '"+c.vip+"'"), state.Config{}), "")
+		if (got != "") != c.warns || strings.Contains(got, "write 'interface: eth1'") != c.warns {
+			t.Errorf("%s beside %s: got %q", c.vip, c.own, got)
+		}
+	}
+}

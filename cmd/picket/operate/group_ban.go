@@ -25,7 +25,10 @@ var groupBan = Verb{
 		Short:  "Prevent a group from running on a node",
 		Long: `Prevents GROUP from running on NODE until you run "picket group unban GROUP" or the time given
 with --for has passed. If the group runs on NODE now, it moves to another node. Its clones and
-replicas keep running on NODE.`,
+replicas keep running on NODE.
+
+If no other node can run the group, it stops. In a terminal, the command first asks you to
+confirm by typing the node's name.`,
 		Example: "  picket group ban web --node node2 --for 2h",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.Node, "node", "", "the `NODE` to ban the group from")
@@ -46,13 +49,10 @@ replicas keep running on NODE.`,
 	},
 }
 
-// banConsequences returns a warning if the ban takes the group down because its replicas prevent it from
-// running on any other node, and "" otherwise.
+// banConsequences returns a warning if the ban takes the group down because no other node can run it, and "" otherwise.
 func banConsequences(s control.Status, op control.Operation) string {
-	for _, g := range s.Groups {
-		if why := pinnedByReplicasReason(g, op.Node); g.Name == op.Group && why != "" {
-			return fmt.Sprintf("Group %s will be DOWN until the ban ends: %s.", g.Name, why)
-		}
+	if why, isStranded := strandedGroups(s, op.Node)[op.Group]; isStranded {
+		return fmt.Sprintf("Group %s will be DOWN until the ban ends: %s.", op.Group, why)
 	}
 	return ""
 }

@@ -31,9 +31,10 @@ best node. The group stays there as long as that node can run it. If the group h
 the preferred node for that time, after which the cluster configuration applies again.
 
 The move is refused if the node lacks a script, an agent or a systemd unit that the group
-needs, or if its network interface is not known to work. If the node's replica is catching
-up, the command waits up to five seconds and is then refused. If the move cannot happen yet, for example because the group is stopped, the
-command says what it is waiting for.`,
+needs, or if its network interface passes no heartbeats although it has a carrier. If the
+node's replica is catching up, the command waits up to five seconds and is then refused. If
+the move cannot happen yet, for example because the group is stopped or the interface is
+down, the command says what it is waiting for, and the move happens once that has ended.`,
 		Example: "  picket group move web --to node2",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best node)")
@@ -90,10 +91,22 @@ func moveWaits(o *prediction, op control.Operation) []wait {
 		return nil
 	}
 	waits := o.groupWait(name, fmt.Sprintf("cannot move to %s yet", to))
-	if excluded := exclusionReason(plan.Plan{Groups: o.forecast.Groups}, name, to); !excluded.IsZero() && !o.forecast.State.Group(name).Stopped {
-		waits[0].cause, waits[0].trouble = excluded, nil
+	if obstacle := targetObstacle(findGroupView(o.forecast.Groups, name), to); !obstacle.IsZero() && !o.forecast.State.Group(name).Stopped {
+		waits[0].cause, waits[0].trouble = obstacle, nil
 	}
 	return waits
+}
+
+// targetObstacle returns what keeps a group from node to, or the zero Reason. A running group also stays away from a node that is
+// eligible but worse than its owner, for example because an interface has no carrier there.
+func targetObstacle(g plan.GroupView, to ids.Node) reason.Reason {
+	for _, x := range g.Nodes {
+		isWorse := x.Is == plan.VerdictEligible && g.Is(state.GroupRunning) && !x.Reason.Code.Has(reason.AdmitsNode)
+		if x.Node == to && (x.Is == plan.VerdictExcluded || isWorse) {
+			return x.Reason
+		}
+	}
+	return reason.Reason{}
 }
 
 // wouldStayOn reports whether group g is on node n and would remain there without a move.

@@ -39,6 +39,25 @@ func TestExclusionReason(t *testing.T) {
 	}
 }
 
+// TestTargetObstacle checks that a move to an eligible node that is worse than the owner names that node's fault.
+func TestTargetObstacle(t *testing.T) {
+	g := plan.GroupView{State: string(state.GroupRunning), Nodes: []plan.Verdict{
+		{Node: "a", Is: plan.VerdictExcluded, Reason: reason.New(reason.NodeStandby)},
+		{Node: "b", Is: plan.VerdictEligible, Reason: reason.New(reason.NoCarrier)},
+		{Node: "c", Is: plan.VerdictEligible, Reason: reason.New(reason.Eligible)},
+		{Node: "d", Is: plan.VerdictOwner, Reason: reason.New(reason.Adopted)},
+	}}
+	for to, want := range map[ids.Node]reason.Code{"a": reason.NodeStandby, "b": reason.NoCarrier, "c": "", "d": ""} {
+		if got := targetObstacle(g, to).Code; got != want {
+			t.Errorf("%s: got %q, want %q", to, got, want)
+		}
+	}
+	g.State = string(state.GroupHeld)
+	if got := targetObstacle(g, "b"); !got.IsZero() {
+		t.Errorf("a held group waits for %v", got)
+	}
+}
+
 // TestConflictingGroups checks that a move names the groups that must leave the target, whichever of the two
 // groups has the constraint.
 func TestConflictingGroups(t *testing.T) {

@@ -3,6 +3,7 @@ package operate
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -41,20 +42,28 @@ code 0. In a terminal, it first asks you to confirm by typing the node's name.`,
 
 // standbyConsequences names the services that no other node may have, and why; "" if all of them move.
 func standbyConsequences(s control.Status, node string) string {
-	var down []string
-	why := ""
+	stranded := strandedGroups(s, node)
+	if len(stranded) == 0 {
+		return ""
+	}
+	down := slices.Sorted(maps.Keys(stranded))
+	return fmt.Sprintf("These groups will be DOWN until %s is online again: %s: %s.", node, strings.Join(down, ", "), stranded[down[0]])
+}
+
+// strandedGroups returns the groups that no other node can run if they must leave node, each with the reason.
+func strandedGroups(s control.Status, node string) map[string]string {
+	stranded := map[string]string{}
 	for _, n := range cmp.Or(s.Survives, &control.Promise{}).Nodes {
 		if n.Node == node && n.Reason != nil && reason.Code(n.Reason.Code) == reason.NoCandidate {
-			down, why = slices.Clone(n.Down), n.Reason.Text
+			for _, g := range n.Down {
+				stranded[g] = n.Reason.Text
+			}
 		}
 	}
 	for _, g := range s.Groups {
-		if b := pinnedByReplicasReason(g, node); b != "" && !slices.Contains(down, g.Name) {
-			down, why = append(down, g.Name), cmp.Or(why, b)
+		if why := pinnedByReplicasReason(g, node); why != "" {
+			stranded[g.Name] = why
 		}
 	}
-	if len(down) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("These groups will be DOWN until %s is online again: %s: %s.", node, strings.Join(down, ", "), why)
+	return stranded
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // TestStandbyConsequences checks that the warning names the groups that no other node can run. Groups that only
-// lack a fence device are not named, because they can move gracefully.
+// lack a fence device are not named, because they can move gracefully. A ban warns in the same cases.
 func TestStandbyConsequences(t *testing.T) {
 	loss := func(code string) control.Status {
 		return control.Status{
@@ -30,6 +30,11 @@ func TestStandbyConsequences(t *testing.T) {
 	} {
 		if got := standbyConsequences(c.s, c.node); got != c.want {
 			t.Errorf("%s: %q, want %q", c.node, got, c.want)
+		}
+		for group, isStranded := range map[string]bool{"db": c.want != "", "web": false} {
+			if got := banConsequences(c.s, control.Operation{Group: group, Node: c.node}); (got != "") != isStranded {
+				t.Errorf("the warning for a ban of %s from %s is %q", group, c.node, got)
+			}
 		}
 	}
 }

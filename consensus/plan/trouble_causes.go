@@ -208,9 +208,15 @@ func exclusionCause(s state.State, x Verdict) reason.Cause {
 // addRollbackAdvice adds the current configuration revision to the causes, and a rollback to the remedy, if that
 // revision changed the group and all the group's recorded failures came after it.
 func addRollbackAdvice(p *reason.Problem, s state.State, g *state.Group) {
+	if len(g.Failures) > 0 && !slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index < s.Revision }) {
+		blameCurrentRevision(p, s, g)
+	}
+}
+
+// blameCurrentRevision is like addRollbackAdvice for a failure that is known to have begun under the current revision.
+func blameCurrentRevision(p *reason.Problem, s state.State, g *state.Group) {
 	n := len(s.History)
-	if n < 2 || len(g.Failures) == 0 ||
-		slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index < s.Revision }) {
+	if n < 2 {
 		return
 	}
 	now, before := s.History[n-1], s.History[n-2]

@@ -44,6 +44,7 @@ var troubleRules = []func(*troubleCase) *Trouble{
 	(*troubleCase).hasUnheardOwner,
 	(*troubleCase).hasExpiredLease,
 	(*troubleCase).lacksResource,
+	(*troubleCase).lacksReplacement,
 	(*troubleCase).failoverAwaitsDependent,
 	(*troubleCase).lacksStandbys,
 	(*troubleCase).isUnreachableForClients,
@@ -192,6 +193,28 @@ func (c *troubleCase) deniesService() *Trouble {
 		t.Problem.Causes, t.Problem.Remedy = append(t.Problem.Causes, x.Reason.Cause()), append(t.Problem.Remedy, x.Reason.Remedy()...)
 	}
 	return t
+}
+
+// lacksReplacement applies if a new configuration has stopped a resource, and the one that takes its place fails to start.
+func (c *troubleCase) lacksReplacement() *Trouble {
+	i := slices.IndexFunc(c.group.Added, func(a state.AddedResource) bool { return a.ReplacedAt != 0 && a.Why != "" })
+	if i < 0 || !c.view.Is(state.GroupRunning, state.GroupUnmanaged) {
+		return nil
+	}
+	added := c.group.Added[i]
+	why := addedFailureReason(c.group, added)
+	p := reason.Problem{
+		Code:   why.Code,
+		Causes: []reason.Cause{why.CauseAs("{resource} has replaced another resource, but fails to start on {node}: {why}")},
+		Remedy: reason.Remedy{reason.Do("fix the cause, and picket retries automatically")},
+	}
+	if !c.isRunning() {
+		p.Remedy = reason.Remedy{reason.Run("fix the cause, then run", resumeCommand(c.view.Reason))}
+	}
+	if added.ReplacedAt == c.s.Revision {
+		blameCurrentRevision(&p, c.s, c.group)
+	}
+	return &Trouble{Down: true, Problem: p}
 }
 
 // escalateFailingCheck asks for an operator if a service has been started again after a failure, and its check still does not pass.

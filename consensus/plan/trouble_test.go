@@ -19,6 +19,7 @@ func TestTroubleSuggestsRollback(t *testing.T) {
 	}{
 		{"root", "has other timeouts", true},
 		{state.RollbackOperatorLabel("root", 1), "has other timeouts", false},
+		{"root", "keeps running: ip:10.9.0.1 is removed, ip:10.9.0.2 is new", true},
 		{"root", "has a changed client_check", false},
 		{"root", "drains its connections for 2s before a planned stop", false},
 	} {

@@ -100,7 +100,7 @@ func ParseChange(sentence, group string) (concernsGroup, mayCauseFailure bool) {
 	concernsGroup = strings.HasPrefix(sentence, "group "+group+" ")
 	isHarmless := slices.ContainsFunc([]string{" is new", " client_check", "(client_check)", " before a planned stop"},
 		func(suffix string) bool { return strings.HasSuffix(sentence, suffix) })
-	return concernsGroup, concernsGroup && !isHarmless
+	return concernsGroup, concernsGroup && (!isHarmless || strings.Contains(sentence, " is removed, "))
 }
 
 var riskyCommandPattern = regexp.MustCompile(`picket (fence confirm|group accept-loss|witness overrule|postgresql (recover|reinit)) |` +

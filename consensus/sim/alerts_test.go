@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -81,6 +82,19 @@ var alertScenarios = []alertScenario{
 	{"a requested stop hangs", 150 * time.Second, func(j *alertJudge) {
 		j.owner().opFaults["stop ip:192.168.60.200"] = "hang" // The other address is stopped first.
 		j.w.submitOperatorCommand(state.GroupRestart{Group: j.group(), Operator: "root"})
+	}},
+	{"an address is replaced by one that cannot start", 30 * time.Second, func(j *alertJudge) {
+		c := j.w.ledger.head.Config
+		c.Groups = slices.Clone(c.Groups)
+		c.Groups[0].Resources = slices.Clone(c.Groups[0].Resources)
+		r := &c.Groups[0].Resources[0]
+		address := *r.IP
+		address.Prefix = netip.MustParsePrefix("192.168.60.250/24")
+		r.ID, r.IP = "ip:192.168.60.250", &address
+		for _, m := range j.w.machines {
+			m.opFaults["start "+string(r.ID)] = "fail"
+		}
+		j.w.applyConfig(c)
 	}},
 }
 

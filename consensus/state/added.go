@@ -12,6 +12,9 @@ type AddedResource struct {
 	Resource ids.Resource `json:"resource"`
 	// Why explains why the resource failed to start. It is "" until a start has been attempted.
 	Why string `json:"why,omitempty"`
+	// ReplacedAt is the index of the entry that added the resource, if that entry also removed one with a similar purpose
+	// (format 10). Clients then lack something that they had until this resource has started.
+	ReplacedAt uint64 `json:"replaced_at,omitempty"`
 }
 
 // FindAdded returns the element of g.Added for the given resource, or nil.
@@ -75,9 +78,21 @@ func (c applyContext) recordAddedResources(g *Group, now []ResourceConfig) {
 	for _, r := range now {
 		old := findResource(g.Held, r.ID)
 		if (old == nil || r.IsCheck() && !SameParameters(*old, r)) && g.FindAdded(r.ID) == nil {
-			g.Added = append(slices.Clone(g.Added), AddedResource{Resource: r.ID})
+			added := AddedResource{Resource: r.ID}
+			if c.has(RuleReplacedResources) && replacesResource(r, g.Held, now) {
+				added.ReplacedAt = c.index
+			}
+			g.Added = append(slices.Clone(g.Added), added)
 		}
 	}
+}
+
+// replacesResource reports whether the new resource r takes the place of one that is in old but not in now. A virtual IP can
+// replace only another virtual IP. Checks serve no clients, so they neither replace nor are replaced.
+func replacesResource(r ResourceConfig, old, now []ResourceConfig) bool {
+	return !r.IsCheck() && slices.ContainsFunc(old, func(o ResourceConfig) bool {
+		return !o.IsCheck() && (o.IP == nil) == (r.IP == nil) && findResource(now, o.ID) == nil
+	})
 }
 
 // recordAddedDuringMove is like recordAddedResources for a group that is moving between owners, but records only

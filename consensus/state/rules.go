@@ -229,4 +229,6 @@ const (
 	RuleReportedProbes Rule = 10
 	// RuleAlertKeepalive lets an alert target be a dead man's switch.
 	RuleAlertKeepalive Rule = 10
+	// RuleReplacedResources records that an added resource takes the place of another, so that its failure counts as an outage.
+	RuleReplacedResources Rule = 10
 )

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/send"
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/inbound"
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/cmd/picket/operate"
@@ -273,16 +274,17 @@ func (n *Node) createStatusComponents() error {
 		ShutOut: func() []plan.Condition { return n.peerStores.Conditions(n.self) },
 	}
 	n.leaderless = status.NewLeaderless(status.LeaderlessOptions{
-		Cluster: n.cluster,
-		Raft:    n.raft,
-		Mesh:    n.mesh,
-		Port:    n.conf.Port,
-		View:    n.observer.View,
-		Voters:  n.trust.Votes.OtherVoters,
-		Silent:  n.unreachablePeers,
-		Fails:   n.reports.FailedStarts.StartError,
-		SetBack: func() bool { return len(n.trust.Votes.Conditions()) > 0 },
-		Tell:    n.report,
+		Cluster:    n.cluster,
+		Raft:       n.raft,
+		Mesh:       n.mesh,
+		Port:       n.conf.Port,
+		View:       n.observer.View,
+		Voters:     n.trust.Votes.OtherVoters,
+		Silent:     n.unreachablePeers,
+		Fails:      n.reports.FailedStarts.StartError,
+		SetBack:    func() bool { return len(n.trust.Votes.Conditions()) > 0 },
+		Tell:       n.report,
+		IsRejected: inbound.IsRejected,
 		IsRenumbered: func() bool {
 			s := n.lastKnown.State()
 			self := s.Node(n.self)

@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"encoding/json"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -57,6 +58,8 @@ type LeaderlessOptions struct {
 	Silent func() []ids.Node
 	// Fails returns the error that a node has recently reported for its daemon's failure to start, or "".
 	Fails func(ids.Node) string
+	// IsRejected, which may be nil, reports whether a firewall rejects a connection through the given interface.
+	IsRejected func(ctx context.Context, iface string, to netip.AddrPort) bool
 	// SetBack reports whether this node's Raft store was found to have been restored from an older copy.
 	SetBack func() bool
 	// IsRenumbered, if not nil, reports whether this node's addresses differ from those in its Raft log.
@@ -255,9 +258,19 @@ func (l *Leaderless) probeVoters(ctx context.Context) []voterProbe {
 		if x := &out[i]; !x.isSelf && !IsTCPBlocked(paths, x.name) {
 			wg.Go(func() { x.report, x.responded = l.requestLogReport(ctx, x.name) })
 		}
+		if x := &out[i]; x.connRefused && !x.hasHeartbeats {
+			wg.Go(func() { x.isRejected = l.isRejected(ctx, x.links) })
+		}
 	}
 	wg.Wait()
 	return out
+}
+
+// isRejected reports whether a firewall rejects connections on all of the given paths.
+func (l *Leaderless) isRejected(ctx context.Context, paths []mesh.PathStatus) bool {
+	return l.IsRejected != nil && len(paths) > 0 && !slices.ContainsFunc(paths, func(w mesh.PathStatus) bool {
+		return !l.IsRejected(ctx, w.Link, netip.AddrPortFrom(w.At, uint16(l.Port)))
+	})
 }
 
 // requestLogReport requests a node's logReport and reports whether the node responded. An older version

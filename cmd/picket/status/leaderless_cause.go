@@ -21,6 +21,7 @@ type voterProbe struct {
 	neverSeen       bool // no heartbeat since this daemon started, so its address may have changed
 	isRenumbered    bool // it is this node, and the log does not have its current addresses
 	connRefused     bool // its kernel responds, but nothing listens on the port
+	isRejected      bool // that refusal comes from a firewall instead
 	responded       bool // it has just responded over TCP
 	links           []mesh.PathStatus
 	report          *logReport // nil if it sent no report
@@ -158,6 +159,11 @@ func (v voterProbe) findFault(self ids.Node, port int) voterFault {
 	switch {
 	case !v.hasHeartbeats && v.startError != "":
 		return voterFault{why: "picket fails to start on %s: " + v.startError, remedy: "fix the problem on %s; the start is retried automatically every few seconds"}
+	case v.isRejected:
+		return voterFault{
+			why:    fmt.Sprintf("a firewall rejects connections from %s to TCP port %d of %%s", self, port),
+			remedy: fmt.Sprintf("open UDP and TCP port %d in both directions between %s and %%s", port, self),
+		}
 	case v.neverSeen && v.connRefused:
 		return voterFault{
 			why:               "picket is not running on %s, or another machine now has the address of %s",

@@ -69,6 +69,8 @@ func TestFindLeaderlessCause(t *testing.T) {
 			"node3 cannot connect to TCP port 6940 of node2", "an outdated address", "node1 node3"},
 		"the daemon is dead": {[]voterProbe{me, unreachable, {name: "node3", isVoter: true, connRefused: true}},
 			"picket is not running on node3", "systemctl start picket", "node1 node3"},
+		"a firewall rejects": {[]voterProbe{me, unreachable, {name: "node3", isVoter: true, connRefused: true, isRejected: true}},
+			"a firewall rejects connections from node2 to TCP port 6940 of node3", "open UDP and TCP port 6940", "node1 node3"},
 		"the daemons do not start": {[]voterProbe{me, {name: "node1", isVoter: true, connRefused: true, startError: "the disk is full"},
 			{name: "node3", isVoter: true, startError: "the disk is full"}},
 			"picket fails to start on node1 and node3: the disk is full", "fix the problem on node1 and node3", "node1 node3"},

@@ -2,8 +2,12 @@ package inbound
 
 import (
 	"context"
+	"encoding/binary"
+	"net/netip"
 	"slices"
 	"testing"
+
+	"golang.org/x/net/ipv4"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/config"
@@ -48,6 +52,27 @@ func FuzzMessages(f *testing.F) {
 		results := tester.requestProbes(t.Context(), []probe{{sender: "a"}})
 		if len(probes) > maxProbes || results[0].From != "a" || defaultHTTPPort(state.Other{Options: message}) == 0 {
 			t.Errorf("probes %v, results %v", probes, results)
+		}
+	})
+}
+
+// FuzzDatagram checks that another parser accepts the header, and that its words add up as its checksum requires.
+func FuzzDatagram(f *testing.F) {
+	f.Add(uint32(0xffffffff), uint32(0xfffffffe), []byte("echo"))
+	f.Fuzz(func(t *testing.T, from, to uint32, message []byte) {
+		addr := func(n uint32) netip.Addr { return netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, n))) }
+		message = message[:min(len(message), 1400)]
+		datagram := icmpDatagram(addr(from), addr(to), message)
+		h, err := ipv4.ParseHeader(datagram)
+		if err != nil || h.TotalLen != len(datagram) || h.Src.String() != addr(from).String() || h.Dst.String() != addr(to).String() {
+			t.Fatalf("got the header %v, %v", h, err)
+		}
+		sum := 0
+		for word := range slices.Chunk(datagram[:h.Len], 2) {
+			sum += int(binary.BigEndian.Uint16(word))
+		}
+		if sum%0xffff != 0 || !slices.Equal(datagram[h.Len:], message) {
+			t.Errorf("the datagram %x has a wrong checksum or content", datagram)
 		}
 	})
 }

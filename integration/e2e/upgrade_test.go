@@ -242,15 +242,17 @@ func (s *scenario) replaceByReboot(n string) {
 // upgradeLeaderLast reloads the followers first and the leader last. Until then, it checks that each upgraded
 // node keeps recognizing the old leader and that the upgrade cannot be finalized.
 func (s *scenario) upgradeLeaderLast(old release) {
-	lead := s.before.Leader
+	// s.before may be outdated, because a leader that owns groups hands over to a node that owns none.
+	before := s.awaitStatus("there is a leader", func(st cluster.Status) bool { return st.Leader != "" })
+	lead := before.Leader
 	for _, n := range s.Nodes {
 		if n == lead {
 			continue
 		}
 		s.replaceByReload(n)
 		for range 10 {
-			if st, err := s.StatusFromNode(s.ctx, n); err != nil || st.Leader != lead || st.Term != s.before.Term {
-				s.Errorf("%s led in term %d, and %s says that %q leads in term %d (%v)", lead, s.before.Term, n, st.Leader, st.Term, err)
+			if st, err := s.StatusFromNode(s.ctx, n); err != nil || st.Leader != lead || st.Term != before.Term {
+				s.Errorf("%s led in term %d, and %s says that %q leads in term %d (%v)", lead, before.Term, n, st.Leader, st.Term, err)
 			}
 			time.Sleep(300 * time.Millisecond)
 		}

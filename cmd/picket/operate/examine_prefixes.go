@@ -33,7 +33,7 @@ func (e examineResults) prefixWarnings(c config.Cluster, old state.Config) (warn
 	return warnings
 }
 
-// describeContradiction says why a virtual IP does not fit the node's interface, and how to correct that. text is "" if it fits.
+// describeContradiction returns the warning and the correction for a virtual IP that does not fit the node's interface. Both are "" if it fits.
 func (n attachedNode) describeContradiction(r *state.IPResource) (text, fix string) {
 	vip := r.Prefix
 	if subnet := contradictedSubnet(vip, n.Addrs); subnet.IsValid() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -55,7 +56,7 @@ func (d *leader) updateOutage(g *state.Group, startFailed bool) {
 	if !known {
 		x.since, x.predatesProcess = d.now, d.inc.Gen == 0
 		if fenced {
-			x.since -= max(0, d.peers.view(g.Owner.Node).Quiet)
+			x.since -= d.sinceSignOfLife(g.Owner)
 		} else {
 			x.since -= d.unansweredCheckAge(g)
 		}
@@ -63,6 +64,15 @@ func (d *leader) updateOutage(g *state.Group, startFailed bool) {
 	x.failed = x.failed || fenced || startFailed || g.Phase == state.PhaseStopFailed ||
 		g.Why.Code.Has(reason.ServiceFailure) || g.Why.Code == reason.LeaseLost || d.isRecovering(g)
 	d.times.outage[g.Name] = x.withOwnership(g, d.now)
+}
+
+// sinceSignOfLife returns the time since an owner's latest heartbeat, or since its latest renewal if that is more recent.
+func (d *leader) sinceSignOfLife(owner ids.Incarnation) time.Duration {
+	age := d.peers.view(owner.Node).Quiet
+	if renewed, ok := d.leaseStamps.LeaseAge(d.now, owner.Node, owner.Boot); ok && d.st.GrantsLeasesByRounds() {
+		age = min(age, renewed)
+	}
+	return max(0, age)
 }
 
 // withOwnership returns the outage with unownedAt updated for the group's current ownership.

@@ -118,6 +118,10 @@ func assessNodes(s state.State, f Facts) nodeViews {
 		}
 		if v.lost {
 			v.lostReason = withLeaderlessTime(v.lostReason, f, fact, t)
+			if v.lostReason.Code != reason.LostLease && s.GrantsLeasesByRounds() && fact.hasRenewedWithin(fact.Age-t.Dead) {
+				// Its heartbeats were blocked before it failed, so their age is not that of the outage.
+				v.lostReason = v.lostReason.With("renewed", formatDuration(fact.TickAge))
+			}
 			if fact.UnansweredCheck > 0 {
 				v.lostReason = v.lostReason.With("check_unanswered", formatDuration(fact.Age+fact.UnansweredCheck))
 			}

@@ -24,6 +24,9 @@ type firstSeenTracker struct {
 // volatileArgs lists the reason arguments whose values change while a condition lasts.
 var volatileArgs = []string{
 	"age",
+	"renewed",
+	"leader_lost",
+	"check_unanswered",
 	"left",
 	"why",
 	"reachable",

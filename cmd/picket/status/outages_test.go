@@ -52,6 +52,9 @@ func TestOutageLength(t *testing.T) {
 		"its daemon dies while there is no leader": {
 			[]*control.Event{at(100, "fence", "node1", reason.LostDaemon, "age", "3s", "leader_lost", "14s"), runs(102, "node2")},
 			"web failed over to node2: the picket daemon on node1 stopped; 2.0s to 16.0s"},
+		"its heartbeats are blocked before its node dies": {
+			[]*control.Event{at(100, "fence", "node1", reason.LostSilent, "age", "25s", "renewed", "1s"), runs(102, "node2")},
+			"web failed over to node2: the heartbeats of node1 stopped; 3.0s"},
 		"it hangs before its node dies": {
 			[]*control.Event{at(100, "fence", "node1", reason.LostSilent, "age", "1s", "check_unanswered", "7s"), runs(102, "node2")},
 			"web failed over to node2: the heartbeats of node1 stopped; 3.0s to 9.0s"},

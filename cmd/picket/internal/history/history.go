@@ -113,7 +113,7 @@ func (h *History) apply(e *control.Event) {
 func (h *History) applyNodeLoss(g *group, e *control.Event) {
 	if g.releasedAt.IsZero() || g.failure != nil { // A group that was already stopped gracefully is not affected.
 		o := nodeLossOutage(e)
-		if age := durationArg(e, "age"); age > 0 {
+		if age := sinceSignOfLife(e); age > 0 {
 			o = o.withAddressExpiry(h.conf.Group(g.name), e.Time.Add(-age))
 		}
 		g.recordOutage(h.blackout.backdateOutage(o, g.startedAt))

@@ -68,7 +68,7 @@ func (o outage) withAddressExpiry(g *state.GroupConfig, renewedAt time.Time) out
 
 // nodeLossOutage returns the outage of the groups on a node whose fencing begins with event e.
 func nodeLossOutage(e *control.Event) outage {
-	silentFor, _ := time.ParseDuration(e.Arg("age")) // 0 unless the cause was missing heartbeats
+	silentFor := sinceSignOfLife(e) // 0 unless the cause was missing heartbeats
 	o := outage{earliest: e.Time.Add(-silentFor), latest: e.Time.Add(-silentFor), why: eventReason(e).BriefPast(e.Node), cause: eventReason(e), lostNode: e.Node}
 	switch reason.Code(e.Code) {
 	case reason.LostDaemon, reason.LostLease: // The machine is up, and may keep serving until its power is cut.
@@ -86,6 +86,11 @@ func nodeLossOutage(e *control.Event) outage {
 		}
 	}
 	return o
+}
+
+// sinceSignOfLife returns how long before event e a lost node was last known to work.
+func sinceSignOfLife(e *control.Event) time.Duration {
+	return cmp.Or(durationArg(e, "renewed"), durationArg(e, "age"))
 }
 
 // resourceFailureOutage returns the outage of a group whose resource failed. A failure that a health check

@@ -208,3 +208,11 @@ type Cluster interface {
 	// Tell emits an event for the resource's group.
 	Tell(why reason.Reason)
 }
+
+// AwaitedExcluder is a Cluster that can give up a removal from the in-sync set.
+type AwaitedExcluder interface {
+	// ExcludeAwaited is like Cluster.Exclude, but the cluster stops trying when ctx ends. The caller must know that no write has been
+	// acknowledged without n, and that none will be unless the call succeeds. An isolated primary takes all of its standbys
+	// for failed, and would otherwise have them removed when it returns, although they have every acknowledged write.
+	ExcludeAwaited(ctx context.Context, n ids.Node, why string, lacks int64) error
+}

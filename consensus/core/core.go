@@ -280,6 +280,8 @@ func (c *Core) handleOtherEvent(ev Event) {
 		c.replicas.add(e)
 	case ReplicaAbandoned:
 		c.replicas.abandon(e.Token)
+	case ReplicaWithdrawn:
+		c.replicas.withdraw(e.Token)
 	case Shutdown:
 		c.lifecycle.beginShutdown()
 	case Tick:
@@ -427,6 +429,8 @@ func (c *Core) handleMessage(e Received) {
 		c.lead.handleBlockedCleanup(e.From, m.Cleanup)
 	case m.Unanswered > 0:
 		c.lead.handleUnansweredCheck(e.From, m.Unanswered)
+	case m.OffersToLead:
+		c.lead.handleOfferToLead(e.From)
 	case len(m.Devices) > 0:
 		c.exec.handleDeviceReport(e.From, m.Devices)
 	}

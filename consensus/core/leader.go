@@ -33,6 +33,8 @@ type termState struct {
 	candidate        ids.Node      // the node that should lead instead; see also candidateSince
 	candidateSince   time.Duration
 	transferredAt    time.Duration      // when a transfer to a better leader was last requested
+	nextOfferAt      time.Duration      // see offerToLead; zero while there is no reason for an offer
+	firstOfferAt     time.Duration      // see handleOfferToLead; zero while heartbeats reach a quorum
 	pendingRenewals  map[ids.Node]Renew // renewals that are not part of a round or LeaseTick yet
 	activity         map[ids.Node]activityReport
 	cleanups         map[ids.Node]cleanupReport
@@ -147,12 +149,14 @@ func (d *leader) handleBarrierDone(e BarrierDone) {
 // term.
 func (d *leader) isReady() bool { return d.isLeader() && d.ready }
 
-// step grants leases, proposes queued entries and makes a new decision if one is due. It does nothing unless
-// this node is a ready leader.
+// step grants leases, proposes queued entries and makes a new decision if one is due. Unless this node is a ready
+// leader, it can only offer to lead.
 func (d *leader) step() {
 	if !d.isLeader() || !d.ready {
+		d.offerToLead()
 		return
 	}
+	d.forgetOffersIfRecovered()
 	d.grantLeases()
 	d.releaseHeldStarts()
 	d.queue.flush()
@@ -302,6 +306,9 @@ func (d *leader) handleReport(from ids.Node, b []byte) {
 	if d.st.Reporter(e.Cmd) != from || d.st.IsRedundantReport(e.Cmd) {
 		return // A node may report only on itself, and only what is new.
 	}
+	if isStopOfUnannouncedProcess(e.Cmd) {
+		return // The log would refuse every repetition until the sender has announced itself.
+	}
 	if from != d.opt.Self && d.witness.hasUnrecordedOverrule() {
 		return // An overruled node must learn of the overrule before it applies its announcement. It will resend the report.
 	}
@@ -319,7 +326,17 @@ func (d *leader) handleReport(from ids.Node, b []byte) {
 	d.queue.propose(key, e.Cmd, notify)
 }
 
-// reportKey returns a key that is equal for all repetitions of a report. NodeUp and Released contain the time
+func isStopOfUnannouncedProcess(cmd state.Command) bool {
+	switch cmd := cmd.(type) {
+	case state.Released:
+		return cmd.Inc.Gen == 0
+	case state.StopFailed:
+		return cmd.Inc.Gen == 0
+	}
+	return false
+}
+
+// reportKey returns a key that is equal for all repetitions of a report. Some reports contain the time
 // since an event, which changes with each repetition, so that part is left out.
 func reportKey(cmd state.Command, entry []byte) string {
 	switch cmd := cmd.(type) {
@@ -327,7 +344,10 @@ func reportKey(cmd state.Command, entry []byte) string {
 		cmd.Away = 0
 		entry, _ = state.Encode(state.Entry{Cmd: cmd}) // The command was just decoded, so it can be encoded.
 	case state.Released:
-		cmd.Why.Args = nil
+		cmd.Why.Args, cmd.Down = nil, 0
+		entry, _ = state.Encode(state.Entry{Cmd: cmd})
+	case state.StopFailed:
+		cmd.Down = 0
 		entry, _ = state.Encode(state.Entry{Cmd: cmd})
 	}
 	return string(entry)

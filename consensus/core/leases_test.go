@@ -172,3 +172,56 @@ func TestManagingAGroupIsNoSignOfLife(t *testing.T) {
 		t.Errorf("n2 is %s, want lost", got.State)
 	}
 }
+
+// TestRenewalDatesOutage checks that the outage of an owner whose heartbeats were blocked begins with its last renewal.
+func TestRenewalDatesOutage(t *testing.T) {
+	l := newLeaseFixture(t)
+	l.holdRounds = false
+	for i := range 200 {
+		if i < 100 {
+			l.k++
+			renewal := lease.Renewal{K: l.k, StreakStart: l.k}
+			l.step(Received{From: "n2", Msg: Message{Renew: &Renew{Inc: l.inc, Renewal: renewal, Applied: l.s.Index}}})
+		}
+		l.advance(secs / 10)
+		l.sendBeat("n3", "c", "n2")
+		for _, a := range l.takeActions() {
+			p, _ := a.(Propose)
+			if intent, ok := p.Cmd.(state.FenceIntent); ok {
+				got, _ := time.ParseDuration(intent.Reason.Get("renewed"))
+				if want := time.Duration(i-98) * secs / 10; (got - want).Abs() > secs/5 {
+					t.Errorf("got the reason %+v, want renewed=%v", intent.Reason, want)
+				}
+				return
+			}
+		}
+	}
+	t.Error("n2 was not fenced")
+}
+
+// TestRepeatedReportsAreProposedOnce checks that the repetitions of a report add no work to a log that is slow to commit it.
+func TestRepeatedReportsAreProposedOnce(t *testing.T) {
+	l := newLeaseFixture(t)
+	epoch, unannounced := l.s.Group("web").Epoch, ids.Incarnation{Node: l.inc.Node, Boot: l.inc.Boot}
+	for down := secs; down < 5*secs; down += secs {
+		for _, cmd := range []state.Command{
+			state.StopFailed{Group: "web", Inc: l.inc, Epoch: epoch, Why: "busy", Down: down},
+			state.Released{Group: "web", Inc: l.inc, Epoch: epoch, Down: down},
+			state.StopFailed{Group: "web", Inc: unannounced, Epoch: epoch, Why: "busy"},
+			state.Released{Group: "web", Inc: unannounced, Epoch: epoch},
+		} {
+			entry, err := state.Encode(state.Entry{Cmd: cmd})
+			if err != nil {
+				t.Fatal(err)
+			}
+			l.step(Received{From: "n2", Msg: Message{Report: &Report{entry}}})
+		}
+	}
+	proposed := 0
+	for _, a := range l.takeActions() {
+		if p, ok := a.(Propose); ok && l.s.Reporter(p.Cmd) == "n2" {
+			proposed++
+		}
+	}
+	wantCount(t, "proposed reports", proposed, 2)
+}

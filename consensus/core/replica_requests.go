@@ -24,6 +24,10 @@ type ReplicaRequest struct {
 // therefore finish without a leader, and yet keep a lagging replica from being promoted.
 type ReplicaAbandoned struct{ Token uint64 }
 
+// ReplicaWithdrawn is like ReplicaAbandoned, but also ends the attempts to commit a removal. It is safe only if the node lacks no
+// acknowledged write, and if the primary keeps waiting for it.
+type ReplicaWithdrawn struct{ Token uint64 }
+
 // ReplicaAnswer answers a ReplicaRequest when its entry has been applied on this node. Refused is zero if the entry
 // took effect.
 type ReplicaAnswer struct {
@@ -40,6 +44,7 @@ type ReportByCall struct {
 
 func (ReplicaRequest) event()   {}
 func (ReplicaAbandoned) event() {}
+func (ReplicaWithdrawn) event() {}
 func (ReplicaAnswer) action()   {}
 func (ReportByCall) action()    {}
 
@@ -79,6 +84,10 @@ func (r *replicaRequests) abandon(token uint64) {
 	if needed {
 		r.abandoned = append(r.abandoned, token)
 	}
+}
+
+func (r *replicaRequests) withdraw(token uint64) {
+	r.remove(func(p ReplicaRequest) bool { return p.Token == token })
 }
 
 // asNeededInSyncRemoval reports whether a command removes a node from an in-sync set of a group that this process still

@@ -14,6 +14,15 @@ import (
 // returns when this node has applied it. After an error other than a refusal, the command may still be
 // committed.
 func (d *Driver) CommitReplicaCommand(ctx context.Context, cmd state.Command, after uint64) error {
+	return d.requestForReplica(ctx, cmd, after, func(token uint64) core.Event { return core.ReplicaAbandoned{Token: token} })
+}
+
+// TryReplicaCommand is like CommitReplicaCommand, but withdraws the request when ctx ends (see core.ReplicaWithdrawn).
+func (d *Driver) TryReplicaCommand(ctx context.Context, cmd state.Command, after uint64) error {
+	return d.requestForReplica(ctx, cmd, after, func(token uint64) core.Event { return core.ReplicaWithdrawn{Token: token} })
+}
+
+func (d *Driver) requestForReplica(ctx context.Context, cmd state.Command, after uint64, onCancel func(token uint64) core.Event) error {
 	answer := make(chan reason.Reason, 1)
 	d.mu.Lock()
 	d.lastToken++
@@ -33,7 +42,7 @@ func (d *Driver) CommitReplicaCommand(ctx context.Context, cmd state.Command, af
 		}
 		return nil
 	case <-ctx.Done():
-		d.post(core.ReplicaAbandoned{Token: token})
+		d.post(onCancel(token))
 		return fmt.Errorf("the cluster did not commit the change in time: %w", ctx.Err())
 	case <-d.ctx.Done():
 		return d.ctx.Err()

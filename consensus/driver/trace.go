@@ -127,6 +127,8 @@ func describeMessage(m core.Message) string {
 		return "client check"
 	case m.Unanswered > 0:
 		return "unanswered check"
+	case m.OffersToLead:
+		return "offer to lead"
 	case len(m.Cleans) > 0:
 		return fmt.Sprintf("cleans %d groups", len(m.Cleans))
 	}

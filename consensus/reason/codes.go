@@ -367,6 +367,8 @@ const (
 	LeaderDeaf     Code = "LEADER_DEAF"
 	KeyRotating    Code = "KEY_ROTATING"
 
+	LeaderNoHeartbeats Code = "LEADER_NO_HEARTBEATS"
+
 	CertRenewed    Code = "CERT_RENEWED"
 	CertNotRenewed Code = "CERT_NOT_RENEWED"
 	CAEnding       Code = "CA_ENDING"

@@ -72,7 +72,7 @@ func (m *machine) isReachable() bool { return m.isOn() && !m.frozen && m.nics[0]
 
 // takesPart reports whether the machine's daemon runs and can talk to the others.
 func (m *machine) takesPart() bool {
-	return m.isReachable() && m.proc != nil && !m.proc.paused && !m.proc.terminating
+	return m.isReachable() && m.proc != nil && !m.proc.paused && !m.proc.terminating && m.udp == udpFilter{}
 }
 
 func (j *availabilityJudge) countParticipants() (n int) {

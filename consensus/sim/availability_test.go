@@ -63,6 +63,10 @@ var availabilityMutants = []mutant{
 		{"plan/constraints.go", "o.isPinned() && o.group", "false && o.group"}}, 0, caughtByPlan},
 	{"availability with constraints: dependents stop for a release that cannot happen", []sourceEdit{
 		{"plan/dependents.go", `if c.pinnedBy != "" && !c.urgent {`, "if false {"}}, 300, caughtByAvailability},
+	{"firewalls: a leader without heartbeats keeps the leadership", []sourceEdit{
+		{"core/leader_offer.go", "if !d.isReady() ||", "if true ||"}}, 300, caughtByAvailability},
+	{"firewalls: a starting node does not offer to lead", []sourceEdit{
+		{"core/leader_offer.go", "d.stage >= lifeLeaving", "d.stage != lifeUp"}}, 300, caughtByAvailability},
 	{"preferences: groups are not separated", []sourceEdit{
 		{"plan/placement.go", "p.separationReason(); !why.IsZero()", "p.separationReason(); false"}}, 300, caughtByAvailability},
 	{"preferences: a group leaves before the other has started", []sourceEdit{

@@ -163,6 +163,9 @@ func (w *lastingWorld) disturb() {
 	if w.opt.SecondSite {
 		events = append(events, w.makeAsync, w.makeAsync, w.makeAsync, w.breakSecondSite, w.breakSecondSite)
 	}
+	if w.opt.Firewalls {
+		events = append(events, w.blockHeartbeats, w.blockHeartbeats, w.blockHeartbeats)
+	}
 	events[w.rng.IntN(len(events))](m, gc)
 }
 

@@ -135,6 +135,9 @@ func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 			continue
 		}
 		s := p.standby(n.Name)
+		if w.opt.Firewalls && n.Silent && v.Config.MinStandbys > 0 && p.isStreamingTo(w.machine(n.Name)) {
+			n.Up = true
+		}
 		failed := n.Async || !n.Up || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||
 			w.now-s.caughtUpAt > standbyTimeout || w.opt.Async && len(p.data)-s.received > maxAsyncLag
 		switch {

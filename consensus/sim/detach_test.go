@@ -6,6 +6,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 var detachRuns = flag.Int("detach-runs", byTier(8, 400), "how many worlds TestFencingByReplication runs")
@@ -48,11 +51,41 @@ func TestFencingByReplication(t *testing.T) {
 	}
 }
 
+// TestFencingByReplicationAfterMaintenance isolates a primary in maintenance mode until it has stopped for lack of a lease. Its standbys
+// have every acknowledged write, so one of them must take over when it returns. TestAvailability would excuse their removal from the
+// in-sync set.
+func TestFencingByReplicationAfterMaintenance(t *testing.T) {
+	for seed := range uint64(byTier(4, 64)) {
+		w := newWorld(seed, Options{Groups: 1, Sound: true, Replicas: true, Expiry: true, Detach: true, Durability: true, NoFence: seed&1 == 0})
+		w.start()
+		w.run(10 * time.Second)
+		m := w.machine(w.ledger.head.Group(dataGroup).Owner.Node)
+		setNICs := func(n nic) { m.setNIC(0, n); m.setNIC(1, n) }
+		banned := w.machines[2].name // The primary begins its removals with the other standby.
+		w.submitOperatorCommand(state.GroupBan{Group: dataGroup, Node: banned, Operator: "root"})
+		w.submitOperatorCommand(state.NodeMaintenance{Node: m.name, Operator: "root"})
+		w.run(time.Second)
+		if seed&2 != 0 {
+			w.reload(m, nil)
+			w.run(3 * time.Second)
+		}
+		setNICs(nic{outCut: true, inCut: true})
+		w.run(3 * w.timing().Lease)
+		setNICs(nic{})
+		w.run(availabilityBound)
+		if r := w.result(); !w.isDatabaseServed() || len(r.Violations) > 0 {
+			t.Fatalf("seed %d: VIOLATION %q, or the database is not served (%s)", seed, r.Violations, w.describePlan(dataGroup))
+		}
+	}
+}
+
 // withoutDetachCheck disables the state's own check of rule 28, so that the simulated clients must find the fault.
 var withoutDetachCheck = sourceEdit{"state/detach.go", "if r.Copies == Promoted && !(", "if false && !("}
 
 // detachMutants each remove a part of rule 28.
 var detachMutants = []mutant{
+	{"detach: an isolated primary removes its standbys when it returns", []sourceEdit{
+		{"core/core.go", "c.replicas.withdraw(e.Token)", "c.replicas.abandon(e.Token)"}}, 1, caughtByDetach},
 	{"detach: DRBD is not told of a former primary", []sourceEdit{
 		{"core/replica_view.go", "v.FormerPrimary = f.Owner.Node", `v.FormerPrimary = ""`}}, 1, caughtByDetach},
 	{"detach: a former DRBD primary never resets itself", []sourceEdit{

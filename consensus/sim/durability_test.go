@@ -9,13 +9,13 @@ import (
 )
 
 // TestDurability adds restored snapshots and changes of min_standbys to the worlds of TestAvailability.
-func TestDurability(t *testing.T) {
-	checkAvailability(t, func(seed uint64) Options {
-		return Options{
-			Groups: 1, Expiry: true, Orders: true, Sound: true, Confirm: true, Relay: true, Replicas: true, Durability: true,
-			Detach: seed%4 == 1, Async: seed%4 == 2, Witness: seed%5 == 0,
-		}
-	})
+func TestDurability(t *testing.T) { checkAvailability(t, durabilityOptions) }
+
+func durabilityOptions(seed uint64) Options {
+	return Options{
+		Groups: 1, Expiry: true, Orders: true, Sound: true, Confirm: true, Relay: true, Replicas: true, Durability: true,
+		Detach: seed%4 == 1, Async: seed%4 == 2, Witness: seed%5 == 0,
+	}
 }
 
 // restoreSnapshots stops the group and, if the primary has stopped gracefully, returns some data disks to an earlier state. Unlike

@@ -130,6 +130,8 @@ func (m mutant) run(n int, program string) (string, error) {
 			test = "TestStackAvailability"
 		} else if strings.HasPrefix(m.name, "second site") {
 			test = "TestSecondSite"
+		} else if strings.HasPrefix(m.name, "firewalls") {
+			test = "TestFirewallAvailability"
 		}
 		tries = [][]string{{"-test.run", test, "-from", fmt.Sprint(max(1, seed)), "-availability-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByDeadline:

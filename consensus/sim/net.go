@@ -22,6 +22,9 @@ type netConfig struct {
 	loss          int // percentage of lost packets
 }
 
+// udpFilter holds the directions in which a machine's firewall drops heartbeats.
+type udpFilter struct{ in, out bool }
+
 // canSend reports whether a packet can travel from a to b on NIC i, apart from random loss.
 func (w *World) canSend(a, b *machine, i int) bool {
 	return a.isOn() && b.isOn() && !a.nics[i].outCut && !b.nics[i].inCut && !a.nics[i].noCarrier && !b.nics[i].noCarrier &&
@@ -83,7 +86,7 @@ func (p *process) sendHeartbeats() {
 		b.Seq, b.Echo = uint64(p.m.clock()), p.replayFilter.NextEchoSession(p.m.clock(), to.peer)
 		o := w.machine(to.peer)
 		lost := w.net.loss + p.m.nics[to.nic].loss + o.nics[to.nic].loss
-		if !w.canSend(p.m, o, to.nic) || w.chance(lost) {
+		if !w.canSend(p.m, o, to.nic) || p.m.udp.out || o.udp.in || w.chance(lost) {
 			continue
 		}
 		i := to.nic
@@ -138,7 +141,7 @@ func (p *process) send(a core.Send) {
 	}
 	from := p.m.name
 	arrive := func(q *process) { q.step(core.Received{From: from, Msg: a.Msg}) }
-	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil || a.Msg.Unanswered > 0 { // As in the next case, the delivery draws no random number.
+	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil || a.Msg.Unanswered > 0 || a.Msg.OffersToLead { // As in the next case, the delivery draws no random number.
 		if w.canConnect(p.m, to) {
 			w.deliverTCP(p.m, to, w.net.delay, arrive)
 		}

@@ -110,6 +110,8 @@ type Options struct {
 	// SecondSite adds a distant node with the role replica, which is an asynchronous node of the database. In a lasting world, it also
 	// lets the operator make members asynchronous. Run does not support it.
 	SecondSite bool
+	// Firewalls lets a lasting world block the heartbeats to or from a node, while its TCP connections keep working.
+	Firewalls bool
 	// Detach gives the database's group 'proof: replication'. It requires Replicas and Expiry, and excludes Async.
 	Detach bool
 	// DRBD makes the standby detach only under the conditions of a DRBD secondary. It requires Detach.

@@ -125,10 +125,14 @@ func (k *replicaKeeper) commit(cmd state.Command, within time.Duration, done fun
 	}
 	k.p.after(0, func() { k.p.step(core.ReplicaRequest{Token: token, Cmd: cmd, After: after}) })
 	k.p.after(within, func() {
-		if k.waiting[token] != nil {
+		switch o := k.p.m.w.opt; {
+		case k.waiting[token] == nil:
+		case within > 0 && !o.Async && !o.DRBD: // A running synchronous primary keeps waiting for the node.
+			k.p.step(core.ReplicaWithdrawn{Token: token})
+		default:
 			k.p.step(core.ReplicaAbandoned{Token: token})
-			k.completeRequest(token, false)
 		}
+		k.completeRequest(token, false)
 	})
 }
 

@@ -130,3 +130,24 @@ func TestTCPBlockedInOneDirection(t *testing.T) {
 		s.assertNoFencing()
 	})
 }
+
+// TestLeaderWithoutHeartbeats checks that a leader whose firewall drops heartbeats is replaced without an outage, so that a
+// group can still move between the other nodes.
+func TestLeaderWithoutHeartbeats(t *testing.T) {
+	tc := newCluster(t)
+	for _, hook := range []string{"input", "output"} {
+		tc.runScenario(hook, func(s *scenario) {
+			leader := s.placeOwner(false)
+			spare := slices.DeleteFunc(s.otherMembers(), isNode(leader))[0]
+			s.runOn(leader, "nft", "add table inet beats; add chain inet beats c { type filter hook "+hook+" priority 0; }; "+
+				"add rule inet beats c udp dport 6940 drop")
+			s.awaitStatus("another node leads", func(st cluster.Status) bool { return st.Leader == s.owner || st.Leader == spare })
+			s.assertNoOutage()
+			s.retryPicket(spare, "group", "move", cluster.WebGroup, "--to", spare)
+			s.awaitWebOwner(isNode(spare))
+			s.runOn(leader, "nft", "delete table inet beats")
+			s.awaitHealthy()
+			s.assertNoFencing()
+		})
+	}
+}

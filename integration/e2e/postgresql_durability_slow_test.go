@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -26,6 +27,21 @@ func TestPostgreSQLDurability(t *testing.T) {
 		if s.serverStartTime(s.primary) != started {
 			s.Error("the primary was restarted")
 		}
+	})
+	db.runDBScenario("strict-mode-without-heartbeats", func(s *dbScenario) {
+		s.must(s.Apply(s.ctx, db.configFile(", min_standbys: 1")))
+		for _, n := range db.dbNodes {
+			s.runScript(n, "nft 'table inet beats { chain i { type filter hook input priority 0; udp dport 6940 drop; }; }'")
+		}
+		s.awaitEvent(s.standby, "is not sending heartbeats")
+		s.sleep(2 * time.Second) // The removal from the in-sync set has then reached the server.
+		s.awaitWrites()
+		s.awaitQueryResult("show synchronous_standby_names", `FIRST 1 ("`+s.standby+`")`)
+		for _, n := range db.dbNodes {
+			s.runScript(n, "nft delete table inet beats")
+		}
+		s.awaitInSync()
+		s.must(s.Apply(s.ctx, db.configFile("")))
 	})
 	db.runDBScenario("settings-that-cannot-start", func(s *dbScenario) {
 		s.must(s.Apply(s.ctx, db.configFile(", parameters: {huge_pages: 'on', shared_buffers: 4TB}")))

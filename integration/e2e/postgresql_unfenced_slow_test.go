@@ -94,6 +94,16 @@ func TestUnfencedEdgeCases(t *testing.T) {
 		s.retryPicket("node3", "group", "unban", "db")
 		s.awaitPrimaryLeaves(old)
 	})
+	db.runUnfencedScenario("isolated-in-maintenance", func(s *dbScenario) { // The primary takes its standby for failed.
+		old := s.primary
+		s.runPicket(old, "node", "maintenance", old)
+		s.separateFromPeers(old, netlab.Both)
+		s.retryShell(old, "! pg_isready")
+		s.sleep(time.Second)
+		s.must(s.Lab.Heal(s.ctx, "", ""))
+		s.awaitPrimaryLeaves(old)
+		s.retryPicket("node3", "node", "online", old)
+	})
 	db.runUnfencedScenario("no-standby-in-sync", func(s *dbScenario) {
 		heal := s.blockReplication(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
 		s.awaitOutOfSync(s.standby)

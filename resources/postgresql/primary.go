@@ -128,7 +128,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	}
 	for _, p := range otherNodes(v) {
 		if why := unavailableReason(p); p.Complete && why != "" {
-			d.inSync.tryExcludeFromInSyncSet(ctx, p.Name, why, 0)
+			d.inSync.tryExcludeFromInSyncSet(ctx, p.Name, why, 0, true)
 		}
 	}
 	current := d.cluster.View()

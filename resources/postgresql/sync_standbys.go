@@ -57,6 +57,8 @@ type standbyTracker struct {
 	since  time.Time
 	// replayed is where its replay was when it was last connected.
 	replayed int64
+	// flushedAtSilence is what the standby had confirmed when its node became silent, or 0.
+	flushedAtSilence int64
 	// notBefore is the end of the standby's probation.
 	notBefore time.Time
 	// barrier determines a WAL position after which all commits wait for the standby.
@@ -76,6 +78,17 @@ func unavailableReason(p resources.Peer) string {
 		return p.Copy.Why
 	}
 	return ""
+}
+
+// confirmsWhileSilent reports whether the standby has confirmed more WAL since the heartbeats of its node stopped, as it does if a
+// firewall drops only those.
+func (w *standbyTracker) confirmsWhileSilent(p resources.Peer, s walSender) bool {
+	if !p.Silent || !s.streaming {
+		w.flushedAtSilence = 0
+		return false
+	}
+	w.flushedAtSilence = cmp.Or(w.flushedAtSilence, s.flushed)
+	return s.flushed > w.flushedAtSilence
 }
 
 // evaluate updates the tracker with the primary's current WAL position. It returns the reason why the standby
@@ -140,6 +153,9 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 		if slices.Contains(active, missingStandby) {
 			w.notBefore = time.Time{} // A slow standby is better than no commits.
 		}
+		if w.confirmsWhileSilent(p, s) && v.Config.MinStandbys > 0 {
+			p.Up = true // Commits may depend on this standby, and ackTimeout still detects its failure.
+		}
 		why, caughtUp := w.evaluate(p, s, position, k.MaxLoss, time.Now())
 		named := slices.Contains(awaited, p.Name)
 		if !named {
@@ -152,7 +168,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 		}
 		switch counts := p.Complete || named || unawaited; {
 		case counts && why != "":
-			if !k.tryExcludeFromInSyncSet(ctx, p.Name, why, c.Lag[p.Name]) {
+			if !k.tryExcludeFromInSyncSet(ctx, p.Name, why, c.Lag[p.Name], !unawaited) {
 				// Omitting the name would release the waiting commits. Without the record, though, the name would hide
 				// that other commits have not waited for the node.
 				if named || unawaited && k.recordUnawaited(p.Name, true) == nil {
@@ -170,7 +186,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	}
 	for _, n := range active {
 		// Such a node is not in the set, but its addition may still be committed until a removal has been.
-		if n != missingStandby && v.Node(n).Name == "" && !k.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0) {
+		if n != missingStandby && v.Node(n).Name == "" && !k.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0, false) {
 			names = append(names, n)
 		}
 	}
@@ -228,11 +244,16 @@ func (k *inSyncKeeper) hasAllEarlierCommits(w *standbyTracker, s walSender) bool
 	return s.streaming && s.flushed >= w.barrier.value
 }
 
-// tryExcludeFromInSyncSet removes a node from the in-sync set, and reports whether the entry was committed.
-func (k *inSyncKeeper) tryExcludeFromInSyncSet(ctx context.Context, n ids.Node, why string, lacks int64) bool {
+// tryExcludeFromInSyncSet removes a node from the in-sync set, and reports whether the entry was committed. awaited
+// says that synchronous commits wait for the node unless it is removed.
+func (k *inSyncKeeper) tryExcludeFromInSyncSet(ctx context.Context, n ids.Node, why string, lacks int64, awaited bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	if k.cluster.Exclude(ctx, n, why, lacks) != nil {
+	exclude := k.cluster.Exclude
+	if c, ok := k.cluster.(resources.AwaitedExcluder); ok && awaited && k.MaxLoss == 0 && !slices.Contains(k.rec.Unawaited, n) {
+		exclude = c.ExcludeAwaited
+	}
+	if exclude(ctx, n, why, lacks) != nil {
 		return false
 	}
 	_ = k.recordUnawaited(n, false) // If this fails, the node is excluded once more.

@@ -178,6 +178,9 @@ func (n *Node) createReplicaManager() {
 		Commit: func(ctx context.Context, cmd state.Command) error {
 			return n.driver.CommitReplicaCommand(ctx, cmd, n.replica.State().Index)
 		},
+		TryCommit: func(ctx context.Context, cmd state.Command) error {
+			return n.driver.TryReplicaCommand(ctx, cmd, n.replica.State().Index)
+		},
 		Make: func(c state.ResourceConfig, in resources.Cluster) (resources.Replica, error) {
 			return n.inspector.Replica(c, in)
 		},

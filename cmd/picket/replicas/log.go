@@ -76,6 +76,18 @@ func (rec *reconciler) selfIncarnation(s *state.State) (ids.Incarnation, error) 
 
 // Exclude removes node n from the in-sync set. After an error, the removal may still be committed.
 func (rec *reconciler) Exclude(ctx context.Context, n ids.Node, why string, lacks int64) error {
+	return rec.excludeWith(ctx, rec.opts.Commit, n, why, lacks)
+}
+
+// ExcludeAwaited implements resources.AwaitedExcluder.
+func (rec *reconciler) ExcludeAwaited(ctx context.Context, n ids.Node, why string, lacks int64) error {
+	if rec.opts.TryCommit == nil {
+		return rec.Exclude(ctx, n, why, lacks)
+	}
+	return rec.excludeWith(ctx, rec.opts.TryCommit, n, why, lacks)
+}
+
+func (rec *reconciler) excludeWith(ctx context.Context, commit func(context.Context, state.Command) error, n ids.Node, why string, lacks int64) error {
 	s := rec.opts.Cluster.State()
 	if _, err := rec.selfIncarnation(&s); err != nil {
 		return err
@@ -83,7 +95,7 @@ func (rec *reconciler) Exclude(ctx context.Context, n ids.Node, why string, lack
 	if s.Node(n) == nil {
 		return nil // Its removal from the cluster has had the same effect, and the log would refuse the entry.
 	}
-	return rec.opts.Commit(ctx, rec.plan(&s, rec.id).ExcludeEntry(n, why, lacks))
+	return commit(ctx, rec.plan(&s, rec.id).ExcludeEntry(n, why, lacks))
 }
 
 // Include adds node n to the in-sync set, unless the set has changed since seen. After an error, the command

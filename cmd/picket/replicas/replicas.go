@@ -32,6 +32,8 @@ type Options struct {
 	Session uint64
 	// Commit commits a command on behalf of a replica, and returns when this node has applied it.
 	Commit func(context.Context, state.Command) error
+	// TryCommit, if not nil, is like Commit, but stops trying when the context ends.
+	TryCommit func(context.Context, state.Command) error
 	// Make creates the replica for a configuration, without running anything.
 	Make func(state.ResourceConfig, resources.Cluster) (resources.Replica, error)
 	// Watch, if not nil, returns the context for one call of Tend, and a function that receives its result.

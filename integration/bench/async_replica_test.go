@@ -24,7 +24,9 @@ func BenchmarkAsyncReplica(b *testing.B) {
 	}
 	picket := buildPicket(b)
 	clusters := [2]pgbenchCluster{newTwoSiteCluster(b, picket, version), newTwoSiteCluster(b, picket, version, "node4")}
-	comparePgbench(b, clusters, "simple-update", "with/without an asynchronous replica")
+	for _, workload := range []string{"simple-update", withThinkTime} {
+		comparePgbench(b, clusters, workload, "with/without an asynchronous replica")
+	}
 }
 
 func newTwoSiteCluster(b *testing.B, picket, version string, async ...string) pgbenchCluster {

@@ -14,6 +14,10 @@ import (
 
 const pgbench = "PGDATABASE=shop PGPASSWORD=shop PGSSLMODE=disable /usr/lib/postgresql/$V/bin/pgbench -h 192.168.60.201 -U shop "
 
+// withThinkTime is simple-update with a pause of 10 ms after each transaction, so that it does not saturate a small host. Every other
+// workload is one of pgbench's built-in scripts.
+const withThinkTime = "think-time"
+
 type pgbenchCluster struct {
 	*benchCluster
 	version string
@@ -50,7 +54,12 @@ func (c pgbenchCluster) run(b *testing.B, machine, script string) string {
 
 // measure returns the transactions per second of one turn.
 func (c pgbenchCluster) measure(b *testing.B, workload string) float64 {
-	out := c.run(b, netlab.Client, pgbench+"-n -M prepared -c 4 -T 1 -b "+workload+` >/tmp/result; awk '$1 == "tps" { print $3 }' /tmp/result`)
+	script := "-b " + workload
+	if workload == withThinkTime {
+		c.run(b, netlab.Client, pgbench+`--show-script simple-update >/tmp/script 2>&1; printf '%s\n' '\sleep 10 ms' >>/tmp/script`)
+		script = "-f /tmp/script"
+	}
+	out := c.run(b, netlab.Client, pgbench+"-n -M prepared -c 4 -T 1 "+script+` >/tmp/result; awk '$1 == "tps" { print $3 }' /tmp/result`)
 	tps, err := strconv.ParseFloat(out, 64)
 	if err != nil {
 		b.Fatal(err)

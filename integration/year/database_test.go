@@ -155,6 +155,19 @@ func TestDatabaseCheckers(t *testing.T) {
 			s.setInSync(25*sec, 75*sec, "node1", "node3")
 			s.addFault(kindStandbyEmptied, pgGroupName, "node3", 29*sec, 75*sec)
 		}, ""},
+		"a power-off may still hit the in-sync replica": {func(s *dbFactsBuilder) {
+			s.addFailover(72 * sec)
+			s.setInSync(25*sec, 75*sec, "node1", "node3")
+			s.addFault("fence-by-operator", pgGroupName, "node3", 10*sec, 11*sec)
+			s.addFault("bmc-says-off", pgGroupName, "node3", 8*sec, 20*sec)
+			s.powerOutages = append(s.powerOutages, powerOutage{"node3", 10 * sec, 11 * sec, "self"})
+		}, ""},
+		"the in-sync replica has merely reset itself": {func(s *dbFactsBuilder) {
+			s.addFailover(72 * sec)
+			s.setInSync(25*sec, 75*sec, "node1", "node3")
+			s.addFault("fence-by-operator", pgGroupName, "node3", 10*sec, 11*sec)
+			s.powerOutages = append(s.powerOutages, powerOutage{"node3", 10 * sec, 11 * sec, "self"})
+		}, ruleDatabaseNotServed},
 		"fencing is impossible": {func(s *dbFactsBuilder) {
 			s.addFailover(72 * sec)
 			s.addFault("bmc-dead", pgGroupName, "node1", 20*sec, 70*sec)

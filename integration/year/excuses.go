@@ -19,6 +19,8 @@ const (
 	// bmcProbation is how long a BMC must have been responding before picket trusts its report that a machine
 	// was already off.
 	bmcProbation = 90 * time.Second
+	// powerOffLifetime is how long a BMC may still execute a power-off that it has accepted.
+	powerOffLifetime = 78 * time.Second
 	// recordingDelay is how much later than its effect a cause may be recorded.
 	recordingDelay = time.Second
 )
@@ -168,6 +170,14 @@ func (f *weekFacts) distrustsBMC(node, target string, t time.Duration) bool {
 	})
 }
 
+// awaitsPowerOff reports whether a power-off may still hit a node, which must then get no database (rule 16). That is so if it reset
+// itself while its BMC reported "off" without executing the command.
+func (f *weekFacts) awaitsPowerOff(node string, t time.Duration) bool {
+	return slices.ContainsFunc(f.powerOutages, func(o powerOutage) bool {
+		return o.node == node && o.source == "self" && o.from <= t && t < o.to+powerOffLifetime && f.hadImpact(nodeFalselyOff, node, "", instant(o.from))
+	})
+}
+
 func (f *weekFacts) failsOverByExpiry(group string) bool { return f.expiry && group == expiryGroupName }
 
 // mayOutliveOwnership reports whether an instance may still run when another one starts at time t, because its group fails over by
@@ -188,7 +198,7 @@ func (f *weekFacts) canServe(group string, t time.Duration) bool {
 	}
 	for _, g := range withDependencies(group) {
 		canRun := func(n string) bool {
-			return f.hadQuorum(n, s) && !f.hadImpact(nodeEvacuated|nodePublicDown, n, "", s) && !f.hadImpact(groupCannotStart, n, g, s) && (g != pgGroupName || f.isInSync(n, t))
+			return f.hadQuorum(n, s) && !f.hadImpact(nodeEvacuated|nodePublicDown, n, "", s) && !f.hadImpact(groupCannotStart, n, g, s) && (g != pgGroupName || f.isInSync(n, t) && !f.awaitsPowerOff(n, t))
 		}
 		if f.hadImpact(groupSuspended|groupUnmanaged, "", g, s) || !slices.ContainsFunc(f.members, canRun) {
 			return false

@@ -184,7 +184,14 @@ func (s *scenario) healFaults() {
 				s.must(s.Lab.SetPower(s.ctx, n.Name, true))
 			}
 		}
-		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n.Name) }))
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
+			err := s.Lab.StartDaemon(s.ctx, n.Name)
+			if err != nil && n.Power == "unplugged" {
+				// A pending fence can reach the BMC before the machine has started. It then leaves the machine off (rule 16).
+				s.must(s.Lab.SetPower(s.ctx, n.Name, true))
+			}
+			return "", err
+		}))
 	}
 }
 

@@ -206,11 +206,22 @@ func outputShape(text string) map[string]string {
 		if d.Decode(&v) != nil {
 			return out
 		}
+		if _, isNumber := v.(float64); isNumber && !json.Valid([]byte(text)) {
+			return out // This is text that begins with a digit, such as a random secret.
+		}
 		walkJSON("", v, false, func(path string, v any) {
 			if v != nil {
 				out[path] = jsonType(v)
 			}
 		})
+	}
+}
+
+func TestOutputShape(t *testing.T) {
+	for text, want := range map[string]int{"89ab01\n": 0, "ab8901\n": 0, "89\n": 1, "{\"a\": 1}\n{\"b\": 2}\n": 3} {
+		if got := outputShape(text); len(got) != want {
+			t.Errorf("%q has the shape %v, want %d values", text, got, want)
+		}
 	}
 }
 

@@ -39,11 +39,11 @@ var knownSeeds = map[string]uint64{
 	"preferences: a group is stopped again for a node on which it cannot start":       123,
 
 	"replicas: an owner cannot return to the in-sync set":                                            116,
-	"replicas: a failover waits for every replica report without a timeout":                          127,
+	"replicas: a failover waits for every replica report without a timeout":                          484,
 	"replicas: a primary on another node does not block a promotion":                                 64,
 	"replicas: status ranks replicas only by when they left the in-sync set":                         300,
 	"replicas: a group is released before a lagging standby has left the in-sync set":                301,
-	"replicas on two nodes: the log's record of an overrule is ignored":                              268,
+	"replicas on two nodes: the log's record of an overrule is ignored":                              535,
 	"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive": 135,
 }
 

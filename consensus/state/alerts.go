@@ -205,6 +205,12 @@ const (
 	DeliveryGivenUp = "given-up"
 )
 
+// targetRemoved is the Why of a delivery whose target has left the configuration. Every version must store the same value.
+const targetRemoved = "the cluster file no longer names it"
+
+// HasFailed reports whether the delivery was abandoned because the target did not accept it.
+func (d AlertDelivery) HasFailed() bool { return d.State == DeliveryGivenUp && d.Why != targetRemoved }
+
 // Alerts records the alerts that have been raised.
 type Alerts struct {
 	// Told is the log index up to which all events have been reported or needed no report.
@@ -323,7 +329,7 @@ func (c applyContext) reconcileAlerts(was *Config) {
 		m.Deliveries = slices.Clone(m.Deliveries)
 		for j := range m.Deliveries {
 			if d := &m.Deliveries[j]; d.State == DeliveryPending && now.AlertTarget(d.Target) == nil {
-				d.State, d.At, d.Why = DeliveryGivenUp, c.at, "the cluster file no longer names it"
+				d.State, d.At, d.Why = DeliveryGivenUp, c.at, targetRemoved
 			}
 		}
 	}

@@ -223,6 +223,28 @@ func TestHangingProgram(t *testing.T) {
 	})
 }
 
+// TestRestoredTargetIsNotFailing removes a target while a delivery is pending, and then rolls that change back.
+func TestRestoredTargetIsNotFailing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newHarness(t)
+		d.programResult = func(context.Context, string) error { time.Sleep(20 * time.Second); return nil }
+		defer startLoop(t, d.Run)()
+		d.setConditions(reason.DiskFull)
+		time.Sleep(10 * time.Second)
+		both, onlyAnn := d.c.State().Config, d.c.State().Config
+		onlyAnn.Alerts = both.Alerts[:1]
+		for _, conf := range []state.Config{onlyAnn, both} {
+			if _, err := d.c.Propose(t.Context(), state.ConfigSet{Base: d.c.State().Revision, Config: conf}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := d.deliveryStates(); got != "ann waits, bob given-up" || len(d.Conditions()) != 0 {
+			t.Errorf("%s, %+v", got, d.Conditions())
+		}
+		time.Sleep(time.Minute)
+	})
+}
+
 // TestLeaderDies checks that the next leader sends the messages that were logged but not recorded as sent,
 // marks them as possible duplicates, and does not resend the others.
 func TestLeaderDies(t *testing.T) {

@@ -261,7 +261,7 @@ func (r *Notifier) Conditions() []plan.Condition {
 	for _, m := range s.Alerts.Messages { // The newest outcome takes precedence.
 		for _, d := range m.Deliveries {
 			delete(failing, d.Target)
-			if d.State == state.DeliveryGivenUp && m.ID > r.testedAfter[d.Target] && s.Config.AlertTarget(d.Target) != nil {
+			if d.HasFailed() && m.ID > r.testedAfter[d.Target] && s.Config.AlertTarget(d.Target) != nil {
 				failing[d.Target] = d.Why
 			}
 		}

@@ -55,6 +55,7 @@ type probeRun struct {
 	outcome             plan.ProbeOutcome
 	successes, failures int // consecutive probes with the same result
 	why                 string
+	mayHaveServed       bool // a probe has succeeded, or could not be made
 	otherSucceeded      bool // since this node's latest failure, another node has reported a success
 }
 
@@ -68,7 +69,7 @@ func (p *serviceProbe) begin(run uint64, now time.Duration) {
 
 // record counts the result of the probe in progress.
 func (p *serviceProbe) record(e ServiceProbed) {
-	p.token = 0
+	p.token, p.mayHaveServed = 0, p.mayHaveServed || e.Err == "" || e.Local
 	switch {
 	case e.Err == "":
 		p.successes, p.failures, p.graceUntil, p.contradictions, p.otherSucceeded = p.successes+1, 0, 0, 0, false
@@ -105,12 +106,13 @@ func (p *serviceProbe) compare(other plan.ProbeResult) {
 
 func (p *serviceProbe) result() plan.ProbeResult {
 	return plan.ProbeResult{
-		Group:        p.group,
-		Run:          p.run,
-		Outcome:      p.outcome,
-		LatestFailed: p.failures > 0,
-		Discounted:   p.contradictions >= maxContradictions,
-		Why:          p.why,
+		Group:            p.group,
+		Run:              p.run,
+		Outcome:          p.outcome,
+		LatestFailed:     p.failures > 0,
+		Discounted:       p.contradictions >= maxContradictions,
+		FailedSinceStart: p.outcome == plan.ProbeUnreachable && !p.mayHaveServed,
+		Why:              p.why,
 	}
 }
 

@@ -82,6 +82,15 @@ func TestProbeOutcomes(t *testing.T) {
 	}
 }
 
+func TestProbesFailedSinceStart(t *testing.T) {
+	for first, want := range map[string]bool{"f": true, "s": false, "l": false} {
+		b := newProber(t)
+		if b.answerProbes(first + strings.Repeat("f", 12)); b.ownResult().FailedSinceStart != want {
+			t.Errorf("after the probe %q and 12 failures, the result is %+v", first, b.ownResult())
+		}
+	}
+}
+
 // TestProbesThatDoNotCount checks the events after which a third failed probe does not make the service unreachable.
 func TestProbesThatDoNotCount(t *testing.T) {
 	for name, disturb := range map[string]func(b *testNode){

@@ -34,6 +34,9 @@ type ProbeResult struct {
 	// Discounted is true if the node kept failing while another node reached the service, and has not reached it
 	// since. Its own network is then the likely cause of its failures.
 	Discounted bool `json:"discounted,omitempty"`
+	// FailedSinceStart is true if the outcome is ProbeUnreachable and every probe of the run has failed, including those of the
+	// grace period. It only serves to date the outage.
+	FailedSinceStart bool `json:"failed_since_start,omitempty"`
 	// Why is the error of the latest probe that did not succeed.
 	Why string `json:"why,omitempty"`
 }
@@ -182,6 +185,9 @@ func (p *placement) clientCheckReason(code reason.Code, failing []ClientCheckFac
 	why := ""
 	for _, x := range failing {
 		nodes, why = append(nodes, x.Node), cmp.Or(why, x.Why)
+	}
+	if !slices.ContainsFunc(failing, func(x ClientCheckFact) bool { return !x.FailedSinceStart }) {
+		kv = append(kv, "grace", p.conf.ClientCheck.Grace.String()) // The grace period was part of the outage.
 	}
 	return reason.New(code, append([]string{"group", string(p.group.Name), "node", string(p.group.Owner.Node),
 		"probers", state.JoinNodes(nodes), "why", cmp.Or(why, "the probes fail")}, kv...)...)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"flag"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -191,6 +192,27 @@ func TestClientCheckFaults(t *testing.T) {
 			w.reportViolations(t, 1)
 		})
 	}
+}
+
+// TestClientCheckDatesTheOutage checks that the grace period counts as downtime only on a node that clients never reached.
+func TestClientCheckDatesTheOutage(t *testing.T) {
+	t.Parallel()
+	w := newWorld(1, Options{Groups: 1, ClientChecks: true, Sound: true})
+	w.hideLinkEvents, w.gentle = true, true
+	w.start()
+	w.run(20 * time.Second)
+	w.setUnreachable(0, 1)
+	grace := map[string]string{}
+	for range 6000 {
+		w.run(10 * time.Millisecond)
+		if why := w.ledger.head.Groups[0].Why; why.Code == reason.ClientCheckFailed {
+			grace[why.Get("node")] = why.Get("grace")
+		}
+	}
+	if want := map[string]string{"node1": "", "node2": clientCheckGrace.String()}; !maps.Equal(grace, want) {
+		w.violationf("the moves include the grace periods %v, want %v", grace, want)
+	}
+	w.reportViolations(t, 1)
 }
 
 // countStops returns a counter of the times that the group is asked to leave its node from now on, for any reason.

@@ -25,6 +25,7 @@ type firstSeenTracker struct {
 var volatileArgs = []string{
 	"age",
 	"renewed",
+	"grace",
 	"leader_lost",
 	"check_unanswered",
 	"left",

@@ -199,6 +199,14 @@ func TestHistory(t *testing.T) {
 		events:  then(started, event(104, reason.ClientCheckFailed, "stop_within", "10s"), runs(105, "node2")),
 		periods: "0 up node1, 100 down, 105 up node2", incidents: "failover node1>node2 5..?",
 	}, {
+		name: "the client check has failed throughout its grace period", group: running("node2", 105),
+		events:  then(started, event(104, reason.ClientCheckFailed, "stop_within", "10s", "grace", "30s"), runs(105, "node2")),
+		periods: "0 up node1, 70 down, 105 up node2", incidents: "failover node1>node2 35..?",
+	}, {
+		name: "a blocked client check has failed throughout its grace period", group: running("node1", 0),
+		events:  observed(observed(started, 105, "running", trouble(control.TroubleUnknown, 0, reason.ClientCheckBlocked, "grace", "30s")), 140, "running"),
+		periods: "0 up node1, 70 unknown, 140 up node1", incidents: "recovery node1>node1 0..70",
+	}, {
 		name: "a blocked client check succeeds again", group: running("node1", 0),
 		events:  observed(blocked, 140, "running"),
 		periods: "0 up node1, 100 unknown, 140 up node1", incidents: "recovery node1>node1 0..40",

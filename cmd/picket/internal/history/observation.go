@@ -49,6 +49,9 @@ func (h *History) Observe(s *control.Status) (events []control.Event) {
 			for _, key := range causeKeys {
 				add(key, cause.Get(key))
 			}
+			if grace := cause.Get("grace"); grace != "" {
+				add("grace", grace)
+			}
 		case !service.Outage && g.observed != nil && now.Is(state.GroupRunning, state.GroupUnmanaged):
 			e.Text = fmt.Sprintf("the outage of group %s on %s has ended", now.Name, now.Owner)
 			add("service", string(control.Served))

@@ -124,7 +124,7 @@ func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
 func clientCheckOutage(e *control.Event, conf *state.Config) outage {
 	o := outage{latest: e.Time, why: "the other nodes could not reach it on " + e.Arg("node") + ": " + e.Arg("why"), cause: eventReason(e)}
 	if g := conf.Group(ids.Group(e.Group)); g != nil && g.ClientCheck != nil {
-		o.latest = e.Time.Add(-time.Duration(g.ClientCheck.Fall-1) * g.ClientCheck.Interval)
+		o.latest = e.Time.Add(-time.Duration(g.ClientCheck.Fall-1)*g.ClientCheck.Interval - durationArg(e, "grace"))
 	}
 	return o
 }

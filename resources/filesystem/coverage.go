@@ -26,13 +26,20 @@ func CheckCoverable(fsType, options string) error {
 	if !slices.Contains(coverableTypes, fsType) {
 		return clusterfile.NewValueError(fix, "picket cannot verify that a file system of type %s is stored only on the group's disks", fsType)
 	}
-	for option := range strings.SplitSeq(options, ",") {
-		name, _, _ := strings.Cut(option, "=")
-		if slices.Contains(secondDeviceOptions, name) {
-			return clusterfile.NewValueError(fix, "picket cannot verify that the device in the option %s is on the group's disks", name)
-		}
+	if name := secondDeviceOption(options); name != "" {
+		return clusterfile.NewValueError(fix, "picket cannot verify that the device in the option %s is on the group's disks", name)
 	}
 	return nil
+}
+
+// secondDeviceOption returns the first of the mount options that names another device, or "".
+func secondDeviceOption(options string) string {
+	for option := range strings.SplitSeq(options, ",") {
+		if name, _, _ := strings.Cut(option, "="); slices.Contains(secondDeviceOptions, name) {
+			return name
+		}
+	}
+	return ""
 }
 
 // hasExternalJournal reports whether the superblock of an ext file system names another device (s_journal_uuid).
@@ -98,6 +105,50 @@ func DeviceNumberOf(path string) (string, error) {
 		return at.sourceDev.String(), nil
 	}
 	return "", fmt.Errorf("%s is not stored on a disk", path)
+}
+
+// checkReserveSuffices returns an error if a failover relies on Options.Reserve, but would corrupt the file system on d. It applies only
+// to a new mount, so that an upgrade does not stop a group that an earlier version has started.
+func (f *Filesystem) checkReserveSuffices(d device, head deviceHead) error {
+	if !f.reserveIsProof {
+		return nil
+	}
+	if head.hasExternalJournal() || secondDeviceOption(f.data) != "" {
+		return fmt.Errorf("the file system on %s also uses another device, which 'reserve' does not protect: "+
+			"move everything to one device, or remove 'proof' from the group and configure fencing", f.opt.Device)
+	}
+	if layout := remappingLayout(d.dev); layout != "" {
+		return fmt.Errorf("%s has the layout %s, so this node would not see what another node has written to it: "+
+			"replace 'reserve' with 'disk' and 'lvm' entries, as in docs/how-to/shared-storage.md", f.opt.Device, layout)
+	}
+	return nil
+}
+
+func remappingLayout(dev devno) string {
+	d, err := blockdev.ByNumber(dev.String())
+	if err != nil {
+		return ""
+	}
+	return d.RemappingLayout()
+}
+
+// reserveProofObstacle is checkReserveSuffices for an examination.
+func (f *Filesystem) reserveProofObstacle(d device) *resources.Obstacle {
+	if !f.reserveIsProof {
+		return nil
+	}
+	head, _ := f.sys.ReadHead(d.node) // Start reports this error.
+	return blockdev.Obstacle(f.checkReserveSuffices(d, head))
+}
+
+// idleVolumeObstacle warns about a volume that is active on a node that does not use it, and would be outdated after a failover.
+func (f *Filesystem) idleVolumeObstacle(table []mount, dev devno) *resources.Obstacle {
+	layout := remappingLayout(dev)
+	if layout == "" || f.coveringDisks != nil || topMount(table, f.opt.Mount) != nil {
+		return nil
+	}
+	return &resources.Obstacle{Works: true, Text: fmt.Sprintf("%s has the layout %s and is active on this node, which corrupts it if another node "+
+		"uses it meanwhile: deactivate it with 'vgchange -an', and let an 'lvm' entry of the group activate it", f.opt.Device, layout)}
 }
 
 // layoutObstacle warns if a failover relies on the reservation of a volume that could continue without one of its disks. It is not an error,

@@ -1,6 +1,7 @@
 package filesystem
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,6 +67,9 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 		if o := blockdev.Obstacle(f.examineCoverage(device{dev, node})); o != nil {
 			return o
 		}
+		if o := f.reserveProofObstacle(device{dev, node}); o != nil {
+			return o
+		}
 		if o := f.reservationObstacle(dev); o != nil {
 			return o
 		}
@@ -73,7 +77,7 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 		if o := f.fstabObstacle(string(fstab)); o != nil {
 			return o
 		}
-		return f.layoutObstacle(dev)
+		return cmp.Or(f.layoutObstacle(dev), f.idleVolumeObstacle(table, dev))
 	case errors.Is(err, os.ErrNotExist):
 		return &resources.Obstacle{
 			Text: fmt.Sprintf(

@@ -8,6 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
@@ -72,10 +73,7 @@ func (f *Filesystem) checkReservation(ctx context.Context) error {
 		return nil
 	}
 	f.checks.SetStep("checking the disk reservation")
-	if err := h.Check(ctx); err != nil {
-		return fmt.Errorf("this node no longer has exclusive access to %s: %w", f.opt.Mount, err)
-	}
-	return nil
+	return blockdev.CheckHold(ctx, f.opt.Mount, h.Check)
 }
 
 // replaceReservation records h as the current reservation and closes the previous one. Closing leaves the disk reserved.

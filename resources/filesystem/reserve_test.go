@@ -69,6 +69,28 @@ func TestReserveWithClaimKey(t *testing.T) {
 	})
 }
 
+// TestReserveWithExternalJournal checks that a journal on another device rules out the proof, but does not stop a running group.
+func TestReserveWithExternalJournal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeSystem()
+		f.reservations = &fakeReservations{f: f}
+		start := func(isProof, adopt bool) error {
+			r := newTestFilesystem(t, f, enableReserve)
+			r.reserveIsProof, r.data = isProof, "journal_path=/dev/sdz"
+			return r.Start(timeoutContext(t, testTimeout), 9, adopt)
+		}
+		if err := start(true, false); err == nil || f.reservations.mine != 0 {
+			t.Errorf("without fencing: key %v, error %v; want a refusal before the reservation", f.reservations.mine, err)
+		}
+		if err := start(false, false); err != nil {
+			t.Errorf("with fencing: %v", err)
+		}
+		if err := start(true, true); err != nil {
+			t.Errorf("adoption: %v", err)
+		}
+	})
+}
+
 // TestTwin checks that Twin returns a warning only for a disk that is to be reserved.
 func TestTwin(t *testing.T) {
 	f := newFakeSystem()

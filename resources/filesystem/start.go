@@ -97,6 +97,9 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	if err != nil {
 		return err
 	}
+	if err := f.checkReserveSuffices(d, head); err != nil {
+		return err
+	}
 	mounted := mountedDevice{d, f.deviceClaims(d.dev, head)}
 	f.ops.SetStep("waiting for the Raft log")
 	key, err := f.claimInCluster(ctx, mounted)

@@ -1,6 +1,7 @@
 package reservation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,12 @@ type Disk struct {
 // or not with the key that it gave.
 var ErrConflict = errors.New("the disk rejected the request with a reservation conflict")
 
+// ErrUnreadable means that no path returned the disk's keys, so the reservation may well be intact.
+var ErrUnreadable = errors.New("the reservation cannot be read")
+
+// ErrPathUnregistered means that the owner holds every disk, but that a path which responds could not be registered.
+var ErrPathUnregistered = errors.New("the disk rejects writes through one of its paths")
+
 var (
 	// errKeyLost means that this owner's key is no longer registered.
 	errKeyLost = errors.New("this node's key is no longer registered with the disk, so recent writes may have been lost")
@@ -79,6 +86,7 @@ type Hold struct {
 
 	mu         sync.Mutex
 	registered map[string]bool // by pathID
+	keyCounts  map[string]int  // how often each disk is expected to list Key
 	timer      deadline.Timer
 }
 
@@ -90,10 +98,18 @@ func (h *Hold) Take(ctx context.Context) error { return h.forEachDisk(ctx, h.tak
 // it fails if another owner has taken the disks in the meantime.
 func (h *Hold) Adopt(ctx context.Context) error { return h.forEachDisk(ctx, h.adoptDisk) }
 
-// Check verifies that this owner still holds the disks. It also registers new paths and preempts the keys of
+// Check verifies that this owner still holds the disks. It also registers the paths that lack the key, and preempts the keys of
 // earlier owners.
 func (h *Hold) Check(ctx context.Context) error {
-	return h.forEachDisk(ctx, h.verifyAndRepairReservation)
+	var pathErr error
+	err := h.forEachDisk(ctx, func(ctx context.Context, d Disk) error {
+		err := h.verifyAndRepairReservation(ctx, d)
+		if errors.Is(err, ErrPathUnregistered) { // It must not hide the loss of another disk.
+			pathErr, err = err, nil
+		}
+		return err
+	})
+	return cmp.Or(err, pathErr)
 }
 
 // forEachDisk calls do for each disk with h.mu held, and stops at the first error.
@@ -101,11 +117,11 @@ func (h *Hold) forEachDisk(ctx context.Context, do func(context.Context, Disk) e
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.registered == nil {
-		h.registered = map[string]bool{}
+		h.registered, h.keyCounts = map[string]bool{}, map[string]int{}
 	}
 	disks, err := h.Find()
 	if err != nil {
-		return err
+		return unreadableError{err}
 	}
 	for _, d := range disks {
 		if err := do(ctx, d); err != nil {
@@ -114,6 +130,11 @@ func (h *Hold) forEachDisk(ctx context.Context, do func(context.Context, Disk) e
 	}
 	return nil
 }
+
+// unreadableError marks an error as ErrUnreadable without changing its text.
+type unreadableError struct{ error }
+
+func (e unreadableError) Unwrap() []error { return []error{e.error, ErrUnreadable} }
 
 // pathID identifies a path. Its name is not enough, because a new session, which is not registered, may get that of an old one.
 func pathID(p Path) string {
@@ -146,6 +167,7 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 			}
 			return err
 		case action == stepDone:
+			h.keyCounts[d.Name] = status.count(h.Key)
 			return nil
 		case action == stepRegister:
 			if err := h.registerPaths(ctx, d, status); err != nil {
@@ -221,7 +243,7 @@ func readStatus(d Disk) (status Status, err error) {
 			return status, nil
 		}
 	}
-	return status, err
+	return status, unreadableError{err}
 }
 
 // errNoResponse means that a path does not respond at all.
@@ -274,7 +296,7 @@ func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 		case err == nil:
 			ok = true
 		case errors.Is(err, errNoResponse) && ctx.Err() == nil:
-			h.Log.Warn("a path to the disk does not respond and was not registered",
+			h.Log.Warn("a path to the disk does not respond and was not registered; when it returns, writes through it fail until the next health check",
 				"code", reason.ReservationIncomplete, "disk", d.Name, "path", p.Name(), "error", err)
 			pathErr = err
 		case errors.Is(err, ErrConflict) && perHost:
@@ -360,7 +382,10 @@ func (h *Hold) adoptDisk(ctx context.Context, d Disk) error {
 	if !ok {
 		return errKeyLost
 	}
-	return h.verifyAndRepairReservation(ctx, d)
+	if err := h.verifyAndRepairReservation(ctx, d); !errors.Is(err, ErrPathUnregistered) { // The next check reports such a path.
+		return err
+	}
+	return nil
 }
 
 func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
@@ -378,6 +403,7 @@ func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
 		case action == stepReserve:
 			return errNotReserved
 		case action == stepDone:
+			h.distrustPathsIfKeyIsMissing(d, status)
 			return h.registerNewPaths(d)
 		}
 		// An earlier owner that was suspended during its start has registered late. Preempt its key.
@@ -388,13 +414,25 @@ func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
 	return errors.New("the disk's reservation keys keep changing")
 }
 
-// registerNewPaths registers the paths that were missing or dead when the disk was taken, because the disk
+// distrustPathsIfKeyIsMissing makes registerNewPaths verify every path if the disk lists the key less often than before. Doing so
+// in every check would make the disk rewrite its persistent registrations each time.
+func (h *Hold) distrustPathsIfKeyIsMissing(d Disk, status Status) {
+	count := status.count(h.Key)
+	if count < h.keyCounts[d.Name] {
+		for _, p := range d.Paths {
+			delete(h.registered, pathID(p))
+		}
+	}
+	h.keyCounts[d.Name] = count
+}
+
+// registerNewPaths registers the paths that were missing or dead when the disk was taken, or have lost their key, because the disk
 // rejects writes through them.
 //
 // The disk is in use at this point. If the process were suspended here and resumed after another owner had
 // taken the disk, it would let this machine write again. registerNewPath therefore has the kernel cancel a late
 // request or, for a Path that does not support that, kill the process.
-func (h *Hold) registerNewPaths(d Disk) error {
+func (h *Hold) registerNewPaths(d Disk) (pathErr error) {
 	for _, p := range d.Paths {
 		if h.registered[pathID(p)] {
 			continue
@@ -404,7 +442,9 @@ func (h *Hold) registerNewPaths(d Disk) error {
 		}
 		err := retryOnPath(p, func() error { return p.Register(h.Key, h.Key) }) // The path may still have our key from earlier.
 		if errors.Is(err, ErrConflict) {
-			err = h.registerNewPath(p)
+			if err = h.registerNewPath(p); err == nil {
+				h.keyCounts[d.Name]++
+			}
 		}
 		if errors.As(err, new(NewerKeyError)) {
 			return err
@@ -413,10 +453,11 @@ func (h *Hold) registerNewPaths(d Disk) error {
 			h.Log.Warn("failed to register a new path to the disk; writes through that path will fail",
 				"code", reason.ReservationIncomplete, "disk", d.Name,
 				"path", p.Name(), "error", err)
+			pathErr = fmt.Errorf("%w, because the key cannot be registered through %s: %w", ErrPathUnregistered, p.Name(), err)
 		}
 		h.registered[pathID(p)] = err == nil
 	}
-	return nil
+	return pathErr
 }
 
 // registerNewPath registers one more path before the current lease grant expires. It removes the registration

@@ -311,3 +311,34 @@ func TestCanceledRegistrationIsRepeated(t *testing.T) {
 		until += time.Second
 	}
 }
+
+// TestPathLosesItsKey removes the registration of one path, as a storage system does when a mapping is recreated.
+func TestPathLosesItsKey(t *testing.T) {
+	m := newFakeDisk()
+	second := &fakePath{disk: m, initiator: "sdc"}
+	h := newTestHold(5, &fakePath{disk: m, initiator: "sdb"}, second)
+	if err := h.Take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 2 {
+		delete(m.keys, "sdc")
+		if err := h.Check(t.Context()); err != nil || !m.canWrite("sdc") {
+			t.Fatalf("after loss %d, Check returns %v and the keys are %v", i+1, err, m.keys)
+		}
+	}
+	delete(m.keys, "sdc")
+	second.beforeCommand = func() { second.unitAttentions = 1 } // The path responds, but accepts no registration.
+	if err := h.Check(t.Context()); !errors.Is(err, ErrPathUnregistered) {
+		t.Errorf("Check returns %v although a path cannot write", err)
+	}
+	if err := h.Adopt(t.Context()); err != nil {
+		t.Errorf("that path has prevented an adoption: %v", err)
+	}
+	second.beforeCommand = nil
+	if err := newTestHold(6, &fakePath{disk: m, initiator: "successor"}).Take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := h.Check(t.Context()); !errors.As(err, new(NewerKeyError)) || m.canWrite("sdb") || m.canWrite("sdc") {
+		t.Errorf("after a takeover, Check returns %v and the keys are %v", err, m.keys)
+	}
+}

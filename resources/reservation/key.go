@@ -49,6 +49,16 @@ type Status struct {
 	Other bool
 }
 
+// count returns how often the disk lists k.
+func (s Status) count(k Key) (n int) {
+	for _, x := range s.Keys {
+		if x == k {
+			n++
+		}
+	}
+	return n
+}
+
 // step is the next action that an owner has to take on a disk.
 type step int
 

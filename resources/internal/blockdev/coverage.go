@@ -67,11 +67,15 @@ func drbdDevices(resourceIDs []string) (all []string, err error) {
 }
 
 // unsure marks an error that can result from a change that udev or LVM is making at this moment.
-func unsure(err error) error { return unsureError{err} }
+func unsure(err error) error { return markedError{err, resources.ErrUnsure} }
 
-type unsureError struct{ error }
+// markedError is an error that also matches mark, without a change of its text.
+type markedError struct {
+	error
+	mark error
+}
 
-func (e unsureError) Unwrap() []error { return []error{e.error, resources.ErrUnsure} }
+func (e markedError) Unwrap() []error { return []error{e.error, e.mark} }
 
 // CheckHeld returns an error unless this machine holds the reservation of every disk.
 func (c Cover) CheckHeld() error {

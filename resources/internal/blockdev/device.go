@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -51,6 +52,12 @@ func (d Device) read(file string) string {
 
 // Number returns the device's number as MAJOR:MINOR, or "" if the device has been removed.
 func (d Device) Number() string { return d.read("dev") }
+
+// Size returns the capacity in bytes that the kernel assumes, or 0 if the device has been removed.
+func (d Device) Size() uint64 {
+	sectors, _ := strconv.ParseUint(d.read("size"), 10, 64)
+	return sectors * 512
+}
 
 // node returns the path that the kernel creates for the device, which exists even without udev.
 func (d Device) node() string { return "/dev/" + filepath.Base(string(d)) }

@@ -91,6 +91,28 @@ func (d Device) MayCacheMetadata() bool {
 	return err != nil || slices.ContainsFunc(m.targets, func(layout string) bool { return !slices.Contains(passingLayouts, layout) })
 }
 
+// remappingLayouts choose the place of a block when it is written, and read the table of those places only when they are activated.
+var remappingLayouts = []string{"thin", "snapshot", "snapshot-merge", "cache", "writecache", "vdo"}
+
+// RemappingLayout returns a layout of d, or of a mapped device below it, that would miss another node's writes until it is activated
+// again. It returns "" if there is none.
+func (d Device) RemappingLayout() string {
+	if !d.isMapped() {
+		return ""
+	}
+	m, _ := readMapping(d) // A device that has just been removed cannot be mounted either.
+	if i := slices.IndexFunc(m.targets, func(layout string) bool { return slices.Contains(remappingLayouts, layout) }); i >= 0 {
+		return m.targets[i]
+	}
+	below, _ := list(string(d) + "/slaves")
+	for _, b := range below {
+		if layout := b.RemappingLayout(); layout != "" {
+			return layout
+		}
+	}
+	return ""
+}
+
 // RemoveVolumes deactivates the logical volumes on d, and d itself if it is one. It needs no access to the disks, and the
 // kernel refuses to remove a volume that is open.
 func (d Device) RemoveVolumes() error { return d.removeVolumes(false) }

@@ -165,8 +165,8 @@ func (d *disk) Monitor(ctx context.Context) error {
 		if held == nil {
 			return errors.New("this node has not reserved " + d.path)
 		}
-		if err := held.hold.Check(ctx); err != nil {
-			return fmt.Errorf("this node no longer has exclusive access to %s: %w", d.path, err)
+		if err := blockdev.CheckHold(ctx, d.path, held.hold.Check); err != nil {
+			return err
 		}
 		// The coverage checks of the other resources find the disk by its path.
 		dev, err := blockdev.ByPath(d.path)

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -34,11 +35,31 @@ func (d *disk) Examine(ctx context.Context) *resources.Obstacle {
 			Text: fmt.Sprintf("disk %s does not exist on this node: attach it, or correct 'disk' in the cluster configuration", d.path)}
 	case err != nil:
 		return &resources.Obstacle{Text: fmt.Sprintf("cannot reserve %s: %v", d.path, err), Sure: true}
+	case d.hasGrownUnnoticed(ctx):
+		return &resources.Obstacle{Works: true, Text: fmt.Sprintf("disk %s is larger than this node's kernel assumes, so volumes in the new space "+
+			"cannot start here: see 'Enlarge a disk' in docs/how-to/shared-storage.md", d.path)}
 	case !persistent:
 		return &resources.Obstacle{Works: true, Text: fmt.Sprintf("disk %s does not keep reservations across a power failure, "+
 			"after which a former active node that is still running could write to it", d.path)}
 	}
 	return nil
+}
+
+// hasGrownUnnoticed reports whether a SCSI disk has been enlarged since the kernel or multipathd last read its capacity.
+func (d *disk) hasGrownUnnoticed(ctx context.Context) bool {
+	const responseLen = 32
+	readCapacity16 := []byte{0x9e, 0x10, 13: responseLen, 15: 0}
+	grown, _ := await(ctx, func() (bool, error) {
+		dev, disk, err := findDisk(d.path)
+		for _, p := range disk.Paths {
+			if b, _ := reservation.SendCommand(p.Name(), readCapacity16, nil, responseLen); len(b) >= 12 {
+				lastBlock, blockSize := binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:])
+				return lastBlock*uint64(blockSize) > dev.Size(), nil
+			}
+		}
+		return false, err
+	})
+	return grown
 }
 
 // checkNotWitness returns an error if the disk begins with the header of package consensus/vote/disk.

@@ -101,6 +101,7 @@ func TestInGuest(t *testing.T) {
 	g.sh("echo picket vote 1 > /dev/sdc")
 	g.want(g.start(g.disk("/dev/sdc")), "stores a witness vote")
 	g.checkTrial()
+	g.checkGrowth()
 	g.checkFormerOwner()
 	g.checkLayouts()
 	g.checkSingleDisk()
@@ -122,6 +123,24 @@ func (g *guest) checkTrial() {
 	try("/dev/sda", reservation.TrialReserve, reservation.Observation{Holder: reservation.TrialKey, Holds: true, Access: reservation.AccessRegistered})
 	try("/dev/sdd", reservation.TrialObserve, reservation.Observation{Holder: reservation.TrialKey, Access: reservation.AccessRejected})
 	try("/dev/sda", reservation.TrialRelease, reservation.Observation{Free: true})
+}
+
+// checkGrowth enlarges a disk in the target, and then rescans it as the manual says.
+func (g *guest) checkGrowth() {
+	g.want(g.examine(g.disk("/dev/sda")), "")
+	g.sh("busybox truncate -s 52M /var/disk0; echo fd_dev_size=54525952 > /sys/kernel/config/target/core/fileio_0/disk0/control")
+	g.want(g.examine(g.disk("/dev/sda")), "larger than this node's kernel assumes")
+	g.sh("echo 1 > /sys/block/sda/device/rescan")
+	g.want(g.examine(g.disk("/dev/sda")), "")
+}
+
+// checkReserveRefused checks that 'reserve: true' is not accepted as the proof for a device.
+func (g *guest) checkReserveRefused(device, text string) {
+	g.Helper()
+	fs := &state.FilesystemResource{Mount: "/data", Device: device, Type: "ext4", Reserve: true, ReserveLife: time.Second}
+	r := g.create(filesystem.Kind, state.ResourceConfig{Filesystem: fs})
+	g.want(g.examine(r), text)
+	g.want(g.start(r), text)
 }
 
 var bothDisks = []string{"/dev/sda", "/dev/sdb"}
@@ -186,6 +205,7 @@ func (g *guest) checkLayouts() {
 	g.want(g.start(vg), "")
 	g.sh("lvm vgreduce my-vg /dev/sdc; /bin/mke2fs -qF -b 4096 -O journal_dev /dev/sdc; /bin/mke2fs -qFt ext4 -b 4096 -J device=/dev/sdc /dev/my-vg/data")
 	g.want(g.start(g.mount("/dev/my-vg/data", bothDisks...)), "also uses another device")
+	g.checkReserveRefused("/dev/my-vg/data", "also uses another device")
 	g.sh("echo offline > /sys/block/sdb/device/state")
 	g.want(g.volumeGroup("my-vg").Monitor(g.Context()), "cannot read from /dev/sdb")
 	g.want(logicalUnit("/dev/my-vg/data").Check(g.Context(), false), "cannot read from /dev/sdb")
@@ -210,6 +230,8 @@ lvm lvcreate -T -L 16M -V 12M -n thin one/pool; /bin/mke2fs -qt ext4 /dev/one/th
 	g.want(g.start(d, vg, fs), "")
 	g.sh("grep kept /data/file; cat /sys/block/dm-*/diskseq > /tmp/before")
 	g.stop(fs)
+	g.checkReserveRefused("/dev/one/thin", "would not see what another node has written")
+	g.want(g.examine(g.mount("/dev/one/thin")), "is active on this node")
 	g.want(g.start(g.volumeGroup("one")), "") // Without reserved disks, the volume group itself must discard the old pool.
 	g.sh("! cat /sys/block/dm-*/diskseq | grep -xf /tmp/before")
 }

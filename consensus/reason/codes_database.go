@@ -5,6 +5,7 @@ const (
 	DatabaseAsyncStalled      Code = "DATABASE_ASYNC_STALLED"
 	DatabaseConfigInvalid     Code = "DATABASE_CONFIG_INVALID"
 	DatabaseFileChanged       Code = "DATABASE_FILE_CHANGED"
+	DatabaseFileOverwritten   Code = "DATABASE_FILE_OVERWRITTEN"
 	DatabaseConnectionsFull   Code = "DATABASE_CONNECTIONS_FULL"
 	DatabaseDiskFull          Code = "DATABASE_DISK_FULL"
 	DatabaseNodesDiffer       Code = "DATABASE_NODES_DIFFER"
@@ -27,6 +28,8 @@ var databaseCatalogue = []definition{
 		"{resource} may fail to reload, restart or take over on {node}, because its configuration is invalid: {what}",
 		Remedy{Do("correct it on {node}")}},
 	{DatabaseFileChanged, Info, Informs, "on {node}, picket has {what} in {file}; the original file is kept as {copy}", nil},
+	{DatabaseFileOverwritten, Warning, NeedsRepair, "something has overwritten {file} on {node}, so picket has {what} again",
+		Remedy{Do("check that the file still has your own lines, and exclude it from your configuration management")}},
 	{DatabaseConnectionsFull, Critical, Urgent | DeniesService,
 		"all connection slots on {node} are in use; {resource} refuses new clients, but existing sessions still work",
 		Remedy{Do("find the clients that hold the connections in pg_stat_activity on {node}, and stop them or end their idle sessions"),

@@ -77,6 +77,15 @@ func TestPostgreSQLFaults(t *testing.T) {
 		s.movePrimary()
 		s.assertNoFencing()
 	})
+	db.runDBScenario("primary-suspended", func(s *dbScenario) {
+		s.runScript(s.primary, `kill -STOP $(head -n 1 $D/postmaster.pid)`)
+		awaitHeadline(s, "has suspended")
+		s.runScript(s.primary, `kill -CONT $(head -n 1 $D/postmaster.pid) || :`)
+	})
+	db.runDBScenario("access-rules-overwritten", func(s *dbScenario) {
+		s.runScript(s.primary, `sed -i '/# picket$/d' /etc/postgresql/$V/main/pg_hba.conf`)
+		s.awaitEvent("DATABASE_FILE_OVERWRITTEN", "pg_hba.conf")
+	})
 	db.runDBScenario("standby-emptied", func(s *dbScenario) {
 		s.runScript(s.standby, "rm -rf $D/global $D/base; rm -rf $D/* || :")
 		s.awaitEvent("COPY_ANEW", s.standby, "by a base backup")

@@ -19,6 +19,8 @@ const (
 	shortageDelay, shortageEndDelay = 15 * time.Second, 5 * time.Second
 	// fullDiskBytes is not 0, because some file systems refuse to allocate their last blocks.
 	fullDiskBytes = 1 << 20
+	// recoveredDiskBytes is more than a WAL segment, so that the removal of one does not change the warning about a full disk.
+	recoveredDiskBytes = 20 << 20
 
 	// connectionsFullQuery asks whether an ordinary role would be refused. picket's own role can use the reserved slots.
 	connectionsFullQuery = `select count(*) >= current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int

@@ -111,7 +111,8 @@ func (w *configWriter) write(dir, name, text string, mode os.FileMode) bool {
 	return w.ok(err)
 }
 
-// edit changes one of the user's files. Before the first change, it saves a copy and reports what it does.
+// edit changes one of the user's files. Before the first change, it saves a copy and reports what it does. It also
+// reports a file that has lost that change since.
 func (w *configWriter) edit(dir, name string, mode os.FileMode, what string, change func(string) string) {
 	old, err := readFileIn(dir, name)
 	text := change(old)
@@ -123,8 +124,12 @@ func (w *configWriter) edit(dir, name string, mode os.FileMode, what string, cha
 			return
 		}
 		w.tell(reason.DatabaseFileChanged, "what", what, "file", filepath.Join(dir, name), "copy", filepath.Join(w.picketDir, original))
+		w.write(dir, name, text, mode)
+		return
 	}
-	w.write(dir, name, text, mode)
+	if w.write(dir, name, text, mode) && !strings.Contains(old, ownRuleMarker) {
+		w.tell(reason.DatabaseFileOverwritten, "what", what, "file", filepath.Join(dir, name))
+	}
 }
 
 // replace writes a file from which the lines in removed are missing. The event names only their parameters, because a

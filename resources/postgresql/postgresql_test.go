@@ -58,7 +58,7 @@ func TestReplicaWarnings(t *testing.T) {
 		{"", serverStatus{received: gib + 1}, gib, gib, warnReplayBacklog},
 		{warnReplayBacklog, serverStatus{received: gib, replayed: 400 * mib}, gib, gib, warnReplayBacklog},
 		{warnReplayBacklog, serverStatus{received: gib, replayed: 600 * mib}, gib, gib, ""},
-		{"", serverStatus{received: 2 * gib, paused: true}, gib, 0, warnDiskFull + "; " + warnReplayPaused},
+		{"", serverStatus{received: 2 * gib, paused: true}, gib, 0, warnDiskExhausted + "; " + warnReplayPaused},
 	} {
 		before := warnings{replayBacklog: c.before == warnReplayBacklog}
 		if c.before == warnDiskFull {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -316,8 +318,28 @@ func (d *Database) checkPrimary(ctx context.Context) error {
 		return d.standby.primaryExitErr
 	case postmasterPID(d.processes()) == 0:
 		return d.notRunningError()
+	case errors.Is(err, context.DeadlineExceeded):
+		return unresponsiveError{d.processes()}
 	}
 	return fmt.Errorf("%w: %w", resources.ErrUnsure, err)
+}
+
+// unresponsiveError is the inconclusive result of a health check that the server with these processes has not answered.
+type unresponsiveError struct{ processes []serverProcess }
+
+func (e unresponsiveError) Unwrap() error { return resources.ErrUnsure }
+
+func (e unresponsiveError) Error() string {
+	has := func(states string) bool {
+		return slices.ContainsFunc(e.processes, func(p serverProcess) bool { return strings.IndexByte(states, p.state) >= 0 })
+	}
+	switch {
+	case has("Tt"):
+		return "the server does not respond, and a signal or a debugger has suspended some of its processes"
+	case has("D"):
+		return "the server does not respond, and some of its processes are waiting for a disk"
+	}
+	return "the server is running, but does not respond"
 }
 
 // Checks implements resources.MonitorAdvisor. The timeout allows for the time that a busy server needs to

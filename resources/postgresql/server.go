@@ -148,6 +148,7 @@ func (s *diskState) startServerWith(ctx context.Context, overrides settings) err
 type serverProcess struct {
 	pid, parent           int
 	child, busy, recovers bool
+	state                 byte // as in proc_pid_stat(5)
 }
 
 // recoveryTitle matches the titles of the processes that take part in recovery, with or without a cluster_name.
@@ -205,7 +206,7 @@ func (s *diskState) scanProcesses(root string) (list []serverProcess, scanErr er
 			list = append(list, serverProcess{
 				pid: int(parseInt(e.Name())), parent: int(parseInt(f[1])),
 				child: strings.HasPrefix(string(title), "postgres: "), busy: f[0] == "R" || f[0] == "D",
-				recovers: recoveryTitle.Match(title),
+				recovers: recoveryTitle.Match(title), state: f[0][0],
 			})
 		}
 	}

@@ -12,7 +12,8 @@ const (
 	// A separate volume for WAL is smaller and fills faster, so it has its own limits.
 	lowWALSpaceBytes, lowWALSpaceDivisor = 4 << 30, 5
 
-	warnDiskFull = "the file system of the data directory is almost full, and PostgreSQL shuts down when it cannot write WAL"
+	warnDiskExhausted = "the file system of the data directory is full, so writes that need more space fail"
+	warnDiskFull      = "the file system of the data directory is almost full, and PostgreSQL shuts down when it cannot write WAL"
 )
 
 type volumeRole uint8
@@ -32,6 +33,8 @@ type volume struct {
 	size, free int64
 	// mayShareSpace is set if the data directory may compete with this volume for its free space.
 	mayShareSpace bool
+	// isFull is set by warnings.update if writes have begun to fail.
+	isFull bool
 }
 
 func measureVolume(role volumeRole, dir string) volume {
@@ -98,6 +101,12 @@ func (v volume) isAlmostFull(isWarning bool) bool {
 }
 
 func (v volume) describeFull() string {
+	if v.isFull && v.role == tablespaceVolume {
+		return "the file system of the tablespace " + v.dir + " is full"
+	}
+	if v.isFull {
+		return warnDiskExhausted
+	}
 	switch v.role {
 	case separateWALVolume:
 		return "the file system of pg_wal is almost full, and PostgreSQL shuts down when it cannot write WAL; " +

@@ -28,9 +28,14 @@ type warnings struct {
 
 // update returns the warnings after a poll.
 func (w warnings) update(st serverStatus, volumes []volume) warnings {
+	before := w.fullVolumes
 	w.fullVolumes = slices.DeleteFunc(slices.Clone(volumes), func(v volume) bool {
 		return !v.isAlmostFull(slices.ContainsFunc(w.fullVolumes, func(o volume) bool { return o.dir == v.dir }))
 	})
+	for i, v := range w.fullVolumes {
+		wasFull := slices.ContainsFunc(before, func(o volume) bool { return o.dir == v.dir && o.isFull })
+		w.fullVolumes[i].isFull = v.failsWrites() || wasFull && v.free < recoveredDiskBytes
+	}
 	w.replayPaused = st.paused
 	w.replayBacklog = !st.paused && (st.received-st.replayed)*hysteresis(w.replayBacklog) > maxReplayBacklog
 	return w

@@ -101,6 +101,13 @@ func conditionItem(s *state.State, st *control.Status, c control.Condition) stat
 	if s.Group(ids.Group(c.Subject)) != nil {
 		i.Groups = groupIDs(c.Subject)
 	}
+	if i.Code == reason.LinkConflict && c.Problem != nil { // A target that has subscribed to the address's group needs this alert.
+		for _, cause := range c.Problem.Causes {
+			if g := cause.Get("group"); g != "" {
+				i.Groups = groupIDs(g)
+			}
+		}
+	}
 	return i
 }
 

@@ -56,6 +56,33 @@ func TestDelayedPages(t *testing.T) {
 	}
 }
 
+// TestFirstAlertIsAboutClients checks which items describe a group whose service is in doubt.
+func TestFirstAlertIsAboutClients(t *testing.T) {
+	now := time.Now()
+	condition := func(subject string, r reason.Reason, age time.Duration) []control.Condition {
+		return []control.Condition{{Code: string(r.Code), Subject: subject, Since: now.Add(-age), Problem: new(r.Problem(subject))}}
+	}
+	unsure, degraded := reason.New(reason.MonitorUnsure), reason.New(reason.CopyAils)
+	hangs := control.Trouble{Groups: []string{"db"}, State: control.TroubleUnknown, Code: string(unsure.Code), Problem: new(unsure.Problem(""))}
+	for want, st := range map[string]control.Status{
+		"down MONITOR_UNSURE [db]":         {Troubles: []control.Trouble{hangs}, Conditions: condition("db", unsure, time.Second)},
+		"":                                 {Conditions: condition("db", degraded, 20*time.Second)},
+		"wrong COPY_AILS []":               {Conditions: condition("db", degraded, time.Minute)},
+		"wrong LINK_ADDRESS_CONFLICT [db]": {Conditions: condition("n1:eth0", reason.New(reason.LinkConflict, "group", "db"), 0)},
+	} {
+		st.AsOf = now
+		var got []string
+		for _, i := range NewSnapshot(core.View{}, st, nil, 0).Wrong {
+			if i.Severity >= reason.Warning {
+				got = append(got, fmt.Sprintf("%s %s %v", i.Kind, i.Code, i.Groups))
+			}
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("got the items %q, want %q", got, want)
+		}
+	}
+}
+
 // TestDamping checks that flapping causes a few pages, and hides neither a lasting recurrence nor a new cause.
 func TestDamping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

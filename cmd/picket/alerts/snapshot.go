@@ -45,6 +45,9 @@ func pageDelay(s *state.State, t control.Trouble) (time.Duration, reason.Severit
 	case t.Ordered:
 		return orderedPageDelay, reason.Warning
 	case t.State == control.TroubleUnknown && headline.TroubleUrgency(t) == control.ActWait:
+		if reason.Code(t.Code) == reason.MonitorUnsure { // Its condition would cause a warning anyway, without a word about the clients.
+			return unsurePageDelay, reason.Warning
+		}
 		return unsurePageDelay, reason.Info
 	}
 	return 0, reason.Critical
@@ -174,6 +177,8 @@ func deservesReplicaGracePeriod(st *control.Status, c control.Condition) bool {
 	switch age := st.AsOf.Sub(c.Since); reason.Code(c.Code) {
 	case reason.CopyFirst:
 		return age < initialSyncGracePeriod
+	case reason.CopyAils: // If a primary's disk is full, the first alert should be that about its clients.
+		return age < catchUpGracePeriod
 	case reason.CopyBehind:
 		if slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.Is(state.NodeLost, state.NodeFenced) }) {
 			return false

@@ -17,15 +17,8 @@ import (
 // addressOwner returns the node to which an address belongs according to the Raft log: the owner of the virtual
 // IP's group, or the node that uses the address for a link. It returns "" if there is no such node.
 func addressOwner(s *state.State, addr netip.Addr) ids.Node {
-	for _, gc := range s.Config.Groups {
-		for _, r := range gc.Resources {
-			if r.IP == nil || r.IP.Prefix.Addr() != addr {
-				continue
-			}
-			if g := s.Group(gc.Name); g != nil {
-				return g.Owner.Node
-			}
-		}
+	if g := groupWithAddress(s, addr); g != nil {
+		return g.Owner.Node
 	}
 	for _, x := range s.Nodes {
 		if slices.ContainsFunc(x.Links, func(l state.LinkAddr) bool { return l.Addr == addr.String() }) {
@@ -33,6 +26,16 @@ func addressOwner(s *state.State, addr netip.Addr) ids.Node {
 		}
 	}
 	return ""
+}
+
+// groupWithAddress returns the group that has addr as a virtual IP, or nil.
+func groupWithAddress(s *state.State, addr netip.Addr) *state.Group {
+	for _, gc := range s.Config.Groups {
+		if slices.ContainsFunc(gc.Resources, func(r state.ResourceConfig) bool { return r.IP != nil && r.IP.Prefix.Addr() == addr }) {
+			return s.Group(gc.Name)
+		}
+	}
+	return nil
 }
 
 // belongsToOtherNode reports whether an address belongs to another node, which is then responsible for
@@ -54,6 +57,9 @@ func (ls *Links) conflictReason(c addrConflict) reason.Reason {
 			"do", fmt.Sprintf("on %s: ip address del %s dev %s", node, c.addr, nic))
 	} else if args = append(args, "mac", c.mac); addressOwner(&s, c.addr) == "" {
 		args = append(args, "do", fmt.Sprintf("find the machine with MAC address %s, decide which of the two machines should have %s, and remove the address from the other", c.mac, c.addr))
+	}
+	if g := groupWithAddress(&s, c.addr); g != nil && g.Owner.Node != "" {
+		args = append(args, "group", string(g.Name), "impact", ", and may receive the clients of "+string(g.Name))
 	}
 	return reason.New(reason.LinkConflict, args...)
 }

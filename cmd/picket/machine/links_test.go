@@ -167,10 +167,10 @@ func TestOnlyAddressOwnerReportsConflict(t *testing.T) {
 	}}
 	for _, tc := range []struct{ self, addr, mac, text, action string }{
 		{"node3", "192.168.60.200", node2,
-			"another machine is using address 192.168.60.200 of node3: its MAC address is 02:00:00:00:60:12 (lan0 of node2), seen on eth0",
+			"another machine is using address 192.168.60.200 of node3, and may receive the clients of web: its MAC address is 02:00:00:00:60:12 (lan0 of node2), seen on eth0",
 			"on node2: ip address del 192.168.60.200 dev lan0"},
 		{"node3", "192.168.60.200", stranger,
-			"another machine is using address 192.168.60.200 of node3: its MAC address is 02:00:00:00:60:99, seen on eth0",
+			"another machine is using address 192.168.60.200 of node3, and may receive the clients of web: its MAC address is 02:00:00:00:60:99, seen on eth0",
 			"find the machine with MAC address 02:00:00:00:60:99 and remove 192.168.60.200 from it, because that address belongs to node3"},
 		{"node2", "192.168.60.200", "02:00:00:00:60:13", "", ""}, // Only node3 reports this conflict.
 		{"node2", "192.168.60.13", "02:00:00:00:60:13", "", ""},  // This is a link address of node3.

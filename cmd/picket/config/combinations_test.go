@@ -126,7 +126,7 @@ apply it, picket also checks the nodes and their disks. [Choose a setup](../choo
 ## Resource types and proofs
 
 The group has a virtual IP and the [resource](resources.md). In the last column, it also has a synchronous PostgreSQL database, which
-that proof requires.
+that proof requires unless the group uses DRBD.
 
 %s
 MariaDB stands for any unit, script or agent that picket recognizes by its name as storing data. **picket treats a program that it does

@@ -107,10 +107,11 @@ func Observe(d Disk) (Observation, error) {
 	return o, nil
 }
 
-// checkEnforced returns an error if d lets this machine write although another machine has reserved it.
-func checkEnforced(d Disk) error {
+// checkEnforced returns an error if d lets this machine write although another machine has reserved it. A target may
+// recognize the holder in a new session that has no key, so a reservation with one of this machine's own keys shows nothing.
+func checkEnforced(d Disk, own KeyFile) error {
 	seen, err := Observe(d)
-	if err == nil && seen.Access == AccessUnenforced {
+	if err == nil && seen.Access == AccessUnenforced && !own.has(seen.Holder) {
 		return errors.New("it accepts writes in spite of a reservation, so it would not reject a former active node: " +
 			"remove 'proof' from the group, and configure fencing")
 	}

@@ -2,6 +2,7 @@ package reservation
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -127,5 +128,23 @@ func TestTakeoverNeedsEnforcement(t *testing.T) {
 		if (err == nil) != c.isTaken || m.canWrite("b") != c.isTaken || m.canWrite("a") == c.isTaken {
 			t.Errorf("%+v: Take returns %v and leaves %+v", c, err, m.status())
 		}
+	}
+}
+
+// TestOwnerReturnsWithNewSession checks that a target may recognize the holder after a new login, but no other machine.
+func TestOwnerReturnsWithNewSession(t *testing.T) {
+	m, ownKeys := newFakeDisk(), KeyFileIn(t.TempDir())
+	take := func(key Key, session string, keys KeyFile) error {
+		h, path := newTestHold(0), probedPath{&fakePath{disk: m, initiator: session}, AccessUnenforced}
+		defer h.Close()
+		h.Find = func() ([]Disk, error) { return []Disk{{Name: "sdb", Paths: []Path{path}}}, nil }
+		h.Key, h.NotedKeys, h.GrantedUntil = key, keys, func() time.Duration { return deadline.Now() + time.Hour }
+		return h.Take(t.Context())
+	}
+	if err := errors.Join(take(KeyOf(5), "old", ownKeys), take(KeyOf(6), "new", ownKeys)); err != nil || m.holder != "new" || m.canWrite("old") {
+		t.Errorf("Take returns %v and leaves %+v", err, m)
+	}
+	if take(KeyOf(7), "other machine", KeyFileIn(t.TempDir())) == nil {
+		t.Error("another machine has taken over a disk that ignores its reservation")
 	}
 }

@@ -78,8 +78,8 @@ type Hold struct {
 	// GrantedUntil returns the CLOCK_BOOTTIME reading until which the newest lease grant allows this machine to
 	// register. It is nil if no grant is needed because the previous owner is confirmed down.
 	GrantedUntil func() time.Duration
-	// NotedKeys records the keys that this machine has registered with NVMe disks. Take replaces no other key
-	// that is registered under this machine's host identifier.
+	// NotedKeys records the keys that this machine has registered. Take replaces no other key
+	// that is registered under this machine's NVMe host identifier.
 	NotedKeys KeyFile
 	// Log receives log messages. It must not be nil.
 	Log *slog.Logger
@@ -146,11 +146,11 @@ func pathID(p Path) string {
 
 func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 	if h.GrantedUntil != nil { // The previous owner may still be running.
-		if err := checkEnforced(d); err != nil {
+		if err := checkEnforced(d, h.NotedKeys); err != nil {
 			return err
 		}
 	}
-	registered := false
+	registered, preemptedSelf := false, false
 	for range maxSteps {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -166,6 +166,12 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 				h.unregisterPaths(d)
 			}
 			return err
+		case action == stepDone && preemptedSelf:
+			preemptedSelf = false
+			h.unregisterRejectedPaths(d)
+			if err := h.registerPaths(ctx, d, status); err != nil {
+				return err
+			}
 		case action == stepDone:
 			h.keyCounts[d.Name] = status.count(h.Key)
 			return nil
@@ -175,6 +181,7 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 			}
 			registered = true
 		default:
+			preemptedSelf = preemptedSelf || h.NotedKeys.has(other)
 			if err := h.preemptOrReserve(d, action, other); err != nil &&
 				!errors.Is(err, ErrConflict) { // After a conflict, the next status shows who was faster.
 				return err
@@ -275,10 +282,8 @@ func retryOnPath(p Path, f func() error) error {
 // dead.
 func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 	perHost := slices.ContainsFunc(d.Paths, registersByHost)
-	if perHost {
-		if err := h.NotedKeys.add(h.Key); err != nil {
-			return fmt.Errorf("cannot save the key before registering it: %w", err)
-		}
+	if err := h.NotedKeys.add(h.Key); err != nil && perHost { // A SCSI disk needs the record only after a new login.
+		return fmt.Errorf("cannot save the key before registering it: %w", err)
 	}
 	isOwnKey := func(k Key) bool { return !perHost || k == h.Key || h.NotedKeys.has(k) }
 	pathErr, ok := errKeyLost, false
@@ -332,12 +337,22 @@ func (h *Hold) unregisterPaths(d Disk) {
 	for _, p := range d.Paths {
 		if h.registered[pathID(p)] {
 			if err := retryOnPath(p, func() error { return p.Register(h.Key, 0) }); err != nil && !errors.Is(err, ErrConflict) {
-				h.Log.Warn("failed to remove the reservation key of an abandoned start from the disk",
+				h.Log.Warn("failed to remove this node's reservation key from a path to the disk",
 					"code", reason.ReservationIncomplete, "path", p.Name(), "error", err)
 			}
 			delete(h.registered, pathID(p))
 		}
 	}
+}
+
+// unregisterRejectedPaths removes the key from the paths that cannot write in spite of it, so that they can be registered again. Linux's
+// target leaves a path in that state when the key of an earlier session is preempted. The path that holds the reservation can always write.
+func (h *Hold) unregisterRejectedPaths(d Disk) {
+	d.Paths = slices.DeleteFunc(slices.Clone(d.Paths), func(p Path) bool {
+		w, ok := p.(writeProber)
+		return !ok || w.probeWrite() != AccessRejected
+	})
+	h.unregisterPaths(d)
 }
 
 // runUnderLeaseGrant calls f, which registers a key, under a lease grant that is still valid when f returns. It
@@ -357,133 +372,6 @@ func (h *Hold) runUnderLeaseGrant(ctx context.Context, f func() error) error {
 		}
 	}
 	return f()
-}
-
-func (h *Hold) adoptDisk(ctx context.Context, d Disk) error {
-	status, err := readStatus(d)
-	if err != nil {
-		return err
-	}
-	if _, _, err := nextStep(status, h.Key, true); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(d.Paths, registersByHost) {
-		if err := h.NotedKeys.add(h.Key); err != nil {
-			h.Log.Warn("failed to save the reservation key; this machine may be refused access to the disk later",
-				"code", reason.ReservationIncomplete, "disk", d.Name, "error", err)
-		}
-	}
-	ok := false
-	for _, p := range d.Paths { // The disk is in use here, so any key that is registered through these paths is this machine's.
-		err := retryOnPath(p, func() error { return h.replaceOwnOldKey(p, status, Key.isPicketKey) })
-		h.registered[pathID(p)] = err == nil
-		ok = ok || err == nil
-	}
-	if !ok {
-		return errKeyLost
-	}
-	if err := h.verifyAndRepairReservation(ctx, d); !errors.Is(err, ErrPathUnregistered) { // The next check reports such a path.
-		return err
-	}
-	return nil
-}
-
-func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
-	for range maxSteps {
-		status, err := readStatus(d)
-		if err != nil {
-			return err
-		}
-		action, other, err := nextStep(status, h.Key, true)
-		switch {
-		case err != nil:
-			return err
-		case action == stepRegister:
-			return errKeyLost
-		case action == stepReserve:
-			return errNotReserved
-		case action == stepDone:
-			h.distrustPathsIfKeyIsMissing(d, status)
-			return h.registerNewPaths(d)
-		}
-		// An earlier owner that was suspended during its start has registered late. Preempt its key.
-		if err := h.preemptOrReserve(d, action, other); err != nil && !errors.Is(err, ErrConflict) {
-			return err
-		}
-	}
-	return errors.New("the disk's reservation keys keep changing")
-}
-
-// distrustPathsIfKeyIsMissing makes registerNewPaths verify every path if the disk lists the key less often than before. Doing so
-// in every check would make the disk rewrite its persistent registrations each time.
-func (h *Hold) distrustPathsIfKeyIsMissing(d Disk, status Status) {
-	count := status.count(h.Key)
-	if count < h.keyCounts[d.Name] {
-		for _, p := range d.Paths {
-			delete(h.registered, pathID(p))
-		}
-	}
-	h.keyCounts[d.Name] = count
-}
-
-// registerNewPaths registers the paths that were missing or dead when the disk was taken, or have lost their key, because the disk
-// rejects writes through them.
-//
-// The disk is in use at this point. If the process were suspended here and resumed after another owner had
-// taken the disk, it would let this machine write again. registerNewPath therefore has the kernel cancel a late
-// request or, for a Path that does not support that, kill the process.
-func (h *Hold) registerNewPaths(d Disk) (pathErr error) {
-	for _, p := range d.Paths {
-		if h.registered[pathID(p)] {
-			continue
-		}
-		if _, err := p.Look(); err != nil { // The path is still dead.
-			continue
-		}
-		err := retryOnPath(p, func() error { return p.Register(h.Key, h.Key) }) // The path may still have our key from earlier.
-		if errors.Is(err, ErrConflict) {
-			if err = h.registerNewPath(p); err == nil {
-				h.keyCounts[d.Name]++
-			}
-		}
-		if errors.As(err, new(NewerKeyError)) {
-			return err
-		}
-		if err != nil && !errors.Is(err, deadline.ErrLate) {
-			h.Log.Warn("failed to register a new path to the disk; writes through that path will fail",
-				"code", reason.ReservationIncomplete, "disk", d.Name,
-				"path", p.Name(), "error", err)
-			pathErr = fmt.Errorf("%w, because the key cannot be registered through %s: %w", ErrPathUnregistered, p.Name(), err)
-		}
-		h.registered[pathID(p)] = err == nil
-	}
-	return pathErr
-}
-
-// registerNewPath registers one more path before the current lease grant expires. It removes the registration
-// again unless it can then verify that no other owner has arrived.
-func (h *Hold) registerNewPath(p Path) error {
-	err := retryOnPath(p, func() error {
-		f := func() error { return p.Register(0, h.Key) }
-		if h.GrantedUntil == nil {
-			return f()
-		}
-		if c, ok := p.(cancelingPath); ok {
-			return c.registerBefore(h.GrantedUntil(), h.Key)
-		}
-		return h.timer.RunBefore(h.GrantedUntil(), f)
-	})
-	if err != nil {
-		return err
-	}
-	status, err := p.Look()
-	if err == nil {
-		_, _, err = nextStep(status, h.Key, true)
-	}
-	if err != nil {
-		return errors.Join(err, retryOnPath(p, func() error { return p.Register(h.Key, 0) }))
-	}
-	return nil
 }
 
 // Close frees the Hold's timer. The disks stay reserved.

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-// KeyFile is the path of a file that lists the keys that this machine has registered with NVMe disks, newest
-// last. Only this file distinguishes them from the keys of another machine with the same host identifier. An
+// KeyFile is the path of a file that lists the keys that this machine has registered, newest last. Only this file distinguishes
+// them from the keys of another machine with the same NVMe host identifier, or identifies them after their SCSI session has ended. An
 // empty KeyFile records nothing.
 type KeyFile string
 

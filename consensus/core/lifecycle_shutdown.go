@@ -70,7 +70,7 @@ func (n *lifecycle) stepShutdown() {
 		// The exit still counts as clean if no node waits for this one, because it was never up, or because it
 		// owns no group and cannot be granted one.
 		n.emit(Exit{Clean: !running && (n.neverAnnounced || !unannounced && idle)})
-	case idle:
+	case idle && !n.owner.mayHaveSuspendedPrimary(): // The report would also end this boot's former ownerships.
 		n.reports.enqueue("left", state.NodeLeave{Inc: n.inc, Done: true})
 	}
 }

@@ -52,6 +52,11 @@ func (o *owner) hasSuspendedPrimary(f *state.FormerOwner) bool {
 	})
 }
 
+// mayHaveSuspendedPrimary reports whether hasSuspendedPrimary applies to one of this boot's former ownerships.
+func (o *owner) mayHaveSuspendedPrimary() bool {
+	return slices.ContainsFunc(o.st.FormerOwners, func(f state.FormerOwner) bool { return f.Owner.SameBoot(o.inc) && o.hasSuspendedPrimary(&f) })
+}
+
 // unfinishedStops indexes the groups on this node whose ownership has ended, but that may still be running.
 func (o *owner) unfinishedStops() *state.UnfinishedStops {
 	var list []state.FormerOwner

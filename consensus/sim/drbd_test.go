@@ -120,6 +120,31 @@ func TestFencingByReplicationOfDRBD(t *testing.T) {
 	}
 }
 
+// TestSuspendedPrimaryOutlastsShutdown checks that the log remembers a former primary whose daemon is stopped, although that daemon
+// knows of no group.
+func TestSuspendedPrimaryOutlastsShutdown(t *testing.T) {
+	w := newWorld(1, Options{Groups: 1, Expiry: true, NoFence: true, Replicas: true, Detach: true, DRBD: true, Adjust: addDRBD})
+	w.start()
+	w.run(10 * time.Second)
+	w.elect("node2")
+	m := w.machine("node1")
+	m.killDaemon()
+	w.run(20 * time.Second)
+	w.submitOperatorCommand(state.NodeMaintenance{Node: "node1", Operator: "root"})
+	w.run(time.Second)
+	m.runRecord, m.hasRunRecord = nil, false
+	m.startDaemon()
+	m.proc.audit.grantAppliedAt = map[ids.Epoch]time.Duration{}
+	m.proc.audit.stopRequested = map[ids.Group]bool{dataGroup: true} // In maintenance mode, this process must stop nothing.
+	w.run(30 * time.Second)
+	m.proc.deliverSIGTERM()
+	w.run(30 * time.Second)
+	if m.proc != nil || !m.isMountSuspended() || len(w.ledger.head.FormerOwners) != 1 {
+		w.violationf("daemon running: %t, writes suspended: %t, former owners: %+v", m.proc != nil, m.isMountSuspended(), w.ledger.head.FormerOwners)
+	}
+	w.reportViolations(t, 1)
+}
+
 func (w *World) describeAllAdvice() (text string) {
 	for _, c := range w.leader().core.View().Plan.Conditions {
 		text += fmt.Sprintln(c.Reason.Code, c.Reason.Remedy())

@@ -64,7 +64,7 @@ func (o *owner) isUnmanaged(l *localGroup, g *state.Group) bool {
 }
 
 // isObservable reports whether a health check without a start applies to r. Expiring addresses are adopted first, clones report through
-// their replicas, a connection pool has no health check, and only the process that has reserved a disk can verify its reservation.
+// their replicas, and a connection pool has no health check.
 func isObservable(r state.ResourceConfig) bool {
-	return !r.IsExpiringAddress() && !r.RunsEverywhere() && !r.PausesClients() && !r.IsDisk()
+	return !r.IsExpiringAddress() && !r.RunsEverywhere() && !r.PausesClients()
 }

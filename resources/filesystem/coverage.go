@@ -1,6 +1,7 @@
 package filesystem
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -141,14 +142,45 @@ func (f *Filesystem) reserveProofObstacle(d device) *resources.Obstacle {
 	return blockdev.Obstacle(f.checkReserveSuffices(d, head))
 }
 
-// idleVolumeObstacle warns about a volume that is active on a node that does not use it, and would be outdated after a failover.
-func (f *Filesystem) idleVolumeObstacle(table []mount, dev devno) *resources.Obstacle {
-	layout := remappingLayout(dev)
-	if layout == "" || f.coveringDisks != nil || topMount(table, f.opt.Mount) != nil {
+func logicalVolume(dev devno) blockdev.Device {
+	d, err := blockdev.ByNumber(dev.String())
+	if err != nil {
+		return ""
+	}
+	return d.Volume()
+}
+
+// refreshVolume must precede a new mount. If a failover relies on Options.Reserve, the group cannot have an 'lvm' entry, so a logical
+// volume stays active on every node. After a pvmove on another node, it would still lead to the old copy of the file system.
+func (f *Filesystem) refreshVolume(ctx context.Context, d device) error {
+	volume := logicalVolume(d.dev)
+	if volume == "" || !f.reserveIsProof {
 		return nil
 	}
-	return &resources.Obstacle{Works: true, Text: fmt.Sprintf("%s has the layout %s and is active on this node, which corrupts it if another node "+
-		"uses it meanwhile: deactivate it with 'vgchange -an', and let an 'lvm' entry of the group activate it", f.opt.Device, layout)}
+	f.ops.SetStep("running lvm")
+	if err := volume.Refresh(ctx); err != nil {
+		return fmt.Errorf("%s was not mounted, because another node may have changed its layout: %w", f.opt.Device, err)
+	}
+	return nil
+}
+
+// idleVolumeObstacle warns about a volume that is active on a node that does not use it, and could be outdated after a failover. The
+// warning does not apply if an earlier resource activates the volume, so it has Obstacle.Absent.
+func (f *Filesystem) idleVolumeObstacle(table []mount, dev devno) *resources.Obstacle {
+	if f.coveringDisks != nil || topMount(table, f.opt.Mount) != nil {
+		return nil
+	}
+	var risk string
+	switch layout := remappingLayout(dev); {
+	case layout != "":
+		risk = "has the layout " + layout + " and is active on this node, which corrupts it if another node uses it meanwhile"
+	case logicalVolume(dev) != "" && !f.reserveIsProof:
+		risk = "is active on this node, which would mount old data if another node moved the volume with pvmove"
+	default:
+		return nil
+	}
+	return &resources.Obstacle{Works: true, Absent: true, Text: fmt.Sprintf("%s %s: "+
+		"deactivate it with 'vgchange -an', and let an 'lvm' entry of the group activate it", f.opt.Device, risk)}
 }
 
 // layoutObstacle warns if a failover relies on the reservation of a volume that could continue without one of its disks. It is not an error,

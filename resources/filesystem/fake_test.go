@@ -55,6 +55,7 @@ type fakeSystem struct {
 	fsckRuns         int
 	readErr          error
 	writeErr         error
+	abortErr         error
 	otherNamespace   string           // result of Shown
 	mountData        []string         // data argument of each mount(2)
 	mountErrByOption map[string]error // errors for mounts whose data contains the key
@@ -283,6 +284,8 @@ func (f *fakeSystem) Fsck(ctx context.Context, _, _ string) (int, string, error)
 
 func (f *fakeSystem) ReadTest(string) error  { defer f.enter("read")(); return f.readErr }
 func (f *fakeSystem) WriteTest(string) error { defer f.enter("write")(); return f.writeErr }
+
+func (f *fakeSystem) CheckNotAborted(devno, string) error { return f.abortErr }
 
 // fakeReservations simulates the reservations of a disk with a single path. All requests come from this
 // machine.

@@ -104,6 +104,8 @@ type mountState struct {
 	// hold is the reservation that keeps other machines from writing to the disk. It is nil unless the file
 	// system was started with Options.Reserve. It is guarded by mu.
 	hold *reservation.Hold
+	// inheritsHold is set if an earlier process has reserved the disk, and no start or stop has followed. It is guarded by mu.
+	inheritsHold bool
 	// renamedDisks holds the disks that a stop found on the mount point under a name other than the configured
 	// one, with the path through which to check each. These disks must be released before that stop, or a retry
 	// of it, can succeed. Only the operation running in ops accesses the map.
@@ -115,6 +117,7 @@ type mountState struct {
 var (
 	_ resources.Resource    = (*Filesystem)(nil)
 	_ resources.DeepMonitor = (*Filesystem)(nil)
+	_ resources.Observable  = (*Filesystem)(nil)
 )
 
 // New validates opt and returns the resource. It does not access the device or the mount point.

@@ -1,6 +1,8 @@
 package filesystem
 
 import (
+	"context"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -195,6 +197,7 @@ func TestMonitor(t *testing.T) {
 		"over-mounted": {func(f *fakeSystem, _ *mount) { f.addMount("/dev/vda", "/webdata") }, "/dev/vda is mounted instead of /dev/vdb"},
 		"remount-ro":   {func(_ *fakeSystem, at *mount) { at.superOpts[0] = "ro" }, "no longer writable (ro"},
 		"newer ext4":   {func(_ *fakeSystem, at *mount) { at.superOpts = append(at.superOpts, "emergency_ro") }, "no longer writable (emergency_ro"},
+		"silent ext4":  {func(f *fakeSystem, _ *mount) { f.abortErr = unix.EROFS }, "no longer writable (read-only file system"},
 		"shut down":    {func(_ *fakeSystem, at *mount) { at.superOpts = append(at.superOpts, "shutdown") }, "no longer writable (shutdown"},
 		"mount ro":     {func(_ *fakeSystem, at *mount) { at.opts = []string{"ro"} }, "no longer writable"},
 		"disk gone":    {func(f *fakeSystem, _ *mount) { delete(f.devices, "/dev/vdb") }, "has disappeared"},
@@ -413,8 +416,16 @@ func TestBlockedOperations(t *testing.T) {
 		f.mu.Lock()
 		f.hang["probe"] = stuckProbe
 		f.mu.Unlock()
-		checkError(t, r.Monitor(timeoutContext(t, 30*time.Millisecond)), "the health check of /webdata is blocked in the kernel (statfs(2))")
-		checkError(t, r.Monitor(timeoutContext(t, 30*time.Millisecond)), "an earlier health check of /webdata is blocked in the kernel")
+		for _, want := range []string{
+			"the health check of /webdata is blocked in the kernel (statfs(2))",
+			"an earlier health check of /webdata is blocked in the kernel",
+		} {
+			err := r.Monitor(timeoutContext(t, 30*time.Millisecond))
+			checkError(t, err, want)
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("%q is no timeout, so a single stall would restart the group", err)
+			}
+		}
 		checkError(t, r.Stop(timeoutContext(t, time.Second)), "")
 	})
 }

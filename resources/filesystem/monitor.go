@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -82,6 +84,12 @@ func (f *Filesystem) monitor(ctx context.Context) error {
 	if err := f.sys.CheckResponds(f.opt.Mount); err != nil {
 		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
+	if f.flags&unix.MS_RDONLY == 0 {
+		f.checks.SetStep("open(2) of a temporary file")
+		if err := f.sys.CheckNotAborted(d.dev, f.opt.Mount); err != nil {
+			return f.unwritableError(err.Error())
+		}
+	}
 	f.checks.SetStep("read(2) of the device")
 	if err := f.sys.ReadTest(d.node); err != nil {
 		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", f.opt.Device, f.opt.Mount, err)
@@ -93,7 +101,7 @@ func (f *Filesystem) monitor(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return f.checkReservation(ctx)
+	return f.checkReservation(ctx, d)
 }
 
 // verifyMount returns an error unless table shows dev mounted on the mount point, in full and without a failure
@@ -110,8 +118,33 @@ func (f *Filesystem) verifyMount(table []mount, dev devno) error {
 	}
 	t := at.unwritableOption()
 	if t == "shutdown" || t != "" && f.flags&unix.MS_RDONLY == 0 {
-		return fmt.Errorf("%s is no longer writable (%s in the mount table), which usually follows a disk or file system error: "+
-			"see dmesg, and run fsck while no node has it mounted", f.opt.Mount, t)
+		return f.unwritableError(t + " in the mount table")
+	}
+	return nil
+}
+
+func (f *Filesystem) unwritableError(evidence string) error {
+	return fmt.Errorf("%s is no longer writable (%s), which usually follows a disk or file system error: "+
+		"see dmesg, and run fsck while no node has it mounted", f.opt.Mount, evidence)
+}
+
+// CheckNotAborted is needed from Linux 6.12 to 6.14, and in the stable updates of earlier versions, whose mount table does not show that
+// state. It creates a file only if errors have been recorded, because that would block while the file system is frozen for a snapshot.
+func (*kernel) CheckNotAborted(dev devno, point string) error {
+	dir, err := filepath.EvalSymlinks("/sys/dev/block/" + dev.String())
+	if err != nil {
+		return nil
+	}
+	count, err := os.ReadFile("/sys/fs/ext4/" + filepath.Base(dir) + "/errors_count")
+	if err != nil || strings.TrimSpace(string(count)) == "0" {
+		return nil
+	}
+	fd, err := unix.Open(point, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
+	switch {
+	case err == nil:
+		_ = unix.Close(fd)
+	case errors.Is(err, unix.EROFS), errors.Is(err, unix.EIO):
+		return err
 	}
 	return nil
 }

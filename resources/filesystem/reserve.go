@@ -43,13 +43,7 @@ func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mou
 		}
 		return nil
 	}
-	h := &reservation.Hold{
-		Key:          reservation.KeyOf(epoch),
-		GrantedUntil: f.opt.GrantedUntil,
-		NotedKeys:    f.opt.NotedKeys,
-		Log:          f.log,
-		Find:         func() ([]reservation.Disk, error) { return f.sys.Disks(d.dev) },
-	}
+	h := f.newHold(d, reservation.KeyOf(epoch))
 	take := h.Take
 	if mounted {
 		take = h.Adopt
@@ -64,9 +58,29 @@ func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mou
 	return nil
 }
 
-// checkReservation checks that this machine still holds the reservation, if it took one.
-func (f *Filesystem) checkReservation(ctx context.Context) error {
+func (f *Filesystem) newHold(d device, key reservation.Key) *reservation.Hold {
+	return &reservation.Hold{
+		Key:          key,
+		GrantedUntil: f.opt.GrantedUntil,
+		NotedKeys:    f.opt.NotedKeys,
+		Log:          f.log,
+		Find:         func() ([]reservation.Disk, error) { return f.sys.Disks(d.dev) },
+	}
+}
+
+// Observe implements resources.Observable. The health checks continue with the reservation key of the earlier process.
+func (f *Filesystem) Observe(ids.Epoch) {
 	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.inheritsHold = f.opt.Reserve
+}
+
+// checkReservation checks that this machine still holds the reservation of the mounted device d, if it took one.
+func (f *Filesystem) checkReservation(ctx context.Context, d device) error {
+	f.mu.Lock()
+	if f.hold == nil && f.inheritsHold {
+		f.hold = f.newHold(d, 0)
+	}
 	h := f.hold
 	f.mu.Unlock()
 	if h == nil {
@@ -81,7 +95,7 @@ func (f *Filesystem) checkReservation(ctx context.Context) error {
 func (f *Filesystem) replaceReservation(h *reservation.Hold) {
 	f.mu.Lock()
 	old := f.hold
-	f.hold = h
+	f.hold, f.inheritsHold = h, false
 	f.mu.Unlock()
 	if old != nil {
 		go old.Close() // Close blocks while a check hangs on a dead disk.

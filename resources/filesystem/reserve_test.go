@@ -52,6 +52,21 @@ func TestReserve(t *testing.T) {
 	})
 }
 
+// TestObservedReservation checks that a process that has not started the file system notices the loss of the reservation.
+func TestObservedReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeSystem()
+		f.reservations = &fakeReservations{f: f}
+		checkError(t, newTestFilesystem(t, f, enableReserve).Start(timeoutContext(t, testTimeout), 9, false), "")
+		r := newTestFilesystem(t, f, enableReserve)
+		r.Observe(9)
+		checkError(t, r.Monitor(timeoutContext(t, testTimeout)), "")
+		f.reservations.mine, f.reservations.others = 0, reservation.KeyOf(15)
+		r.Observe(9)
+		checkError(t, r.Monitor(timeoutContext(t, testTimeout)), "a later active node has reserved the disk")
+	})
+}
+
 // TestReserveWithClaimKey checks that both a mount and an adoption use the key that the cluster gives with the disk.
 func TestReserveWithClaimKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -51,6 +51,9 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	if err := f.prepareMountPoint(); err != nil {
 		return err
 	}
+	if err := f.refreshVolume(ctx, d); err != nil {
+		return err
+	}
 	return f.claimAndMount(ctx, d, epoch)
 }
 

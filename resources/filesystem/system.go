@@ -89,6 +89,8 @@ type system interface {
 	ReadTest(node string) error
 	// WriteTest writes a block to a temporary file in the file system at point, syncs it and removes the file.
 	WriteTest(point string) error
+	// CheckNotAborted returns an error if the ext4 driver has stopped writing to dev, which is mounted at point.
+	CheckNotAborted(dev devno, point string) error
 	// Disks returns the physical disks under a device, with the paths through which to reserve them.
 	Disks(dev devno) ([]reservation.Disk, error)
 	// CheckReservable returns an error if the disks under a device cannot be reserved. The result lasts reports

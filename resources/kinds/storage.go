@@ -20,7 +20,8 @@ type AgentCoverage = storage.AgentCoverage
 // NewAgentCoverage returns the AgentCoverage of c. It is nil, and does nothing, if there is nothing to verify.
 func NewAgentCoverage(c state.ResourceConfig) *AgentCoverage { return storage.NewAgentCoverage(c) }
 
-// TryDisk takes one step of the test of whether the disk with the given path enforces reservations.
-func TryDisk(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error) {
-	return storage.TryDisk(ctx, path, step)
+// TryDisk takes one step of the test of whether the disk with the given path enforces reservations. own lists the keys that
+// this machine has registered.
+func TryDisk(ctx context.Context, path string, step reservation.TrialStep, own reservation.KeyFile) (reservation.Observation, error) {
+	return storage.TryDisk(ctx, path, step, own)
 }

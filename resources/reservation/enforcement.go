@@ -87,9 +87,9 @@ func CheckKeys(d Disk) error {
 	return err
 }
 
-// Observe tests what d allows this machine to do. It changes neither data nor keys. The caller must clear Observation.Free if
-// the machine uses the disk.
-func Observe(d Disk) (Observation, error) {
+// Observe tests what d allows this machine to do. It changes neither data nor keys. own lists the keys that this machine has
+// registered. The caller must clear Observation.Free if the machine uses the disk.
+func Observe(d Disk, own KeyFile) (Observation, error) {
 	before, err := readStatus(d)
 	if err != nil {
 		return Observation{}, err
@@ -100,6 +100,9 @@ func Observe(d Disk) (Observation, error) {
 	}
 	o.Holds = isHolder(d, before)
 	o.Access = probeAccess(d, before)
+	if o.Access == AccessUnenforced && slices.ContainsFunc(before.Keys, own.has) {
+		o.Access = AccessUnknown // A target may recognize a registered machine in a new session that has no key.
+	}
 	after, err := readStatus(d)
 	if err != nil || after.Holder != before.Holder || !slices.Equal(after.Keys, before.Keys) {
 		return Observation{Holder: before.Holder}, err // The probes may have met either state.
@@ -107,11 +110,10 @@ func Observe(d Disk) (Observation, error) {
 	return o, nil
 }
 
-// checkEnforced returns an error if d lets this machine write although another machine has reserved it. A target may
-// recognize the holder in a new session that has no key, so a reservation with one of this machine's own keys shows nothing.
+// checkEnforced returns an error if d lets this machine write although another machine has reserved it.
 func checkEnforced(d Disk, own KeyFile) error {
-	seen, err := Observe(d)
-	if err == nil && seen.Access == AccessUnenforced && !own.has(seen.Holder) {
+	seen, err := Observe(d, own)
+	if err == nil && seen.Access == AccessUnenforced {
 		return errors.New("it accepts writes in spite of a reservation, so it would not reject a former active node: " +
 			"remove 'proof' from the group, and configure fencing")
 	}

@@ -131,7 +131,7 @@ func TestTakeoverNeedsEnforcement(t *testing.T) {
 	}
 }
 
-// TestOwnerReturnsWithNewSession checks that a target may recognize the holder after a new login, but no other machine.
+// TestOwnerReturnsWithNewSession checks that a target may recognize a registered machine after a new login, but no other machine.
 func TestOwnerReturnsWithNewSession(t *testing.T) {
 	m, ownKeys := newFakeDisk(), KeyFileIn(t.TempDir())
 	take := func(key Key, session string, keys KeyFile) error {
@@ -146,5 +146,9 @@ func TestOwnerReturnsWithNewSession(t *testing.T) {
 	}
 	if take(KeyOf(7), "other machine", KeyFileIn(t.TempDir())) == nil {
 		t.Error("another machine has taken over a disk that ignores its reservation")
+	}
+	interrupted := KeyFileIn(t.TempDir()) // The start on this machine has ended before it preempted the holder.
+	if err := errors.Join(interrupted.add(KeyOf(8)), m.register("ended", 0, KeyOf(8)), take(KeyOf(9), "next", interrupted)); err != nil {
+		t.Errorf("after an interrupted start and a new login, Take returns %v", err)
 	}
 }

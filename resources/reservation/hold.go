@@ -71,7 +71,7 @@ const (
 // Hold acquires and maintains one owner's reservation of the disks under a file system. Its methods are safe
 // for concurrent use.
 type Hold struct {
-	// Key is the owner's key.
+	// Key is the owner's key. If it is 0, Check sets it to the key with which an earlier process has reserved the disks.
 	Key Key
 	// Find returns the disks with their current paths.
 	Find func() ([]Disk, error)
@@ -91,7 +91,7 @@ type Hold struct {
 }
 
 // Take makes this owner the only one that can write to the disks. Nothing on this machine may be using them
-// yet, because only then is a late registration harmless.
+// yet, unless it holds their reservation, because a late registration would give that user access again.
 func (h *Hold) Take(ctx context.Context) error { return h.forEachDisk(ctx, h.takeDisk) }
 
 // Adopt is like Take for disks that this machine is already using. It only replaces existing registrations, so
@@ -103,6 +103,9 @@ func (h *Hold) Adopt(ctx context.Context) error { return h.forEachDisk(ctx, h.ad
 func (h *Hold) Check(ctx context.Context) error {
 	var pathErr error
 	err := h.forEachDisk(ctx, func(ctx context.Context, d Disk) error {
+		if err := h.inheritKey(d); err != nil {
+			return err
+		}
 		err := h.verifyAndRepairReservation(ctx, d)
 		if errors.Is(err, ErrPathUnregistered) { // It must not hide the loss of another disk.
 			pathErr, err = err, nil
@@ -242,17 +245,6 @@ func (h *Hold) tryRegisteredPaths(d Disk, f func(Path) error) error {
 	return err
 }
 
-// readStatus reads the status of d through the first path that responds.
-func readStatus(d Disk) (status Status, err error) {
-	err = errors.New("there is no path to the disk")
-	for _, p := range d.Paths {
-		if status, err = p.Look(); err == nil {
-			return status, nil
-		}
-	}
-	return status, unreadableError{err}
-}
-
 // errNoResponse means that a path does not respond at all.
 var errNoResponse = errors.New("the disk does not respond")
 
@@ -286,15 +278,20 @@ func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 		return fmt.Errorf("cannot save the key before registering it: %w", err)
 	}
 	isOwnKey := func(k Key) bool { return !perHost || k == h.Key || h.NotedKeys.has(k) }
+	mayBeInUse := status.Holder == h.Key || h.NotedKeys.has(status.Holder) // The group may have several file systems on the disk.
 	pathErr, ok := errKeyLost, false
 	for _, p := range d.Paths {
 		err := h.runUnderLeaseGrant(ctx, func() error {
-			return retryOnPath(p, func() error {
-				if err := h.replaceOwnOldKey(p, status, isOwnKey); !errors.Is(err, ErrConflict) {
+			err := retryOnPath(p, func() error {
+				if err := h.replaceOwnOldKey(p, status, isOwnKey); mayBeInUse || !errors.Is(err, ErrConflict) {
 					return err
 				}
 				return p.Register(0, h.Key)
 			})
+			if mayBeInUse && errors.Is(err, ErrConflict) {
+				return h.registerNewPath(p)
+			}
+			return err
 		})
 		h.registered[pathID(p)] = err == nil
 		switch {
@@ -361,7 +358,7 @@ func (h *Hold) unregisterRejectedPaths(d Disk) {
 func (h *Hold) runUnderLeaseGrant(ctx context.Context, f func() error) error {
 	for h.GrantedUntil != nil {
 		if at := h.GrantedUntil(); deadline.Now()+deadline.Margin < at {
-			if err := f(); err != nil || deadline.Now() < at {
+			if err := f(); !errors.Is(err, deadline.ErrLate) && (err != nil || deadline.Now() < at) {
 				return err
 			}
 		}

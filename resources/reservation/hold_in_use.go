@@ -38,6 +38,24 @@ func (h *Hold) adoptDisk(ctx context.Context, d Disk) error {
 	return nil
 }
 
+// inheritKey sets a missing h.Key to the key that holds d, provided that this machine has registered it.
+func (h *Hold) inheritKey(d Disk) error {
+	if h.Key != 0 {
+		return nil
+	}
+	status, err := readStatus(d)
+	switch {
+	case err != nil:
+		return err
+	case status.Holder == 0:
+		return errNotReserved
+	case !h.NotedKeys.has(status.Holder) && !isHolder(d, status):
+		return errKeyLost
+	}
+	h.Key = status.Holder
+	return nil
+}
+
 func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
 	preemptedSelf := false
 	for range maxSteps {

@@ -159,7 +159,7 @@ func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Requ
 	}
 	services, began := r.opts.ServiceDeadlines, deadline.Now()
 	if req.Unstarted {
-		err = r.checkUnstarted(ctx, x, req.Epoch)
+		err = r.checkUnstarted(ctx, x, req)
 	} else {
 		err = runHealthCheck(ctx, x.resource, req.Depth)
 	}
@@ -176,9 +176,10 @@ func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Requ
 
 // checkUnstarted checks a resource that only an earlier process has started. If its health check depends on what the start has found,
 // only its presence is tested.
-func (r *Resources) checkUnstarted(ctx context.Context, x *instance, epoch ids.Epoch) error {
+func (r *Resources) checkUnstarted(ctx context.Context, x *instance, req resources.Request) error {
 	if o, ok := x.resource.(resources.Observable); ok {
-		o.Observe(epoch)
+		x.group.Store(string(req.Group)) // A new path to a reserved disk is registered only under the group's lease grants.
+		o.Observe(req.Epoch)
 		return x.resource.Monitor(ctx)
 	}
 	running, err := r.Running(ctx, x.config)

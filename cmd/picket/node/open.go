@@ -29,6 +29,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat/udp"
 	"github.com/picket-ha/picket/resources/ip"
 	"github.com/picket-ha/picket/resources/kinds"
+	"github.com/picket-ha/picket/resources/reservation"
 )
 
 // openMesh creates the mesh of connections to the other nodes. The mesh does not listen yet.
@@ -301,7 +302,9 @@ func (n *Node) createStatusComponents() error {
 		Resources:    n.inspector,
 		Probe:        n.inspector.Probe,
 		ProbeService: n.inspector.ProbeService,
-		TryDisk:      kinds.TryDisk,
+		TryDisk: func(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error) {
+			return kinds.TryDisk(ctx, path, step, reservation.KeyFileIn(n.opt.StateDir))
+		},
 		Alerts:       sender.CheckTargets,
 		Watchdog:     n.watchdogGuard.CheckUsable,
 		Attachment:   ip.AttachmentOf,

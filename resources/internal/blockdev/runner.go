@@ -28,13 +28,13 @@ type Runner struct {
 func NewRunner() *Runner { return &Runner{sem: make(chan struct{}, 1)} }
 
 // Run waits for the previous operation to finish and then calls op. If ctx ends first, Run returns an error
-// that names the blocked operation and step. The deadline of op is slightly earlier than that of ctx, so that
+// that names the blocked operation and step, and that matches the error of ctx. The deadline of op is slightly earlier than that of ctx, so that
 // op can report the cause of a delay itself.
 func (l *Runner) Run(ctx context.Context, operation string, op func(context.Context) error) error {
 	select {
 	case l.sem <- struct{}{}:
 	case <-ctx.Done():
-		return fmt.Errorf("an earlier %s, so no new operation was started", l.describeBlocked())
+		return markedError{fmt.Errorf("an earlier %s, so no new operation was started", l.describeBlocked()), ctx.Err()}
 	}
 	l.mu.Lock()
 	l.operation, l.step = operation, "inspecting the device"
@@ -54,7 +54,7 @@ func (l *Runner) Run(ctx context.Context, operation string, op func(context.Cont
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the %s: the disk is slow or does not respond", l.describeBlocked())
+		return markedError{fmt.Errorf("the %s: the disk is slow or does not respond", l.describeBlocked()), ctx.Err()}
 	}
 }
 
@@ -77,4 +77,21 @@ func (l *Runner) describeBlocked() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.operation + " is blocked in the kernel (" + l.step + ")"
+}
+
+// Await returns the result of f, or the error of ctx if that ends first. A dead disk may block f indefinitely.
+func Await[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
+	var value T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		value, err = f()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return value, err
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
 }

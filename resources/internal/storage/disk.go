@@ -26,7 +26,7 @@ type disk struct {
 	held        atomic.Pointer[heldDisk]
 }
 
-// heldDisk is the result of a successful start.
+// heldDisk is the result of a successful start, or of Observe.
 type heldDisk struct {
 	device blockdev.Device
 	hold   *reservation.Hold
@@ -79,15 +79,7 @@ func (d *disk) start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	if err != nil {
 		return err
 	}
-	h := &reservation.Hold{
-		Key:       reservation.KeyOf(max(epoch, key)),
-		Find:      func() ([]reservation.Disk, error) { return reservation.FindDisks("", dev.Number()) },
-		NotedKeys: reservation.KeyFileIn(d.on.StateDir),
-		Log:       d.on.Log,
-	}
-	if d.isProof {
-		h.GrantedUntil = d.on.GrantedUntil
-	}
+	h := d.newHold(dev, reservation.KeyOf(max(epoch, key)))
 	d.ops.SetStep("reserving the disk")
 	// Caches are valid only on a machine that has held the reservation without interruption.
 	if (adopt || dev.CheckUnused() != nil) && reservation.CheckHeld(paths) == nil {
@@ -101,6 +93,26 @@ func (d *disk) start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	}
 	d.replaceHeld(&heldDisk{dev, h})
 	return nil
+}
+
+func (d *disk) newHold(dev blockdev.Device, key reservation.Key) *reservation.Hold {
+	h := &reservation.Hold{
+		Key:       key,
+		Find:      func() ([]reservation.Disk, error) { return reservation.FindDisks("", dev.Number()) },
+		NotedKeys: reservation.KeyFileIn(d.on.StateDir),
+		Log:       d.on.Log,
+	}
+	if d.isProof {
+		h.GrantedUntil = d.on.GrantedUntil
+	}
+	return h
+}
+
+// Observe implements resources.Observable. The health checks continue with the key of the earlier process.
+func (d *disk) Observe(ids.Epoch) {
+	if dev, err := blockdev.ByPath(d.path); err == nil { // Monitor reports a missing disk.
+		d.held.CompareAndSwap(nil, &heldDisk{dev, d.newHold(dev, 0)})
+	}
 }
 
 // claim waits until the log has assigned the disk to the group, and returns the result of kind.Node.ClaimKey.

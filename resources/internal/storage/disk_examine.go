@@ -14,7 +14,7 @@ import (
 
 // Examine implements resources.Examiner.
 func (d *disk) Examine(ctx context.Context) *resources.Obstacle {
-	persistent, err := await(ctx, func() (bool, error) {
+	persistent, err := blockdev.Await(ctx, func() (bool, error) {
 		dev, paths, err := findDisk(d.path)
 		if err == nil {
 			err = reservation.CheckKeys(paths)
@@ -49,7 +49,7 @@ func (d *disk) Examine(ctx context.Context) *resources.Obstacle {
 func (d *disk) hasGrownUnnoticed(ctx context.Context) bool {
 	const responseLen = 32
 	readCapacity16 := []byte{0x9e, 0x10, 13: responseLen, 15: 0}
-	grown, _ := await(ctx, func() (bool, error) {
+	grown, _ := blockdev.Await(ctx, func() (bool, error) {
 		dev, disk, err := findDisk(d.path)
 		for _, p := range disk.Paths {
 			if b, _ := reservation.SendCommand(p.Name(), readCapacity16, nil, responseLen); len(b) >= 12 {
@@ -80,7 +80,7 @@ func checkNotWitness(path string) error {
 
 // Twin implements resources.IdentityReporter.
 func (d *disk) Twin(ctx context.Context) string {
-	text, _ := await(ctx, func() (string, error) {
+	text, _ := blockdev.Await(ctx, func() (string, error) {
 		dev, err := blockdev.ByPath(d.path)
 		if err != nil {
 			return "", err
@@ -91,8 +91,8 @@ func (d *disk) Twin(ctx context.Context) string {
 }
 
 // TryDisk takes one step of the test of whether the disk with the given path enforces reservations.
-func TryDisk(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error) {
-	return await(ctx, func() (none reservation.Observation, _ error) {
+func TryDisk(ctx context.Context, path string, step reservation.TrialStep, own reservation.KeyFile) (reservation.Observation, error) {
+	return blockdev.Await(ctx, func() (none reservation.Observation, _ error) {
 		dev, paths, err := findDisk(path)
 		if err != nil {
 			return none, err
@@ -100,7 +100,7 @@ func TryDisk(ctx context.Context, path string, step reservation.TrialStep) (rese
 		if step == reservation.TrialRelease {
 			reservation.EndTrial(paths)
 		}
-		seen, err := reservation.Observe(paths)
+		seen, err := reservation.Observe(paths, own)
 		seen.InUse = dev.CheckUnused() != nil
 		seen.Free = seen.Free && !seen.InUse
 		if step != reservation.TrialReserve || !seen.Free || ctx.Err() != nil {
@@ -111,6 +111,6 @@ func TryDisk(ctx context.Context, path string, step reservation.TrialStep) (rese
 			reservation.EndTrial(paths)
 			return none, errors.Join(err, ctx.Err())
 		}
-		return reservation.Observe(paths)
+		return reservation.Observe(paths, own)
 	})
 }

@@ -103,6 +103,8 @@ func TestInGuest(t *testing.T) {
 	g.checkTrial()
 	g.checkGrowth()
 	g.checkFormerOwner()
+	g.checkAbortedFilesystem()
+	g.checkMovedVolume()
 	g.checkLayouts()
 	g.checkSingleDisk()
 	g.checkOpenVolumes()
@@ -112,7 +114,7 @@ func TestInGuest(t *testing.T) {
 func (g *guest) checkTrial() {
 	try := func(path string, step reservation.TrialStep, want reservation.Observation) {
 		g.Helper()
-		if got, err := TryDisk(g.Context(), path, step); err != nil || got != want {
+		if got, err := TryDisk(g.Context(), path, step, ""); err != nil || got != want {
 			g.Fatalf("%s of %s: got %+v, %v; want %+v", step, path, got, err, want)
 		}
 	}
@@ -158,6 +160,9 @@ func (g *guest) checkFormerOwner() {
 		g.want(r.Start(g.Context(), g.epoch, true), "")
 	}
 	g.sh("mv /bin/away /bin/lvm")
+	observed := g.disk("/dev/sdb")
+	observed.(resources.Observable).Observe(g.epoch)
+	g.want(observed.Monitor(g.Context()), "")
 	for dir, text := range map[string]string{"/data/new/dir": "", "/disk": "does not reserve", "/tmp": "not stored on a disk"} {
 		agent := &state.OCFResource{Agent: "exportfs", Params: []state.Param{{Name: "directory", Value: dir}}}
 		g.want(NewAgentCoverage(state.ResourceConfig{OCF: agent, Disks: &state.ReservedDisks{Devices: bothDisks}}).Check(g.Context(), true), text)
@@ -165,6 +170,7 @@ func (g *guest) checkFormerOwner() {
 
 	g.want(g.start(g.disk("/dev/sde")), "")
 	g.want(b.Monitor(g.Context()), "a later active node")
+	g.want(observed.Monitor(g.Context()), "a later active node")
 	g.want(g.volumeGroup("my-vg").Monitor(g.Context()), "reserved for another machine")
 	g.want(logicalUnit("/dev/my-vg/data").Check(g.Context(), false), "reserved for another machine")
 	g.sh("! dd if=/dev/zero of=/data/late bs=64k count=4 conv=fsync")
@@ -177,6 +183,38 @@ func (g *guest) checkFormerOwner() {
 	g.want(g.start(a, b, vg, fs), "")
 	g.sh("grep kept /data/file")
 	g.stop(fs, vg)
+}
+
+// checkAbortedFilesystem lets ext4 stop writing after an error. This kernel still lists such a file system as writable.
+func (g *guest) checkAbortedFilesystem() {
+	vg, fs := g.volumeGroup("my-vg", bothDisks...), g.mount("/dev/my-vg/data", bothDisks...)
+	const injectError = "echo test > /sys/fs/ext4/dm-0/trigger_fs_error; until grep -vx 0 /sys/fs/ext4/dm-0/errors_count; do sleep 0.1; done"
+	g.want(g.start(vg, fs), "")
+	g.sh(injectError + "; touch /data/file") // By default, ext4 continues after an error.
+	g.want(fs.Monitor(g.Context()), "")
+	g.sh("mount -o remount,errors=remount-ro /data; " + injectError + "; ! touch /data/new")
+	g.want(fs.Monitor(g.Context()), "no longer writable")
+	g.stop(fs)
+	g.want(g.start(fs), "")
+	g.stop(fs)
+}
+
+// checkMovedVolume lets another node move a volume that stays active here. A mount with 'reserve: true' must use the new extents.
+func (g *guest) checkMovedVolume() {
+	// The two volumes exchange their extents in the metadata, but not in this kernel.
+	g.sh(`lvm lvcreate -n moved -L 4M my-vg /dev/sda; lvm lvcreate -n copy -L 4M my-vg /dev/sda
+for name in moved copy; do mkdir -p /tmp/$name; touch /tmp/$name/$name; /bin/mke2fs -qt ext4 -d /tmp/$name /dev/my-vg/$name; done
+lvm lvchange -an my-vg/copy; lvm vgcfgbackup -f /tmp/vg my-vg
+set -- $(lvm lvs --noheadings -o uuid my-vg/moved my-vg/copy)
+busybox sed -i "s/$1/SWAP/; s/$2/$1/; s/SWAP/$2/; s/moved {/old {/; s/copy {/moved {/" /tmp/vg
+lvm vgcfgrestore --config global/activation=0 -y -f /tmp/vg my-vg`)
+	g.want(g.examine(g.mount("/dev/my-vg/moved")), "would mount old data")
+	fs := &state.FilesystemResource{Mount: "/data", Device: "/dev/my-vg/moved", Type: "ext4", Reserve: true, ReserveLife: time.Second}
+	r := g.create(filesystem.Kind, state.ResourceConfig{Filesystem: fs})
+	g.want(g.start(r), "")
+	g.sh("test -e /data/copy")
+	g.stop(r)
+	g.sh("lvm lvremove -y my-vg/moved my-vg/old; lvm vgchange -an my-vg")
 }
 
 // checkLayouts changes a running volume group in ways that the proof does not cover.
@@ -246,7 +284,7 @@ func (g *guest) checkLayoutWarning() {
 		fs := &state.FilesystemResource{Mount: "/data", Device: "/dev/my-vg/extra", Type: "ext4", Reserve: true, ReserveLife: life}
 		return g.examine(g.create(filesystem.Kind, state.ResourceConfig{Filesystem: fs}))
 	}
-	g.want(examine(0), "")
+	g.want(examine(0), "would mount old data")
 	g.want(examine(time.Second), "layout raid")
 	g.sh("echo /dev/my-vg/extra /data ext4 defaults > /etc/fstab")
 	g.want(examine(time.Second), "at every boot")

@@ -104,20 +104,3 @@ func checkBriefly(ctx context.Context, r *blockdev.Runner, check func() error) e
 	}
 	return err
 }
-
-// await returns the result of f, or the error of ctx if that ends first. A dead disk may block f indefinitely.
-func await[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
-	var value T
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		value, err = f()
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return value, err
-	case <-ctx.Done():
-		return none, ctx.Err()
-	}
-}

@@ -140,11 +140,11 @@ func (g *volumeGroup) activate(ctx context.Context, active []blockdev.Device) er
 		return fmt.Errorf("%w; see 'Repair a refused layout' in docs/how-to/shared-storage.md", err)
 	}
 	if len(used) > 0 { // An activation does not reload the volumes that are active.
-		if _, err := runLVM(ctx, "", "vgchange", "--refresh", g.name); err != nil {
+		if _, err := blockdev.RunLVM(ctx, "", "vgchange", "--refresh", g.name); err != nil {
 			return err
 		}
 	}
-	_, err = runLVM(ctx, "", "vgchange", "--activate", "y", "--activationmode", "complete", g.name)
+	_, err = blockdev.RunLVM(ctx, "", "vgchange", "--activate", "y", "--activationmode", "complete", g.name)
 	return err
 }
 
@@ -179,7 +179,7 @@ func (g *volumeGroup) takeOver(ctx context.Context, meta metadata) error {
 		}
 		if own != meta.systemID {
 			allow := fmt.Sprintf("local/extra_system_ids=[%q]", meta.systemID)
-			if _, err := runLVM(ctx, allow, "vgchange", "--yes", "--systemid", own, g.name); err != nil {
+			if _, err := blockdev.RunLVM(ctx, allow, "vgchange", "--yes", "--systemid", own, g.name); err != nil {
 				return err
 			}
 		}
@@ -187,7 +187,7 @@ func (g *volumeGroup) takeOver(ctx context.Context, meta metadata) error {
 	if meta.autoactivation != autoactivationOn {
 		return nil
 	}
-	_, err := runLVM(ctx, "", "vgchange", "--setautoactivation", "n", g.name)
+	_, err := blockdev.RunLVM(ctx, "", "vgchange", "--setautoactivation", "n", g.name)
 	return err
 }
 
@@ -326,7 +326,7 @@ func (g *volumeGroup) stop(ctx context.Context) error {
 	g.ops.SetStep("running lvm")
 	lvmCtx, cancel := context.WithTimeout(ctx, maxDeactivation)
 	defer cancel()
-	_, _ = runLVM(lvmCtx, "", "vgchange", "--activate", "n", g.name)
+	_, _ = blockdev.RunLVM(lvmCtx, "", "vgchange", "--activate", "n", g.name)
 	g.ops.SetStep("removing the volumes")
 	active, err = blockdev.Volumes(g.name)
 	if err != nil {
@@ -343,7 +343,7 @@ func (g *volumeGroup) Examine(ctx context.Context) *resources.Obstacle {
 	}
 	meta, err := readMetadata(ctx, g.name)
 	switch {
-	case errors.Is(err, errNoLVM):
+	case errors.Is(err, blockdev.ErrNoLVM):
 		return &resources.Obstacle{Text: err.Error(), Sure: true, Absent: true, Uninstalled: true}
 	case err != nil:
 		return &resources.Obstacle{Text: err.Error(), Absent: true}

@@ -1,54 +1,20 @@
 package storage
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/resources/internal/blockdev"
 )
 
-const searchPath = "/usr/sbin:/sbin:/usr/local/sbin:/usr/bin:/bin"
-
-var (
-	errNoLVM      = errors.New("LVM is not installed on this node: install the package lvm2")
-	errNoSystemID = errors.New("the volume group has a system ID, but this node has none: set system_id_source in lvm.conf")
-)
-
-// runLVM runs an LVM command with additional settings, and returns its standard output.
-func runLVM(ctx context.Context, settings string, args ...string) (string, error) {
-	dirs := filepath.SplitList(searchPath)
-	i := slices.IndexFunc(dirs, func(dir string) bool { return unix.Access(dir+"/lvm", unix.X_OK) == nil })
-	if i < 0 {
-		return "", errNoLVM
-	}
-	program := launcher.Program{
-		Path: dirs[i] + "/lvm",
-		// LVM's hints would hide a physical volume that another node has created.
-		Args: slices.Concat([]string{"lvm"}, args, []string{"--config", `devices/hints="none" ` + settings}),
-		Env:  []string{"PATH=" + searchPath, "LC_ALL=C", "LVM_SUPPRESS_FD_WARNINGS=1"},
-	}
-	var stdout, stderr strings.Builder
-	// A killed command does not exit while it waits for a dead disk, but it can do nothing more.
-	code, err := await(ctx, func() (int, error) { return launcher.Run(ctx, program, "", &stdout, &stderr) })
-	if err == nil && code != 0 {
-		err = fmt.Errorf("exit code %d: %.400s", code, strings.Join(strings.Fields(stderr.String()), " "))
-	}
-	if err != nil {
-		return "", fmt.Errorf("lvm %s failed: %w", args[0], cmp.Or(ctx.Err(), err))
-	}
-	return stdout.String(), nil
-}
+var errNoSystemID = errors.New("the volume group has a system ID, but this node has none: set system_id_source in lvm.conf")
 
 // readSystemID returns this node's system ID (lvmsystemid(7)).
 func readSystemID(ctx context.Context) (string, error) {
-	out, err := runLVM(ctx, "", "systemid")
+	out, err := blockdev.RunLVM(ctx, "", "systemid")
 	_, id, _ := strings.Cut(out, ":")
 	id = strings.TrimSpace(id)
 	if err == nil && !namePattern.MatchString(id) {
@@ -78,7 +44,7 @@ const (
 // readMetadata reads a volume group without locking or repairing it, which is safe on a node that does not own it.
 func readMetadata(ctx context.Context, name string) (metadata, error) {
 	report := func(more string) (string, error) {
-		return runLVM(ctx, `report/compact_output=0 report/list_item_separator=","`, "lvs", "--all", "--foreign", "--shared", "--readonly",
+		return blockdev.RunLVM(ctx, `report/compact_output=0 report/list_item_separator=","`, "lvs", "--all", "--foreign", "--shared", "--readonly",
 			"--reportformat", "basic", "--noheadings", "--binary", "--separator", "|",
 			"--options", "lv_name,lv_attr,segtype,devices,vg_attr,vg_systemid"+more, name)
 	}

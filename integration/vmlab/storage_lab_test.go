@@ -149,7 +149,7 @@ func startStorageLabWith(t *testing.T, change func(*Options)) storageTest {
 	s.sh(l.Machines[0], attachArray+"vgcreate shared "+storageDisk(0)+" "+storageDisk(1)+`
 lvcreate -n data -i 2 -L 48M shared
 mkdir -p /tmp/tree; mkdir -m 777 /tmp/tree/export
-mkfs.ext4 -q -d /tmp/tree /dev/shared/data
+mkfs.ext4 -q -E lazy_itable_init=0 -d /tmp/tree /dev/shared/data
 vgchange -an shared`)
 	s.sh(l.Machines[1], "until test -e /run/attached; do sleep 1; done")
 	return s

@@ -77,6 +77,7 @@ func (p *serviceProbe) record(e ServiceProbed) {
 			p.outcome, p.why = plan.ProbeReachable, ""
 		}
 	case p.sentAt < p.graceUntil:
+		p.why = truncateError(e.Err)
 	case e.Local:
 		p.successes, p.failures, p.outcome, p.why = 0, 0, plan.ProbeUnavailable, truncateError(e.Err)
 	default:
@@ -111,7 +112,7 @@ func (p *serviceProbe) result() plan.ProbeResult {
 		Outcome:          p.outcome,
 		LatestFailed:     p.failures > 0,
 		Discounted:       p.contradictions >= maxContradictions,
-		FailedSinceStart: p.outcome == plan.ProbeUnreachable && !p.mayHaveServed,
+		FailedSinceStart: p.why != "" && !p.mayHaveServed,
 		Why:              p.why,
 	}
 }

@@ -134,7 +134,9 @@ func (c *situation) remarkWorseConnectivity(n ids.Node) reason.Reason {
 	return c.connectivity.deficitReasonAgainstBest(n)
 }
 
-func (c *situation) remarkClientFailure(n ids.Node) reason.Reason { return c.clientFailureReason(n) }
+func (c *situation) remarkClientFailure(n ids.Node) reason.Reason {
+	return clientFailureReason(c.group, n)
+}
 
 func (c *situation) remarkEarlierFailure(n ids.Node) reason.Reason {
 	at := slices.IndexFunc(c.group.Failures, penalizesNodeFunc(n))

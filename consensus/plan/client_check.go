@@ -34,8 +34,8 @@ type ProbeResult struct {
 	// Discounted is true if the node kept failing while another node reached the service, and has not reached it
 	// since. Its own network is then the likely cause of its failures.
 	Discounted bool `json:"discounted,omitempty"`
-	// FailedSinceStart is true if the outcome is ProbeUnreachable and every probe of the run has failed, including those of the
-	// grace period. It only serves to date the outage.
+	// FailedSinceStart is true if probes have been made in this run and all have failed, including those of the grace period,
+	// which affect neither Outcome nor LatestFailed. It only serves to report the outage.
 	FailedSinceStart bool `json:"failed_since_start,omitempty"`
 	// Why is the error of the latest probe that did not succeed.
 	Why string `json:"why,omitempty"`
@@ -179,18 +179,23 @@ func reachesAllPingNodes(s *state.State, f Facts, n ids.Node) bool {
 	return x.pingsKnown && x.reached == len(s.Config.Connectivity.Targets)
 }
 
-// clientCheckReason returns a reason with the given code about the nodes that cannot reach the group.
-func (p *placement) clientCheckReason(code reason.Code, failing []ClientCheckFact, kv ...string) reason.Reason {
+// probeFailureReason returns a reason with the given code about the nodes that cannot reach group g.
+func probeFailureReason(code reason.Code, g *state.Group, failing []ClientCheckFact, kv ...string) reason.Reason {
 	var nodes []ids.Node
 	why := ""
 	for _, x := range failing {
 		nodes, why = append(nodes, x.Node), cmp.Or(why, x.Why)
 	}
-	if !slices.ContainsFunc(failing, func(x ClientCheckFact) bool { return !x.FailedSinceStart }) {
-		kv = append(kv, "grace", p.conf.ClientCheck.Grace.String()) // The grace period was part of the outage.
-	}
-	return reason.New(code, append([]string{"group", string(p.group.Name), "node", string(p.group.Owner.Node),
+	return reason.New(code, append([]string{"group", string(g.Name), "node", string(g.Owner.Node),
 		"probers", state.JoinNodes(nodes), "why", cmp.Or(why, "the probes fail")}, kv...)...)
+}
+
+// clientCheckReason is like probeFailureReason, but also says whether the grace period was part of the outage.
+func (p *placement) clientCheckReason(code reason.Code, failing []ClientCheckFact, kv ...string) reason.Reason {
+	if !slices.ContainsFunc(failing, func(x ClientCheckFact) bool { return !x.FailedSinceStart }) {
+		kv = append(kv, "grace", p.conf.ClientCheck.Grace.String())
+	}
+	return probeFailureReason(code, p.group, failing, kv...)
 }
 
 // The ranks of a node with respect to the client check, from best to worst. An owner that clients cannot reach
@@ -273,12 +278,12 @@ func (p *placement) clientCheckStatus(s *state.State, f Facts) reason.Reason {
 
 // clientFailureReason describes an earlier failure of the client check on node n. It returns the zero Reason if there
 // was none, or if the group is on that node again.
-func (p *placement) clientFailureReason(n ids.Node) reason.Reason {
-	x := p.group.ClientFailures.On(n)
-	if x == nil || n == p.group.Owner.Node {
+func clientFailureReason(g *state.Group, n ids.Node) reason.Reason {
+	x := g.ClientFailures.On(n)
+	if x == nil || n == g.Owner.Node {
 		return reason.Reason{}
 	}
-	return reason.New(reason.ClientCheckFailedHere, "group", string(p.group.Name), "node", string(n), "why", x.Why)
+	return reason.New(reason.ClientCheckFailedHere, "group", string(g.Name), "node", string(n), "why", x.Why)
 }
 
 // unmetClientCheckCondition returns the condition for a failback to a node on which clients could not reach the group,
@@ -339,7 +344,7 @@ func clientCheckConditions(s *state.State, f Facts, placements []placement) (out
 		}
 		add(p.clientCheckStatus(s, f))
 		for _, x := range p.group.ClientFailures.Nodes {
-			add(p.clientFailureReason(x.Node))
+			add(clientFailureReason(p.group, x.Node))
 		}
 	}
 	return out

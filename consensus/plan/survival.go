@@ -55,7 +55,7 @@ func simulateNodeLoss(s state.State, f Facts, a Assumptions) Survival {
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		out.Doubt = (&placement{group: g}).clientFailureReason(r.Owners[g.Name])
+		out.Doubt = clientFailureReason(g, r.Owners[g.Name])
 		if !out.Doubt.IsZero() {
 			break
 		}

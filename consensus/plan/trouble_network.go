@@ -148,25 +148,25 @@ func (c *troubleCase) unreachableFor() (age time.Duration) {
 }
 
 // failsProbes applies while the client check has yet to act, if no node reaches the group and more than one has failed to. After a
-// move for that reason, one failure is enough, because the move may not have helped.
+// move for that reason, one failure is enough, even in the grace period, because the move may not have helped.
 func (c *troubleCase) failsProbes() *Trouble {
 	var failing []ClientCheckFact
 	results := c.f.ClientCheckResults(&c.s, c.group.Name)
+	left := slices.DeleteFunc(slices.Clone(c.group.ClientFailures.Nodes), func(x state.ClientFailure) bool { return x.Expired || x.Node == c.group.Owner.Node })
 	for _, x := range results {
 		switch {
 		case x.Discounted || x.Outcome == ProbeUnavailable:
-		case x.LatestFailed:
+		case x.LatestFailed, x.FailedSinceStart && len(left) > 0:
 			failing = append(failing, x)
 		case x.Outcome != ProbePending:
 			return nil
 		}
 	}
-	left := slices.DeleteFunc(slices.Clone(c.group.ClientFailures.Nodes), func(x state.ClientFailure) bool { return x.Expired || x.Node == c.group.Owner.Node })
 	isPending := slices.ContainsFunc(results, func(x ClientCheckFact) bool { return x.Outcome == ProbePending })
 	if len(failing) < 2 && (len(failing) == 0 || len(left) == 0 || !isPending) {
 		return nil
 	}
-	p := (&placement{group: c.group}).clientCheckReason(reason.ClientCheckFailed, failing).Problem("")
+	p := probeFailureReason(reason.ClientCheckFailed, c.group, failing).Problem("")
 	if len(left) > 0 {
 		p.Causes = append(p.Causes, reason.Remark("they could not reach it on {node} either", "node", string(left[len(left)-1].Node)))
 		p.Remedy = reason.Remedy{reason.Do("check what the nodes have in common, such as firewall rules, a router or a load balancer")}

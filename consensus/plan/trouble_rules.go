@@ -122,7 +122,7 @@ func (c *troubleCase) hasFailedLocalProbes() *Trouble {
 	p := why.Problem("")
 	p.SetDeadline(max(a.Left, time.Second))
 	if len(unreached) > 0 {
-		p.Causes = append(p.Causes, (&placement{group: c.group}).clientCheckReason(reason.ClientCheckFailed, unreached).Cause())
+		p.Causes = append(p.Causes, probeFailureReason(reason.ClientCheckFailed, c.group, unreached).Cause())
 	}
 	return &Trouble{Silent: true, Problem: p}
 }

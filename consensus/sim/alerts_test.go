@@ -96,6 +96,15 @@ var alertScenarios = []alertScenario{
 		}
 		j.w.applyConfig(c)
 	}},
+	{"a firewall blocks the service on every node", time.Minute, func(j *alertJudge) {
+		c := j.w.ledger.head.Config
+		c.Groups, j.w.opt.ClientChecks = slices.Clone(c.Groups), true
+		j.w.addClientChecks(&c)
+		c.Groups[0].ClientCheck.Grace = time.Minute // the default
+		j.w.applyConfig(c)
+		j.w.run(5 * time.Second)
+		j.w.setUnreachable(0, 1, 2)
+	}},
 }
 
 func (j *alertJudge) group() ids.Group { return j.w.ledger.head.Config.Groups[0].Name }

@@ -27,6 +27,11 @@ func (w *World) checkReasons(p *process) {
 	// node.
 	now := plan.Decide(v.State, v.Facts)
 	w.checkPlanReasons(p, now)
+	for _, t := range plan.Troubles(v.State, v.Facts, now, nil) { // Every leader computes them, so a panic would end one daemon after another.
+		if t.Problem.Code == "" {
+			w.violationf("%s leads but has no reason code for the trouble of %v", p.m.name, t.Groups)
+		}
+	}
 	named := map[string]bool{}
 	for _, g := range now.Groups {
 		named["group "+string(g.Name)] = true

@@ -124,6 +124,9 @@ func (t *groundTruth) record(w *World) {
 	for i := range w.ledger.head.Config.Groups {
 		g := &w.ledger.head.Config.Groups[i]
 		m := w.servingMachine(g)
+		if m != nil && m.clientFaults.unreachable {
+			m = nil
+		}
 		t.unwanted.get(g.Name).record(w.now, w.ledger.head.Group(g.Name).Stopped)
 		t.down.get(g.Name).record(w.now, m == nil)
 		t.reachable.get(g.Name).record(w.now, m != nil && !m.nics[0].noCarrier && m.opFaults["monitor "+string(g.Name)] == "")

@@ -108,6 +108,10 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 		// The alert about a network fault waits for the move that the fault causes, so that it names the group.
 		isLeaving := g.Reason.Code == string(reason.ReachDamped) || g.Is(state.GroupStopping) && !down[g.Name]
 		snap.Moving = snap.Moving || isLeaving || g.Is(state.GroupStarting)
+		if awaitsFirstProbe(&st, g) { // This item is never sent, but keeps the outage from being reported as over.
+			snap.Wrong = append(snap.Wrong, state.AlertItem{Kind: state.AlertDown, Severity: reason.Info, Groups: groupIDs(g.Name)})
+			snap.Moving = true
+		}
 	}
 	var list []compose.Recovery
 	for _, b := range recoveries {
@@ -119,19 +123,27 @@ func NewSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 				b = withFailedRestart(&v.State, b)
 			}
 			list = append(list, compose.Recovery{
-				Group:  ids.Group(b.Group),
-				Node:   ids.Node(b.Node),
-				How:    how + b.Node,
-				Cause:  b.Cause,
-				Text:   b.Text,
-				Repair: repairStep(v.Plan, b),
-				Down:   time.Duration(b.DownMS) * time.Millisecond,
-				Most:   time.Duration(b.MostMS) * time.Millisecond,
+				Group:    ids.Group(b.Group),
+				Node:     ids.Node(b.Node),
+				How:      how + b.Node,
+				Cause:    b.Cause,
+				Text:     b.Text,
+				CauseKey: b.Signature,
+				Repair:   repairStep(v.Plan, b),
+				Down:     time.Duration(b.DownMS) * time.Millisecond,
+				Most:     time.Duration(b.MostMS) * time.Millisecond,
 			})
 		}
 	}
 	snap.Happened = append(snap.Happened, compose.RecoveryItems(list)...)
 	return snap
+}
+
+// awaitsFirstProbe reports whether the client check has moved a group, and has yet to show whether that has helped.
+func awaitsFirstProbe(st *control.Status, g control.GroupStatus) bool {
+	service := st.ServiceOf(g)
+	return !service.Outage && service.Code == string(reason.ClientCheckFailedHere) && g.ClientCheck != nil &&
+		slices.ContainsFunc(g.ClientCheck.Probers, func(p control.ProberStatus) bool { return p.State == string(plan.ProbePending) })
 }
 
 // withFailedRestart adds to a failover the last error on the former node, such as that of the restart that was tried first.

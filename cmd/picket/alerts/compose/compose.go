@@ -90,6 +90,8 @@ type topicState struct {
 	resolvedEarly bool
 	// recovery is the item that describes how the group recovered from this outage, or nil until it has.
 	recovery *state.AlertItem
+	// recoveryKey identifies the cause in the first recovery since the outage was reported.
+	recoveryKey string
 }
 
 // NextAlert processes a snapshot and returns an alert if one is due. s is the current replicated state. The caller
@@ -183,7 +185,7 @@ func (c *Composer) MarkCommitted(cmd state.Alert) {
 					x.reportedRecurrences++
 				}
 			}
-			x.occurrences, x.reportedItem, x.resolvedEarly, x.hasRecurred = 1, &reported, false, false
+			x.occurrences, x.reportedItem, x.resolvedEarly, x.hasRecurred, x.recoveryKey = 1, &reported, false, false, ""
 		}
 	}
 }

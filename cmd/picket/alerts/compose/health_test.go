@@ -77,3 +77,24 @@ func TestResolutionGivesLongestPartOfOutage(t *testing.T) {
 		t.Errorf("got %q, want a resolution after 58 s", d.sent)
 	}
 }
+
+// TestHeldResolutionHidesNoNewCause checks that a brief failure is reported while the end of an earlier outage is being held back,
+// unless it merely repeats that outage.
+func TestHeldResolutionHidesNoNewCause(t *testing.T) {
+	d := newHarness(t)
+	g := d.addGroups(1)[0]
+	recovery := func(cause string) Snapshot {
+		return Snapshot{Happened: RecoveryItems([]Recovery{{Group: g, Node: "n1", How: "failed over to n1", Cause: cause, CauseKey: cause}})}
+	}
+	for _, pause := range []int{30, 30, 5} {
+		d.poll(10, Snapshot{Wrong: []state.AlertItem{downItem(g)}})
+		d.poll(pause, recovery("the node was lost"))
+	}
+	d.sent = nil
+	d.poll(10, recovery("the node was lost"))
+	d.wantSent()
+	d.poll(10, recovery("the disk is full"))
+	if len(d.sent) != 1 || !strings.Contains(d.sent[0], "the disk is full") {
+		t.Errorf("a failover with a new cause has sent %q", d.sent)
+	}
+}

@@ -23,6 +23,8 @@ type Recovery struct {
 	Down, Most time.Duration
 	// Cause is the failure as the events record it. Text is the status's complete sentence about this group. Either may be empty.
 	Cause, Text string
+	// CauseKey is equal for recoveries from the same kind of failure.
+	CauseKey string
 	// Repair is the advice for the cause, if there is any.
 	Repair reason.Step
 }
@@ -65,7 +67,7 @@ func RecoveryItems(list []Recovery) []state.AlertItem {
 // describeRecovery fills in the texts of an item whose groups have all recovered like x.
 func describeRecovery(i *state.AlertItem, x Recovery, downtime control.Happening) {
 	slices.Sort(i.Groups)
-	p := &state.AlertParts{DownMS: downtime.DownMS, MostMS: downtime.MostMS}
+	p := &state.AlertParts{DownMS: downtime.DownMS, MostMS: downtime.MostMS, MergeKey: x.CauseKey}
 	i.Text = headline.Names(i.Groups) + " " + x.How
 	rest, namesGroup := strings.CutPrefix(x.Text, string(x.Group)+" ")
 	if x.Cause == "" && namesGroup {

@@ -13,13 +13,14 @@ import (
 )
 
 // eventsToReport returns the completed events that some target wants. The recovery of a group whose outage has
-// been reported is not a separate alert; it is saved for the resolution of that outage.
+// been reported is not a separate alert; it is saved for the resolution of that outage. While that resolution is held
+// back, the same applies to later recoveries, unless they have another cause.
 func (c *Composer) eventsToReport(s *state.State, snap Snapshot) (out []state.AlertItem) {
 	for _, i := range snap.Happened {
 		resolvesOutage := i.Kind == state.AlertService
 		for _, g := range i.Groups {
 			t, x := s.Alerts.Topic(downKeyPrefix+string(g)), c.topics[downKeyPrefix+string(g)]
-			if i.Kind != state.AlertService || t == nil || t.Thread == 0 || x == nil {
+			if i.Kind != state.AlertService || t == nil || t.Thread == 0 || x == nil || !x.active && !x.claimRecovery(i) {
 				resolvesOutage = false
 			} else if !x.active && !x.hasLongerRecovery(i) {
 				x.recovery = &i
@@ -30,6 +31,15 @@ func (c *Composer) eventsToReport(s *state.State, snap Snapshot) (out []state.Al
 		}
 	}
 	return out
+}
+
+// claimRecovery reports whether recovery i ends the reported outage or a repetition of it.
+func (x *topicState) claimRecovery(i state.AlertItem) bool {
+	key := partsOf(i).MergeKey
+	if x.recoveryKey == "" && x.occurrences == 1 {
+		x.recoveryKey = key
+	}
+	return key == x.recoveryKey
 }
 
 // hasLongerRecovery reports whether an outage that this leader saw as one had an earlier, longer part than recovery i describes.
@@ -163,7 +173,9 @@ func (e resolution) toItem(s *state.State) state.AlertItem {
 		}
 		i = ResolvedAs(e.item, headline.RunAgain(i.Groups, headline.FormatDowntime(e.downtime)))
 	}
-	if e.occurrences > 1 {
+	if e.occurrences > 1 && e.item.Kind == state.AlertDown {
+		i = withNote(i, fmt.Sprintf("%d outages in all, from any cause", e.occurrences))
+	} else if e.occurrences > 1 {
 		i = withNote(i, fmt.Sprintf("occurred %d times", e.occurrences))
 	}
 	if e.age > 2*resolveDelay { // A resolution that was held back must not read as the answer to a newer alert.

@@ -116,7 +116,7 @@ func (l Notification) leadSentence() (lead sentence, covers func(state.AlertItem
 	}
 	first := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertResolved })]
 	lead.text, covers = l.failoverSentence()
-	if lead.text != "" && first.Severity < reason.Critical {
+	if lead.text != "" && first.Severity < reason.Critical && first.Kind != state.AlertDown {
 		return lead, covers
 	}
 	recovery := slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertService })
@@ -205,7 +205,7 @@ func (l Notification) failoverSentence() (text string, covers func(state.AlertIt
 		downtime = control.Happening{} // The cause must fit in the subject, and the body has the downtime.
 	}
 	if slices.Sort(groups); len(groups) > 0 {
-		text += "; " + headline.RunAgain(groups, headline.FormatDowntime(downtime))
+		text += "; " + headline.RunAgain(slices.Compact(groups), headline.FormatDowntime(downtime))
 	}
 	return text + cause + repair, func(i state.AlertItem) bool {
 		return moved(i) || isNodeLoss(i) || i.Kind == state.AlertFence && i.Subject == fence.Subject

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -40,5 +41,19 @@ func TestTitlesNameAllGroupsOfLostNode(t *testing.T) {
 	}
 	if got := d.s.Alerts.Messages[5].Items[0].Text; !strings.Contains(got, "ended 1m4s ago") {
 		t.Errorf("a resolution that was held back does not say so: %q", got)
+	}
+}
+
+// TestTitleOfSeveralEvents checks that a title names each group once, and that a current outage precedes a completed fence.
+func TestTitleOfSeveralEvents(t *testing.T) {
+	fence := state.AlertItem{Kind: state.AlertFence, Code: reason.LostSilent, Severity: reason.Warning, Subject: "n1", Groups: []ids.Group{"web"}}
+	items := append(RecoveryItems([]Recovery{{Group: "web", Cause: "it crashed"}, {Group: "web", Cause: "n1 is silent"}}), fence)
+	if got := (Notification{Cluster: "prod", Items: items}).Title(); strings.Count(got, "web") != 1 {
+		t.Errorf("two recoveries have the title %q", got)
+	}
+	down := downItem("api")
+	down.Severity = reason.Warning
+	if got := (Notification{Cluster: "prod", Items: []state.AlertItem{down, fence}}).Title(); !strings.Contains(got, down.Text) {
+		t.Errorf("an outage and a fence have the title %q", got)
 	}
 }

@@ -105,7 +105,8 @@ func (c *run) startBounds() (earliest, latest time.Time) {
 		return earliest, latest
 	}
 	latest = earlier(latest, c.observed.latest)
-	if c.failure != nil && c.failure.cause.Code == reason.ClientCheckFailed && isClientCheckVerdict(c.observed.cause.Code) {
+	doubt := c.observed.cause.Code
+	if c.failure != nil && c.failure.cause.Code == reason.ClientCheckFailed && (doubt == reason.ClientCheckFailed || isClientCheckVerdict(doubt)) {
 		latest = earlier(latest, c.observed.noticedAt) // The failover rests on the same evidence as the earlier doubt.
 	}
 	if c.failure != nil && earliest.IsZero() {

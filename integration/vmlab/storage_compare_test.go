@@ -3,9 +3,7 @@
 package vmlab
 
 import (
-	"flag"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -13,9 +11,6 @@ import (
 
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
-
-// Emulated machines sustain a faster profile only on a fast and idle host, so it is optional.
-var storageProfile = flag.String("storage-profile", "", "a timing profile that TestCompareStorageFailover measures in addition to cautious")
 
 // installPacemaker creates what an installation of the packages would. It also runs the fence agent, whose first run under TCG
 // takes longer than Pacemaker waits for its metadata.
@@ -106,20 +101,22 @@ func TestCompareStorageFailover(t *testing.T) {
 	compilePython(t, distro)
 	s := startStorageLabWith(t, func(o *Options) { o.Distro, o.MemoryMB = distro, 2048 })
 	s.timing = "cluster: demo\nquarantine: off\ntiming: cautious\n"
-	var picket map[string]time.Duration
-	var pacemaker time.Duration
-	with := func(t *testing.T) storageTest { return storageTest{&pairTest{t, s.testCluster, s.writers}, s.timing} }
-	t.Run("picket", func(t *testing.T) { picket = with(t).measurePicket() })
-	t.Run("Pacemaker", func(t *testing.T) { pacemaker = with(t).measurePacemaker() })
-	for _, profile := range slices.Sorted(maps.Keys(picket)) {
-		if median := picket[profile]; pacemaker > 0 {
-			t.Logf("median outage: picket (%s) %v, Pacemaker %v, ratio %.2f", profile, median, pacemaker, median.Seconds()/pacemaker.Seconds())
-		}
+	var picket, pacemaker time.Duration
+	for _, product := range []struct {
+		name    string
+		measure func(storageTest) time.Duration
+		median  *time.Duration
+	}{{"picket", storageTest.measurePicket, &picket}, {"Pacemaker", storageTest.measurePacemaker, &pacemaker}} {
+		t.Run(product.name, func(t *testing.T) {
+			*product.median = product.measure(storageTest{&pairTest{t, s.testCluster, s.writers}, s.timing})
+		})
+	}
+	if picket > 0 && pacemaker > 0 {
+		t.Logf("median outage: picket %v, Pacemaker %v, ratio %.2f", picket, pacemaker, picket.Seconds()/pacemaker.Seconds())
 	}
 }
 
-// measurePicket returns the median outage for each timing profile.
-func (s storageTest) measurePicket() map[string]time.Duration {
+func (s storageTest) measurePicket() time.Duration {
 	defer func() {
 		for _, m := range s.l.Machines {
 			s.must(m.Resume())
@@ -127,39 +124,16 @@ func (s storageTest) measurePicket() map[string]time.Duration {
 		}
 	}()
 	s.form(3, "", storageGroup)
-	rejoin := func(former, owner *Machine) {
+	median := s.medianOutage(func(former, owner *Machine) {
 		s.waitActive(owner)
 		s.must(former.Resume())
 		s.waitStandby(former)
-		s.Log(s.sh(owner, "journalctl -u plain-picket -o short-precise | grep -E 'dead|granted to|acquired' | tail -n 8"))
-	}
-	medians := map[string]time.Duration{"cautious": s.medianOutage(rejoin)}
-	if *storageProfile != "" {
-		s.changeProfile(*storageProfile)
-		medians[*storageProfile] = s.medianOutage(rejoin)
-	}
+	})
 	s.retry(s.l.Machines[0], "picket group stop db")
 	for _, m := range s.l.Machines[:2] {
 		s.waitStandby(m)
 	}
-	return medians
-}
-
-// changeProfile applies another timing profile, and leaves the group on the first node.
-func (s storageTest) changeProfile(profile string) {
-	one := s.l.Machines[0]
-	s.retry(one, "picket group move db --to "+one.Name)
-	s.waitActive(one)
-	s.retry(one, "picket group cleanup db")
-	s.sh(one, "sed -i 's/^timing:.*/timing: "+profile+"/' /tmp/cluster.yaml")
-	s.retry(one, "picket group stop db")
-	s.retry(one, "picket apply /tmp/cluster.yaml")
-	for _, m := range s.l.Machines {
-		s.retry(m, "picket reload")
-		s.waitStandby(m)
-	}
-	s.retry(one, "picket group start db")
-	s.waitActive(one)
+	return median
 }
 
 func (s storageTest) measurePacemaker() time.Duration {
@@ -189,7 +163,7 @@ func (s storageTest) medianOutage(rejoin func(former, owner *Machine)) time.Dura
 	owner, standby := s.l.Machines[0], s.l.Machines[1]
 	var outages []time.Duration
 	for i := range *storageFailovers {
-		mark := fmt.Sprintf("<%s %d>", s.Name(), time.Now().UnixNano())
+		mark := fmt.Sprintf("<%s %d>", s.Name(), i)
 		_, err := standby.Do(s.ctx, proto.Request{Detach: true, Argv: []string{"bash", "-ec", `exec 2> /dev/console
 grep -qFm1 ` + vip + `/ < <(exec ip monitor address)
 echo > /webdata/export/probe; sync /webdata/export/probe; echo '` + mark + `' > /dev/console; pkill -f "^ip monitor"`}})

@@ -22,6 +22,7 @@ const (
 // Codes for connection pools.
 const (
 	PoolNotPaused   Code = "POOL_NOT_PAUSED"
+	PoolHasMinimum  Code = "POOL_HAS_MINIMUM"
 	PoolResumed     Code = "POOL_RESUMED"
 	PoolUnreachable Code = "POOL_UNREACHABLE"
 )

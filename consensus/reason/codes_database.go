@@ -3,6 +3,7 @@ package reason
 // The codes that concern the configuration of a PostgreSQL resource.
 const (
 	DatabaseAsyncStalled      Code = "DATABASE_ASYNC_STALLED"
+	DatabaseCommitsBlocked    Code = "DATABASE_COMMITS_BLOCKED"
 	DatabaseConfigInvalid     Code = "DATABASE_CONFIG_INVALID"
 	DatabaseFileChanged       Code = "DATABASE_FILE_CHANGED"
 	DatabaseFileOverwritten   Code = "DATABASE_FILE_OVERWRITTEN"
@@ -24,6 +25,10 @@ var databaseCatalogue = []definition{
 		"the asynchronous replica of {resource} on {node} is not receiving WAL; promoting it would lose {cost}",
 		Remedy{Run("to see the cause, or the progress of its base backup, run", "picket why {group}"),
 			Do("if the main site is lost, see docs/how-to/postgresql-second-site.md")}},
+	{DatabaseCommitsBlocked, Critical, Urgent | DeniesService,
+		"commits to {resource} wait for a standby that has failed, because the primary on {node} does not load its new configuration",
+		Remedy{Do("on {node}, correct the error that 'select * from pg_file_settings' shows"),
+			Run("if it shows none, look for the cause with", "picket why {group}")}},
 	{DatabaseConfigInvalid, Warning, NeedsRepair,
 		"{resource} may fail to reload, restart or take over on {node}, because its configuration is invalid: {what}",
 		Remedy{Do("correct it on {node}")}},

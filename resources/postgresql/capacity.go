@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// This file detects a primary that passes its health check, but has no connection slot or no disk space for its clients. That is
-// not a failure: a restart would end the sessions that still work, and the clients and the data would follow a failover.
+// This file detects a primary that passes its health check, but has no connection slot or no disk space for its clients, or blocks
+// their commits. That is not a failure: a restart would end the sessions that still work, and the clients and the data would follow a failover.
 
 const (
 	capacitySampleInterval = time.Second
@@ -55,6 +55,7 @@ func (s shortage) update(isPresent bool, now time.Time) shortage {
 type capacityCheck struct {
 	sampledAt         time.Time
 	connections, disk shortage
+	commits           shortage
 	fullDir           string
 }
 
@@ -71,6 +72,7 @@ func (d *Database) capacityConditions(ctx context.Context, v resources.View, st 
 			c.fullDir = volumes[full].dir
 		}
 		c.sampledAt, c.disk, c.connections = now, c.disk.update(full >= 0, now), c.connections.update(d.areConnectionsFull(ctx, st), now)
+		c.commits = c.commits.update(d.inSync.awaitsInVain, now)
 	}
 	// The history of incidents quotes the argument "why", so it is in the past tense.
 	add := func(s shortage, code reason.Code, args ...string) {
@@ -80,6 +82,7 @@ func (d *Database) capacityConditions(ctx context.Context, v resources.View, st 
 	}
 	add(c.disk, reason.DatabaseDiskFull, "dir", c.fullDir, "why", "the disk of the primary was full")
 	add(c.connections, reason.DatabaseConnectionsFull, "why", "all connection slots were in use")
+	add(c.commits, reason.DatabaseCommitsBlocked, "why", "commits were waiting for a standby that had failed")
 	return out
 }
 

@@ -3,6 +3,7 @@ package postgresql
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources"
@@ -60,5 +61,13 @@ func TestLostWALWithoutWaldump(t *testing.T) {
 		if got := s.lacksCheckpointWAL(t.Context()); got != want || !strings.Contains(s.missingProgramNotes()[0], "lacks pg_waldump,") {
 			t.Errorf("with %s: got %t and %q", file, got, s.missingProgramNotes())
 		}
+	}
+}
+
+func TestLagSurvivesLostSlot(t *testing.T) {
+	var w standbyTracker
+	w.evaluate(resources.Peer{Up: true}, walSender{connected: true, flushed: 100}, 100, 0, time.Unix(1, 0))
+	if got := w.knownFlush(walSender{flushed: 900}); got != 100 {
+		t.Errorf("with a new slot, the standby is taken to have received %d bytes of WAL instead of 100", got)
 	}
 }

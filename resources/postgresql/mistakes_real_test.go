@@ -101,9 +101,12 @@ func TestMistakesStayOnTheirNode(t *testing.T) {
 	a.appendToConf("typo = 1")
 	p.tendUntil("the warning", func() bool { return strings.Contains(a.condition(reason.DatabaseConfigInvalid), "typo: unrecognized") })
 	p.updatePeer("b", func(x *resources.Peer) { x.Up = false })
-	a.tend()
+	b.crash()
+	wait.Until(t, 2*time.Minute, "the outage is reported", func() bool { return a.condition(reason.DatabaseCommitsBlocked) != "" })
 	p.sh("sed -i /^typo/d " + a.db.configDir + "/postgresql.conf")
-	p.tendUntil("the reload", func() bool { return a.sql("show synchronous_standby_names") == "" })
+	wait.Until(t, 2*time.Minute, "the reload", func() bool {
+		return a.condition(reason.DatabaseCommitsBlocked) == "" && a.sql("show synchronous_standby_names") == ""
+	})
 }
 
 func TestLogOfAFailedStart(t *testing.T) {

@@ -89,8 +89,9 @@ func (m *resyncJob) checkTablespaces() error {
 
 // mustKeepOldData reports whether the node has data that picket did not put there, and may not delete.
 func (m *resyncJob) mustKeepOldData() bool {
+	isUnadopted := m.rec.System == "" && !m.hasNoUserData() // The running primary of an earlier cluster has a standby.signal too.
 	return !m.request.Discard && (m.restoreEvidence() != "" || m.hasForeignData(m.primary) || m.hasOtherDatabase() && m.control.hadUserObjects ||
-		!m.hasUnfinishedResync() && len(m.unlinkedData()) > 0)
+		!m.hasUnfinishedResync() && (isUnadopted || len(m.unlinkedData()) > 0))
 }
 
 func (m *resyncJob) hasOtherDatabase() bool {

@@ -23,6 +23,7 @@ import (
 // runningResync is a resyncJob in the background. Its result is the directory in which old data is kept.
 type runningResync struct {
 	*task[string]
+	job      *resyncJob // must not be read until the task is done
 	plan     resyncPlan
 	epoch    ids.Epoch
 	progress atomic.Pointer[string]
@@ -37,6 +38,7 @@ func (sb *standby) launchResync(v resources.View, o *primaryInfo, p resyncPlan) 
 		diskState: sb.diskState, cluster: sb.cluster, view: v, primary: o,
 		why: p.status().Why, request: p.request, progress: &sb.resync.progress,
 	}
+	sb.resync.job = m
 	sb.resync.task = startTask(sb.cluster, func(ctx context.Context) (string, error) {
 		err := m.run(ctx, p.rewind, p.ahead)
 		return m.kept, err
@@ -69,7 +71,7 @@ func (sb *standby) pollResync(v resources.View) (resources.ReplicaStatus, bool) 
 		}
 		sb.reinitOrder.finish(r.value, err)
 	}
-	sb.machine, sb.resync = sb.machine.afterResync(r.err, obsolete, time.Now()), nil
+	sb.machine, sb.resync = sb.machine.afterResync(r.err, obsolete, r.job.hasOverwritten, time.Now()), nil
 	return resources.ReplicaStatus{}, false
 }
 
@@ -84,6 +86,8 @@ type resyncJob struct {
 	request  ReinitOptions
 	// seen is the dataFingerprint of the data that the job has decided to overwrite, and kept is where it has saved that data.
 	seen, kept string
+	// hasOverwritten is set once the job may have changed the data.
+	hasOverwritten bool
 }
 
 func (m *resyncJob) isRequested() bool { return m.request.ID != "" }
@@ -167,6 +171,7 @@ func (m *resyncJob) guardDataOverwrite(ctx context.Context, change func() error)
 	if err := m.saveLocalFiles(); err != nil {
 		return err
 	}
+	m.hasOverwritten = true
 	if _, err := writeFileIn(m.picketDir, unfinishedFile, unfinishedText, 0o644); err != nil {
 		return err
 	}

@@ -183,6 +183,7 @@ func (sb *standby) tendStandby(ctx context.Context, v resources.View, st serverS
 	sb.observeServer(&f, st)
 	moved := sb.rec.DataDir != "" && sb.rec.DataDir != sb.dataDir
 	f.needsRestart = moved || st.isResponsive() && sb.needsRestart(ctx, v, st, fresh)
+	f.lacksWALSpace = sb.walVolume().lacksRoomFor(sb.control.segmentSize)
 	f.hasInvalidConfig = len(sb.monitors.configuration.result.own.ConfigErrors) > 0
 	if sb.hadInvalidConfig && !f.hasInvalidConfig {
 		sb.reloaded = false // The server has ignored every reload in the meantime.

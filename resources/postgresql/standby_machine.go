@@ -2,6 +2,7 @@ package postgresql
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -98,6 +99,8 @@ type standbyFacts struct {
 	server                         serverStatus
 	timeline                       int64 // the newest one in the data directory
 	needsRestart, hasInvalidConfig bool
+	// lacksWALSpace is set if the file system of pg_wal has no room for another segment.
+	lacksWALSpace bool
 	// reached is the result of reachedPosition.
 	reached state.Position
 	// untried lists the settings with which the server has never started.
@@ -262,8 +265,8 @@ func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decisi
 	isSilenceHarmless := !st.isResponsive() && !m.respondedAt.IsZero()
 	// A delay can begin before the server accepts connections, if a transaction had many subtransactions (recoveryApplyDelay).
 	isSilenceHarmless = isSilenceHarmless || !st.isResponsive() && now.Sub(m.busyAt) < v.Node(v.Self).Delay+stalledRecoveryAfter
-	// A standby does not reconnect while its replay waits, or while it cannot load its configuration.
-	isHindered := st.paused || st.blocked || st.delayed || f.hasInvalidConfig || isSilenceHarmless
+	// A standby does not reconnect while its replay waits, or while it cannot load its configuration or store WAL.
+	isHindered := st.paused || st.blocked || st.delayed || f.hasInvalidConfig || f.lacksWALSpace || isSilenceHarmless
 	isConnected := f.primary != nil && f.primary.Connected
 	isStarved := f.isAttached() && f.reachesPrimary() && !isHindered && !isConnected && st.replayed == m.replayed
 	if !isStarved || m.starvedSince.IsZero() {
@@ -279,8 +282,11 @@ func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decisi
 	case st.streaming:
 		m.repairs.rewound = m.repairs.rewound && !isConnected
 		return decision{phase: phaseStreaming, status: readyStatus()}
-	case now.Sub(m.starvedSince) > noWALTimeout:
+	case now.Sub(m.starvedSince) > noWALTimeout && (st.drained || !st.isResponsive()): // The replay of one record can take minutes.
 		return m.decideResync(f, resyncPlan{cause: causeWALRemoved}, now)
+	case f.lacksWALSpace && !f.isInSync():
+		return decision{phase: phaseConnecting, status: failedStatus(fmt.Errorf("the standby cannot receive WAL, because the file system "+
+			"of pg_wal is full: free or add space, or replace the data with: %s", reinitAdvice(v)))}
 	case st.paused && !f.isInSync():
 		return decision{phase: phaseConnecting, status: busyStatus(warnReplayPaused)}
 	}

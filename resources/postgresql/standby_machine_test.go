@@ -162,6 +162,8 @@ func TestDecisionsThatKeepData(t *testing.T) {
 		"blocked by a query":  {given(whenStarved, func(c *c) { c.server.blocked = true }), phaseConnecting, actNone},
 		"invalid file":        {given(whenStarved, func(c *c) { c.hasInvalidConfig = true }), phaseConnecting, actNone},
 		"connected":           {given(whenStarved, func(c *c) { c.primary.Connected = true }), phaseConnecting, actNone},
+		"one slow record":     {given(whenStarved, func(c *c) { c.server.drained = false }), phaseConnecting, actNone},
+		"full disk":           {given(whenStarved, func(c *c) { c.lacksWALSpace = true }), phaseConnecting, actNone},
 		"replay advances":     {given(whenStarved, whenAhead), phaseConnecting, actNone},
 		"down after a rewind": {given(whenRewound, func(c *c) { c.server = serverStatus{} }), phaseStarting, actStart},
 		"wrong setting":       {given(whenStartFails), phaseStartFailed, actNone},
@@ -219,9 +221,20 @@ func TestLostCheckpointIsRepairedOnce(t *testing.T) {
 	for _, err := range []error{nil, errTest} {
 		c := newStandbyCase(whenLacksWAL)
 		c.decide()
-		c.m = c.m.afterResync(err, true, c.now)
+		c.m = c.m.afterResync(err, true, true, c.now)
 		if got := c.decide(); (got.action == actResync) != (err != nil) {
 			t.Errorf("after a resync that ended with %v, got %+v", err, got)
+		}
+	}
+}
+
+func TestRewindIsRepeatedUnlessItHasBegun(t *testing.T) {
+	for _, hasBegun := range []bool{false, true} {
+		c := newStandbyCase(whenAhead)
+		c.decide()
+		c.m = c.m.afterResync(errTest, true, hasBegun, c.now)
+		if got := c.decide(); got.action != actResync || got.resync.rewind == hasBegun {
+			t.Errorf("after a rewind that had begun: %t, got %+v", hasBegun, got)
 		}
 	}
 }
@@ -232,6 +245,17 @@ type fixedView struct {
 }
 
 func (c fixedView) View() resources.View { return c.view }
+
+// TestUnadoptedPrimaryIsKept covers the primary of an earlier cluster that was still running when its node joined this one.
+func TestUnadoptedPrimaryIsKept(t *testing.T) {
+	c := newStandbyCase(whenNew)
+	m := resyncJob{view: c.view, primary: c.primary, diskState: diskState{
+		dataDir: writeTree(t, "base/16384/1", "standby.signal"), control: controlData{system: "1"},
+	}}
+	if !m.mustKeepOldData() {
+		t.Error("the data would be deleted")
+	}
+}
 
 // TestResyncEndsWhenItsConditionsDo checks the cancellation, and the last check before data is overwritten.
 func TestResyncEndsWhenItsConditionsDo(t *testing.T) {

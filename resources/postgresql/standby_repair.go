@@ -108,8 +108,9 @@ func (m *standbyMachine) beginResync(p resyncPlan) decision {
 }
 
 // afterResync returns the machine's state after a resync has ended with err. One that picket has canceled may be repeated at once.
-func (m standbyMachine) afterResync(err error, canceled bool, now time.Time) standbyMachine {
-	repairs := repairHistory{rewound: m.phase == phaseRewinding, replacedWAL: m.repairs.replacedWAL && err == nil, endedAt: now}
+// A rewind that has not begun to overwrite the data does not count as tried.
+func (m standbyMachine) afterResync(err error, canceled, hasOverwritten bool, now time.Time) standbyMachine {
+	repairs := repairHistory{rewound: m.phase == phaseRewinding && hasOverwritten, replacedWAL: m.repairs.replacedWAL && err == nil, endedAt: now}
 	if !canceled {
 		repairs.err = err
 	}

@@ -31,11 +31,14 @@ type inSyncKeeper struct {
 	*dbServer
 	trackers map[ids.Node]*standbyTracker
 	snapshot atomic.Pointer[primarySnapshot]
+	// awaitsInVain is set while commits wait for a standby that will not answer, because the server has not accepted a new list.
+	awaitsInVain bool
 }
 
 // reset forgets the standbys, and stops the background tasks.
 func (k *inSyncKeeper) reset() {
 	k.snapshot.Store(nil)
+	k.awaitsInVain = false
 	for _, w := range k.trackers {
 		w.barrier.stop()
 	}
@@ -55,8 +58,8 @@ type standbyTracker struct {
 	// target is the primary's WAL position at the time since. The standby must reach it within ackTimeout.
 	target int64
 	since  time.Time
-	// replayed is where its replay was when it was last connected.
-	replayed int64
+	// flushed and replayed are where it was when it was last connected.
+	flushed, replayed int64
 	// flushedAtSilence is what the standby had confirmed when its node became silent, or 0.
 	flushedAtSilence int64
 	// notBefore is the end of the standby's probation.
@@ -91,12 +94,21 @@ func (w *standbyTracker) confirmsWhileSilent(p resources.Peer, s walSender) bool
 	return s.flushed > w.flushedAtSilence
 }
 
+// knownFlush returns how far the standby has received WAL, or 0. The slot of a disconnected standby is further ahead if it was lost and
+// has been created again.
+func (w *standbyTracker) knownFlush(s walSender) int64 {
+	if s.connected || w.flushed == 0 {
+		return s.flushed
+	}
+	return w.flushed
+}
+
 // evaluate updates the tracker with the primary's current WAL position. It returns the reason why the standby
 // cannot be in the in-sync set, if there is one, and whether the standby has caught up far enough to begin
 // joining the set.
 func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLoss int64, now time.Time) (why string, caughtUp bool) {
 	if s.connected {
-		w.replayed = s.replayed
+		w.flushed, w.replayed = s.flushed, s.replayed
 	}
 	lag := position - s.flushed
 	if reached := s.connected && (s.flushed >= w.target || maxLoss > 0); reached || w.since.IsZero() {
@@ -147,8 +159,8 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	for _, p := range peers {
 		w, s := cmp.Or(k.trackers[p.Name], &standbyTracker{}), senders[p.Name]
 		k.trackers[p.Name] = w
-		if s.flushed > 0 {
-			c.Lag[p.Name] = max(position-s.flushed, 0)
+		if flushed := w.knownFlush(s); flushed > 0 {
+			c.Lag[p.Name] = max(position-flushed, 0)
 		}
 		if slices.Contains(active, missingStandby) {
 			w.notBefore = time.Time{} // A slow standby is better than no commits.
@@ -200,6 +212,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 			k.cluster.Wake()
 		}
 	}
+	k.awaitsInVain = err != nil && slices.ContainsFunc(active, func(n ids.Node) bool { return !slices.Contains(names, n) && !senders[n].streaming })
 	if err != nil {
 		c.Is, c.Why = state.CopyFailed, err.Error()
 	}

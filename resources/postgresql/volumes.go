@@ -91,6 +91,8 @@ func (v volume) retentionLimit() int64 {
 	return min(max(v.size/10, usualMinimum), v.size/2, maximum)
 }
 
+func (v volume) lacksRoomFor(bytes int64) bool { return v.size > 0 && v.free < bytes+fullDiskBytes }
+
 // isAlmostFull reports whether the volume deserves a warning. One that already has a warning needs more space to lose it.
 func (v volume) isAlmostFull(isWarning bool) bool {
 	if v.role != separateWALVolume {

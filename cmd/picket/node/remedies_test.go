@@ -129,7 +129,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.DatabaseSlotAbandoned, reason.DatabaseSlotAtRisk, reason.DatabaseSlotInvalid, reason.DatabaseSlotLags,
 		reason.DatabaseSettingRaised, reason.DatabaseStatementTimeout,
 		reason.DatabaseSlotNotSynced, reason.DatabaseSubscriptionAsync, reason.DatabaseArchiveFailing, reason.WaitsForDetach,
-		reason.DatabaseFileOverwritten,
+		reason.DatabaseFileOverwritten, reason.DatabaseCommitsBlocked, reason.PoolHasMinimum,
 		reason.DatabaseConfigInvalid, reason.DatabaseSettingOverridden, reason.DatabaseSettingRemoved, reason.DatabaseSettingsRejected,
 		reason.DatabaseConnectionsFull, reason.DatabaseDiskFull, reason.PoolNotPaused, reason.PoolResumed, reason.PoolUnreachable,
 		reason.DatabaseAsyncStalled, reason.FilterInaccessible,

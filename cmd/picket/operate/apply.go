@@ -226,6 +226,7 @@ func addApplyWaits(a *control.Answer, o *prediction) {
 		if reflect.DeepEqual(o.before.Config.Group(g.Name), o.forecast.State.Config.Group(g.Name)) {
 			continue
 		}
+		a.Notes = append(a.Notes, postponedDelayNotes(&o.before, &o.forecast.State, &g)...)
 		if step, ok := mentioned[g.Name]; ok {
 			all = append(all, wait{group: g.Name, cause: step.Reason})
 			continue
@@ -239,6 +240,23 @@ func addApplyWaits(a *control.Answer, o *prediction) {
 	}
 	a.Waiting = toControlWaits(all)
 	a.Notes = append(a.Notes, waitLines("waiting: ", others)...)
+}
+
+// postponedDelayNotes warns about the replay delays of g that have changed, but that picket may not apply yet. Someone who raises a delay
+// relies on it to keep a mistake from the replica.
+func postponedDelayNotes(before, after *state.State, g *state.Group) (notes []string) {
+	old, conf := before.Config.Group(g.Name), after.Config.Group(g.Name)
+	if old == nil || conf == nil {
+		return nil
+	}
+	for _, a := range conf.Async {
+		was, n := old.AsyncNode(a.Node), after.Node(a.Node)
+		if was != nil && was.Delay != a.Delay && n != nil && after.Restrictions(n, g).Forbids(state.ActManage) {
+			notes = append(notes, fmt.Sprintf("waiting: the replica of %s on %s keeps its previous replay delay while the group is unmanaged "+
+				"or the node is in maintenance mode; to stop its replay now, run there: select pg_wal_replay_pause()", g.Name, a.Node))
+		}
+	}
+	return notes
 }
 
 // refuseUnpredictedStart returns the refusal for a configuration with groups that are already running, when no

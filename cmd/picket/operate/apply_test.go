@@ -153,3 +153,26 @@ func TestApplyWithoutForecast(t *testing.T) {
 	cancel()
 	wantRefused(t, r.forecastApply(timedOut, s, cmd, running, false, &control.Answer{}), "db is already running on n1")
 }
+
+func TestNewDelayInMaintenanceMode(t *testing.T) {
+	withDelay := func(d time.Duration, inMaintenance bool) *state.State {
+		return &state.State{
+			Nodes:  []state.Node{{Name: "far", Maintenance: inMaintenance}},
+			Config: state.Config{Groups: []state.GroupConfig{{Name: "db", Async: []state.AsyncNode{{Node: "far", Delay: d}}}}},
+		}
+	}
+	for _, c := range []struct {
+		delay                          time.Duration
+		inMaintenance, unmanaged, warn bool
+	}{
+		{2 * time.Hour, false, false, false},
+		{2 * time.Hour, true, false, true},
+		{2 * time.Hour, false, true, true},
+		{time.Hour, true, true, false},
+	} {
+		notes := postponedDelayNotes(withDelay(time.Hour, c.inMaintenance), withDelay(c.delay, c.inMaintenance), &state.Group{Name: "db", Unmanaged: c.unmanaged})
+		if (len(notes) == 1) != c.warn {
+			t.Errorf("%+v gives the notes %q", c, notes)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -37,6 +38,9 @@ type console struct {
 	// operator's pause of the whole PgBouncer.
 	conn        *pgconn.HijackedConn
 	connectedAt time.Time
+	// withMinimum is a database that had a min_pool_size when the databases were last listed, or "". PgBouncer keeps opening
+	// connections for it during a pause, closes them, and takes that for failed logins (check_pool_size in janitor.c).
+	withMinimum string
 }
 
 func (c *console) connect(ctx context.Context) error {
@@ -164,9 +168,14 @@ func (c *console) pausedStates(ctx context.Context) (map[string]bool, error) {
 		c.close()
 	}
 	paused, reused := map[string]bool{}, c.conn != nil
+	c.withMinimum = ""
 	err := c.exec(ctx, "SHOW DATABASES", func(row map[string]string) {
-		if slices.Contains(c.Databases, row["name"]) {
-			paused[row["name"]] = row["paused"] == "1"
+		if !slices.Contains(c.Databases, row["name"]) {
+			return
+		}
+		paused[row["name"]] = row["paused"] == "1"
+		if size, _ := strconv.Atoi(row["min_pool_size"]); size > 0 {
+			c.withMinimum = row["name"]
 		}
 	})
 	if err != nil && reused && ctx.Err() == nil {

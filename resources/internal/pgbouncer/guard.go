@@ -108,7 +108,7 @@ func (g *Guard) watch(ctx context.Context, t target, o options) {
 	for {
 		anyPaused := false
 		resumed, err := c.resume(ctx, func(database string, paused bool) bool {
-			if time.Since(observedAt) > o.MaxPause {
+			if time.Since(observedAt) > max(o.MaxPause, pollInterval+2*requestTimeout) {
 				clear(timers) // The pause that this node last saw may have ended, and this one may belong to another switchover.
 			}
 			observedAt = time.Now()
@@ -129,7 +129,7 @@ func (g *Guard) watch(ctx context.Context, t target, o options) {
 		if err == nil || !configured {
 			failures = 0
 		}
-		g.recordProblem(t, failures, err)
+		g.recordProblem(t, failures, err, c.withMinimum)
 		removedFor := time.Since(configuredAt)
 		retired := removedFor > o.MaxPause && err == nil && !anyPaused || removedFor > abandonAfter
 		if retired || !sleep(ctx, pollInterval) {
@@ -138,16 +138,21 @@ func (g *Guard) watch(ctx context.Context, t target, o options) {
 	}
 }
 
-func (g *Guard) recordProblem(t target, failures int, err error) {
+func (g *Guard) recordProblem(t target, failures int, err error, withMinimum string) {
+	s := g.State()
+	group := s.Group(t.group)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.watched[t] = reason.Reason{}
+	if withMinimum != "" && group != nil && group.Owner.Node == g.Self { // One report is enough.
+		g.watched[t] = reason.New(reason.PoolHasMinimum, "group", string(t.group), "address", t.address, "database", withMinimum)
+	}
 	if failures >= reportAfter {
 		g.watched[t] = reason.New(reason.PoolUnreachable, "node", string(g.Self), "group", string(t.group), "address", t.address, "why", describeError(err))
 	}
 }
 
-// Conditions returns a reason for each PgBouncer that this node cannot control.
+// Conditions returns a reason for each PgBouncer that this node cannot control, or cannot pause without errors.
 func (g *Guard) Conditions() (out []reason.Reason) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

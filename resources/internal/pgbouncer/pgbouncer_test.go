@@ -30,9 +30,10 @@ type fixture struct {
 
 	mu        sync.Mutex
 	paused    map[string]bool
-	hung      bool // PgBouncer answers nothing.
-	busy      bool // A transaction never ends.
-	cleartext bool // PgBouncer asks for the password itself.
+	hung      bool   // PgBouncer answers nothing.
+	busy      bool   // A transaction never ends.
+	cleartext bool   // PgBouncer asks for the password itself.
+	minimum   string // min_pool_size
 	state     state.State
 	events    []reason.Code
 }
@@ -101,9 +102,9 @@ func (f *fixture) answer(b *pgproto3.Backend, message pgproto3.FrontendMessage) 
 		verb, name, _ := strings.Cut(strings.ReplaceAll(m.String, `"`, ""), " ")
 		switch {
 		case verb == "SHOW":
-			b.Send(&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("name")}, {Name: []byte("paused")}}})
+			b.Send(&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("name")}, {Name: []byte("paused")}, {Name: []byte("min_pool_size")}}})
 			for name, paused := range f.paused {
-				b.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(name), []byte(map[bool]string{false: "0", true: "1"}[paused])}})
+				b.Send(&pgproto3.DataRow{Values: [][]byte{[]byte(name), []byte(map[bool]string{false: "0", true: "1"}[paused]), []byte(f.minimum)}})
 			}
 		case verb == "RESUME" && !f.paused[name]:
 			b.Send(&pgproto3.ErrorResponse{Message: "not paused"})
@@ -161,6 +162,17 @@ func TestPause(t *testing.T) {
 			time.Sleep(pollInterval)
 		}
 	})
+	run(t, "min_pool_size", func(f *fixture) {
+		for _, minimum := range []string{"5", "0"} {
+			f.locked(func() {
+				f.minimum, f.state.Groups = minimum, []state.Group{{Name: "db", Owner: ids.Incarnation{Node: "n1"}}}
+			})
+			f.expectAfter(pollInterval, false)
+			if got := f.guard.Conditions(); (len(got) == 1 && got[0].Code == reason.PoolHasMinimum) != (minimum != "0") {
+				f.t.Errorf("with %s, got the conditions %v", minimum, got)
+			}
+		}
+	})
 	run(t, "an unplanned stop", func(f *fixture) {
 		_ = f.pool.Stop(f.t.Context())
 		f.expectAfter(0, false)
@@ -195,6 +207,16 @@ func TestNeverLeftPaused(t *testing.T) {
 		f.pause(time.Minute, 0)
 		f.expectAfter(30*time.Second, true)
 		f.expectAfter(pollInterval, false, reason.PoolResumed)
+	})
+	run(t, "max_pause is shorter than the time between two polls", func(f *fixture) {
+		o := f.pool.options
+		o.MaxPause = pollInterval - time.Millisecond
+		f.locked(func() {
+			f.state.Config.Groups = []state.GroupConfig{{Name: "db", Nodes: []ids.Node{"n1"},
+				Resources: []state.ResourceConfig{{Other: state.NewOther(state.PoolKind, o)}}}}
+		})
+		f.pause(time.Minute, 0)
+		f.expectAfter(5*pollInterval, false, reason.PoolResumed)
 	})
 	run(t, "the resource is removed", func(f *fixture) {
 		f.pause(time.Minute, 0)

@@ -154,7 +154,7 @@ func logicalVolume(dev devno) blockdev.Device {
 // volume stays active on every node. After a pvmove on another node, it would still lead to the old copy of the file system.
 func (f *Filesystem) refreshVolume(ctx context.Context, d device) error {
 	volume := logicalVolume(d.dev)
-	if volume == "" || !f.reserveIsProof {
+	if volume == "" || !f.reserveIsProof || remappingLayout(d.dev) != "" { // A pool would write its outdated metadata, and is refused anyway.
 		return nil
 	}
 	f.ops.SetStep("running lvm")
@@ -162,6 +162,18 @@ func (f *Filesystem) refreshVolume(ctx context.Context, d device) error {
 		return fmt.Errorf("%s was not mounted, because another node may have changed its layout: %w", f.opt.Device, err)
 	}
 	return nil
+}
+
+// refreshReservedVolume repeats refreshVolume, because the former owner could change the layout until the disks were reserved. It
+// fails if the volume has moved to another disk meanwhile.
+func (f *Filesystem) refreshReservedVolume(ctx context.Context, d device) error {
+	if logicalVolume(d.dev) == "" || !f.reserveIsProof {
+		return nil
+	}
+	if err := f.refreshVolume(ctx, d); err != nil {
+		return err
+	}
+	return f.checkReservation(ctx, d)
 }
 
 // idleVolumeObstacle warns about a volume that is active on a node that does not use it, and could be outdated after a failover. The

@@ -1,6 +1,7 @@
 package filesystem
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/internal/blockdev"
+	"github.com/picket-ha/picket/resources/reservation"
 )
 
 // These are the depths that MonitorDepth distinguishes. They match the OCF_CHECK_LEVEL values of the OCF agent
@@ -42,8 +44,9 @@ func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
 	ctx, cancel := withMonitorDeadline(ctx)
 	defer cancel()
 	return f.checks.Run(ctx, "health check of "+f.opt.Mount, func(ctx context.Context) error {
-		if err := f.monitor(ctx); err != nil || depth < DepthWrite || f.flags&unix.MS_RDONLY != 0 {
-			return err
+		result := f.monitor(ctx)
+		if result != nil && !errors.Is(result, reservation.ErrPathUnregistered) || depth < DepthWrite || f.flags&unix.MS_RDONLY != 0 {
+			return result
 		}
 		f.checks.SetStep("write and fsync(2)")
 		err := f.sys.WriteTest(f.opt.Mount)
@@ -53,7 +56,7 @@ func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
 		case err != nil:
 			return fmt.Errorf("cannot write to %s: %w; see dmesg", f.opt.Mount, err)
 		}
-		return ctx.Err()
+		return cmp.Or(result, ctx.Err())
 	})
 }
 

@@ -112,6 +112,9 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	if err := f.reserve(ctx, d, max(epoch, key), false); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
+	if err := f.refreshReservedVolume(ctx, d); err != nil {
+		return err
+	}
 	if _, err := f.inspectDevice(d.node); err != nil {
 		return err
 	}

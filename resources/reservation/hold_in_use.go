@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/deadline"
@@ -80,6 +81,11 @@ func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
 		}
 		// An earlier owner that was suspended during its start has registered late, or a session of this machine has ended.
 		preemptedSelf = preemptedSelf || h.NotedKeys.has(other)
+		for _, p := range d.Paths {
+			if !h.hasRegisteredPath(d) { // With an inherited key, this is the first check.
+				h.registered[pathID(p)], _ = hasKey(p, h.Key)
+			}
+		}
 		if err := h.preemptOrReserve(d, action, other); err != nil && !errors.Is(err, ErrConflict) {
 			return err
 		}
@@ -130,7 +136,14 @@ func (h *Hold) registerNewPaths(d Disk) (pathErr error) {
 		}
 		h.registered[pathID(p)] = err == nil
 	}
+	if pathErr != nil && !h.hasRegisteredPath(d) {
+		return errKeyLost
+	}
 	return pathErr
+}
+
+func (h *Hold) hasRegisteredPath(d Disk) bool {
+	return slices.ContainsFunc(d.Paths, func(p Path) bool { return h.registered[pathID(p)] })
 }
 
 // registerNewPath registers one more path before the current lease grant expires. It removes the registration

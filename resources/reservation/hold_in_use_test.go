@@ -87,11 +87,28 @@ func TestInheritedKey(t *testing.T) {
 	if err := errors.Join(earlier.Take(t.Context()), check("", "a", "b"), check(ownKeys, "c")); err != nil || !m.canWrite("b") || !m.canWrite("c") {
 		t.Errorf("new paths give %v, and the keys are %v", err, m.keys)
 	}
+	if err := errors.Join(m.register("late", 0, KeyOf(4)), check(ownKeys, "a")); err != nil || m.canWrite("late") {
+		t.Errorf("the late key of an earlier owner gives %v, and the keys are %v", err, m.keys)
+	}
 	if err := newTestHold(6, &fakePath{disk: m, initiator: "successor"}).Take(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := check(ownKeys, "a"); !errors.Is(err, errKeyLost) || m.canWrite("a") {
 		t.Errorf("the disk of a successor gives %v and has the keys %v", err, m.keys)
+	}
+}
+
+// TestOnlyPathIsUnregistered checks that a path without a key is a failure if the disk has no other.
+func TestOnlyPathIsUnregistered(t *testing.T) {
+	m := newFakeDisk()
+	h, renewed := newTestHold(5, &fakePath{disk: m, initiator: "old"}), &fakePath{disk: m, initiator: "new"}
+	if err := h.Take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	renewed.beforeCommand = func() { renewed.unitAttentions = 1 } // The path responds, but accepts no registration.
+	h.Find = newTestHold(5, renewed).Find
+	if err := h.Check(t.Context()); !errors.Is(err, errKeyLost) {
+		t.Errorf("Check returns %v although no path can write", err)
 	}
 }
 

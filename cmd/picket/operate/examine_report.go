@@ -140,7 +140,7 @@ func findProvider(c *state.Config, g state.GroupConfig, i int, o resources.Obsta
 			before = before[:i]
 		}
 		for _, r := range slices.Backward(before) {
-			if mayProvide(r, g.Resources[i], o) || gc.Name != g.Name && !o.Sure {
+			if mayProvide(r, g.Resources[i], o) || gc.Name != g.Name && !o.Sure && !o.Works {
 				return r.ID
 			}
 		}
@@ -155,6 +155,8 @@ func mayProvide(provider, dependent state.ResourceConfig, o resources.Obstacle) 
 	switch {
 	case provider.IP != nil, provider.IsCheck(), provider.IsDisk():
 		return false
+	case o.Works: // The device exists, and all that is missing is a resource that activates its volume group.
+		return provider.Kind() == state.VolumeGroupKind || provider.OCF != nil && strings.HasPrefix(provider.OCF.Agent, "LVM")
 	case o.Uninstalled:
 		return provider.Script != nil || provider.Filesystem != nil && strings.Contains(provider.Filesystem.Mount, "/systemd")
 	case provider.Filesystem != nil:

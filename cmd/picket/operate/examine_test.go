@@ -481,3 +481,23 @@ func TestEarlierResourceMayProvidePrerequisite(t *testing.T) {
 		}
 	}
 }
+
+// TestProviderOfActiveVolume checks that only a resource that activates volumes silences the warning about an active one.
+func TestProviderOfActiveVolume(t *testing.T) {
+	mount := state.ResourceConfig{ID: dataFS, Filesystem: &state.FilesystemResource{}}
+	for _, r := range []state.ResourceConfig{
+		{ID: "lvm:shared", Other: &state.Other{Kind: state.VolumeGroupKind}},
+		{ID: "ocf:LVM-activate", OCF: &state.OCFResource{Agent: "LVM-activate"}},
+		{ID: "ocf:iscsi", OCF: &state.OCFResource{Agent: "iscsi"}},
+		{ID: webIP, IP: &state.IPResource{}},
+	} {
+		c := state.Config{Groups: []state.GroupConfig{
+			{Name: "base", Resources: []state.ResourceConfig{r}},
+			{Name: "data", After: []ids.Group{"base"}, Resources: []state.ResourceConfig{mount}},
+		}}
+		got := findProvider(&c, c.Groups[1], 0, resources.Obstacle{Works: true, Absent: true})
+		if activates := strings.Contains(strings.ToLower(string(r.ID)), "lvm"); (got == r.ID) != activates {
+			t.Errorf("after %s, the provider is %q", r.ID, got)
+		}
+	}
+}

@@ -55,8 +55,8 @@ func (d Device) Volume() Device {
 	return ""
 }
 
-// Refresh loads the current layout of an active logical volume, which another node may have moved or extended. It
-// changes nothing on the disks.
+// Refresh loads the current layout of an active logical volume, which another node may have moved or extended. The volume
+// must have no RemappingLayout.
 func (d Device) Refresh(ctx context.Context) error {
 	_, err := RunLVM(ctx, "", "lvchange", "--refresh", "--poll", "n", d.String())
 	return err

@@ -177,14 +177,11 @@ func (d *disk) Monitor(ctx context.Context) error {
 		if held == nil {
 			return errors.New("this node has not reserved " + d.path)
 		}
-		if err := blockdev.CheckHold(ctx, d.path, held.hold.Check); err != nil {
-			return err
-		}
 		// The coverage checks of the other resources find the disk by its path.
 		dev, err := blockdev.ByPath(d.path)
 		if err == nil && dev != held.device {
 			return fmt.Errorf("%s now refers to %s, but the reserved disk is %s", d.path, dev, held.device)
 		}
-		return nil
+		return blockdev.CheckHold(ctx, d.path, held.hold.Check)
 	})
 }

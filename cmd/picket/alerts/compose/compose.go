@@ -90,8 +90,8 @@ type topicState struct {
 	resolvedEarly bool
 	// recovery is the item that describes how the group recovered from this outage, or nil until it has.
 	recovery *state.AlertItem
-	// recoveryKey identifies the cause in the first recovery since the outage was reported.
-	recoveryKey string
+	// recoveryKeys identifies the causes of the recoveries that the report of the outage, or a later message, has covered.
+	recoveryKeys []string
 }
 
 // NextAlert processes a snapshot and returns an alert if one is due. s is the current replicated state. The caller
@@ -176,6 +176,13 @@ func (c *Composer) addNewProblems(s *state.State, snap Snapshot, problems []keye
 // MarkCommitted records that the Raft log has accepted cmd, which Next returned.
 func (c *Composer) MarkCommitted(cmd state.Alert) {
 	c.overflowed = c.deferred > 0
+	for _, i := range cmd.Items {
+		for _, g := range i.Groups {
+			if x := c.topics[downKeyPrefix+string(g)]; x != nil && i.Kind == state.AlertService {
+				x.recoveryKeys = append(x.recoveryKeys, partsOf(i).MergeKey)
+			}
+		}
+	}
 	for _, b := range cmd.Begun {
 		if x := c.topics[b.Key]; x != nil {
 			reported := x.item
@@ -185,7 +192,7 @@ func (c *Composer) MarkCommitted(cmd state.Alert) {
 					x.reportedRecurrences++
 				}
 			}
-			x.occurrences, x.reportedItem, x.resolvedEarly, x.hasRecurred, x.recoveryKey = 1, &reported, false, false, ""
+			x.occurrences, x.reportedItem, x.resolvedEarly, x.hasRecurred, x.recoveryKeys = 1, &reported, false, false, nil
 		}
 	}
 }

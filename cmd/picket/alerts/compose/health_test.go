@@ -94,7 +94,8 @@ func TestHeldResolutionHidesNoNewCause(t *testing.T) {
 	d.poll(10, recovery("the node was lost"))
 	d.wantSent()
 	d.poll(10, recovery("the disk is full"))
+	d.poll(10, recovery("the disk is full"))
 	if len(d.sent) != 1 || !strings.Contains(d.sent[0], "the disk is full") {
-		t.Errorf("a failover with a new cause has sent %q", d.sent)
+		t.Errorf("two failovers with one new cause have sent %q", d.sent)
 	}
 }

@@ -23,7 +23,7 @@ type Recovery struct {
 	Down, Most time.Duration
 	// Cause is the failure as the events record it. Text is the status's complete sentence about this group. Either may be empty.
 	Cause, Text string
-	// CauseKey is equal for recoveries from the same kind of failure.
+	// CauseKey is equal for recoveries from the same failure on the same node.
 	CauseKey string
 	// Repair is the advice for the cause, if there is any.
 	Repair reason.Step

@@ -33,13 +33,13 @@ func (c *Composer) eventsToReport(s *state.State, snap Snapshot) (out []state.Al
 	return out
 }
 
-// claimRecovery reports whether recovery i ends the reported outage or a repetition of it.
+// claimRecovery reports whether recovery i ends the reported outage, or the repetition of a reported failure.
 func (x *topicState) claimRecovery(i state.AlertItem) bool {
 	key := partsOf(i).MergeKey
-	if x.recoveryKey == "" && x.occurrences == 1 {
-		x.recoveryKey = key
+	if len(x.recoveryKeys) == 0 && x.occurrences == 1 {
+		x.recoveryKeys = []string{key}
 	}
-	return key == x.recoveryKey
+	return slices.Contains(x.recoveryKeys, key)
 }
 
 // hasLongerRecovery reports whether an outage that this leader saw as one had an earlier, longer part than recovery i describes.

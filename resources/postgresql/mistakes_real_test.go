@@ -100,8 +100,8 @@ func TestMistakesStayOnTheirNode(t *testing.T) {
 	t.Log("commits continue without a lost standby as soon as the primary can reload")
 	a.appendToConf("typo = 1")
 	p.tendUntil("the warning", func() bool { return strings.Contains(a.condition(reason.DatabaseConfigInvalid), "typo: unrecognized") })
-	p.updatePeer("b", func(x *resources.Peer) { x.Up = false })
 	b.crash()
+	p.updatePeer("a", func(*resources.Peer) { p.view.Owner = "a" })
 	wait.Until(t, 2*time.Minute, "the outage is reported", func() bool { return a.condition(reason.DatabaseCommitsBlocked) != "" })
 	p.sh("sed -i /^typo/d " + a.db.configDir + "/postgresql.conf")
 	wait.Until(t, 2*time.Minute, "the reload", func() bool {

@@ -99,7 +99,7 @@ type standbyFacts struct {
 	server                         serverStatus
 	timeline                       int64 // the newest one in the data directory
 	needsRestart, hasInvalidConfig bool
-	// lacksWALSpace is set if the file system of pg_wal has no room for another segment.
+	// lacksWALSpace is set if the file system of pg_wal does not have enough space for another segment.
 	lacksWALSpace bool
 	// reached is the result of reachedPosition.
 	reached state.Position

@@ -23,6 +23,19 @@ func newReplicatedDBCluster(t *testing.T) *dbCluster {
 	return db
 }
 
+// awaitHeadline waits until the status reports a problem with the given words in its headline, and returns the headline.
+func (s *dbScenario) awaitHeadline(words string) (headline string) {
+	s.Helper()
+	s.pollUntil("the headline says "+words, func() bool {
+		out, err := s.PicketQuiet(s.ctx, "node3", "status")
+		headline, _, _ = strings.Cut(out.Stdout, "\ncluster ")
+		headline = strings.Join(strings.Fields(headline), " ")
+		return err == nil && out.Code == 1 && strings.Contains(headline, words)
+	})
+	s.Log(headline)
+	return headline
+}
+
 // TestPostgreSQLFaults checks faults on one database node and between the two.
 func TestPostgreSQLFaults(t *testing.T) {
 	db := newReplicatedDBCluster(t)
@@ -79,7 +92,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 	})
 	db.runDBScenario("primary-suspended", func(s *dbScenario) {
 		s.runScript(s.primary, `kill -STOP $(head -n 1 $D/postmaster.pid)`)
-		awaitHeadline(s, "has suspended")
+		s.awaitHeadline("has suspended")
 		s.runScript(s.primary, `kill -CONT $(head -n 1 $D/postmaster.pid) || :`)
 	})
 	db.runDBScenario("access-rules-overwritten", func(s *dbScenario) {
@@ -137,20 +150,9 @@ func TestPostgreSQLFaults(t *testing.T) {
 // failover.
 func TestPostgreSQLWarnings(t *testing.T) {
 	db := newReplicatedDBCluster(t)
-	awaitHeadline := func(s *dbScenario, words string) (headline string) {
-		s.Helper()
-		s.pollUntil("the headline says "+words, func() bool {
-			out, err := s.PicketQuiet(s.ctx, "node3", "status")
-			headline, _, _ = strings.Cut(out.Stdout, "\ncluster ")
-			headline = strings.Join(strings.Fields(headline), " ")
-			return err == nil && out.Code == 1 && strings.Contains(headline, words)
-		})
-		s.Log(headline)
-		return headline
-	}
 	db.runDBScenario("replay-paused", func(s *dbScenario) {
 		s.query(s.standby, "select pg_wal_replay_pause()")
-		s.query(s.standby, regexp.MustCompile(`select \S+\(\)`).FindString(awaitHeadline(s, "WAL replay is paused")))
+		s.query(s.standby, regexp.MustCompile(`select \S+\(\)`).FindString(s.awaitHeadline("WAL replay is paused")))
 	})
 	db.runDBScenario("replay-paused-at-a-crash", func(s *dbScenario) {
 		s.query(s.standby, "select pg_wal_replay_pause()")
@@ -170,7 +172,7 @@ func TestPostgreSQLWarnings(t *testing.T) {
 		s.healFaults()
 		s.awaitInSync()
 		s.runScript(s.standby, "fallocate -l $(($(df --output=avail -k $D | tail -n 1) - 40000))k $D/ballast")
-		awaitHeadline(s, "almost full")
+		s.awaitHeadline("almost full")
 		s.runScript(s.standby, "rm $D/ballast")
 	})
 }

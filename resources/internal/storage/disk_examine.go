@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 	"os"
 
 	"github.com/picket-ha/picket/resources"
@@ -52,14 +53,23 @@ func (d *disk) hasGrownUnnoticed(ctx context.Context) bool {
 	grown, _ := blockdev.Await(ctx, func() (bool, error) {
 		dev, disk, err := findDisk(d.path)
 		for _, p := range disk.Paths {
-			if b, _ := reservation.SendCommand(p.Name(), readCapacity16, nil, responseLen); len(b) >= 12 {
-				lastBlock, blockSize := binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:])
-				return lastBlock*uint64(blockSize) > dev.Size(), nil
+			response, _ := reservation.SendCommand(p.Name(), readCapacity16, nil, responseLen)
+			if offset, ok := lastBlockOffset(response); ok {
+				return offset > dev.Size(), nil
 			}
 		}
 		return false, err
 	})
 	return grown
+}
+
+// lastBlockOffset returns the offset in bytes of a disk's last block, given its response to READ CAPACITY (16).
+func lastBlockOffset(response []byte) (offset uint64, ok bool) {
+	if len(response) < 12 {
+		return 0, false
+	}
+	overflow, offset := bits.Mul64(binary.BigEndian.Uint64(response), uint64(binary.BigEndian.Uint32(response[8:])))
+	return offset, overflow == 0
 }
 
 // checkNotWitness returns an error if the disk begins with the header of package consensus/vote/disk.

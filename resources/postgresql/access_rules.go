@@ -75,18 +75,25 @@ var (
 func parseRules(text string) (list []string) {
 	for line := range strings.Lines(strings.NewReplacer("\\\r\n", "", "\\\n", "").Replace(text)) {
 		rule := strings.Join(hbaField.FindAllString(ruleLine.FindString(line), -1), " ")
-		if rule != "" && !strings.HasSuffix(strings.TrimSpace(line), ownRuleMarker) && !fileReference.MatchString(rule) {
+		if rule != "" && !isMarked(line, ownRuleMarker) && !fileReference.MatchString(rule) {
 			list = append(list, rule)
 		}
 	}
 	return list
 }
 
+func isMarked(line, marker string) bool { return strings.HasSuffix(strings.TrimSpace(line), marker) }
+
+// hasOwnLines reports whether text has a line that picket needs itself. A rule that was copied from a primary does not count.
+func hasOwnLines(text string) bool {
+	return slices.ContainsFunc(strings.Split(text, "\n"), func(line string) bool { return isMarked(line, ownRuleMarker) })
+}
+
 // withoutMarkedLines returns text without the lines that end with marker.
 func withoutMarkedLines(text, marker string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
-		if !strings.HasSuffix(strings.TrimSpace(line), marker) {
+		if !isMarked(line, marker) {
 			b.WriteString(strings.TrimSuffix(line, "\n") + "\n")
 		}
 	}

@@ -127,7 +127,7 @@ func (w *configWriter) edit(dir, name string, mode os.FileMode, what string, cha
 		w.write(dir, name, text, mode)
 		return
 	}
-	if w.write(dir, name, text, mode) && !strings.Contains(old, ownRuleMarker) {
+	if w.write(dir, name, text, mode) && !hasOwnLines(old) {
 		w.tell(reason.DatabaseFileOverwritten, "what", what, "file", filepath.Join(dir, name))
 	}
 }

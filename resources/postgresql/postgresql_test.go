@@ -93,6 +93,9 @@ func TestMergeRules(t *testing.T) {
 	primary := parseRules("local all picket peer # picket\nlocal  all all peer\r\nhost \"a#b\" all \\\n 10.0.0.0/8 md5 # shop\nhost all @admins ::/0 md5\n")
 	const want = "own # picket\nlocal all all peer\nhost \"a#b\" all 10.0.0.0/8 md5 # picket: as on the primary\n"
 	got := mergeRules("old # picket\nlocal all all peer\ngone # picket: as on the primary", []string{"own"}, nil, primary)
+	if !hasOwnLines(got) || hasOwnLines(withoutMarkedLines(got, ownRuleMarker)) {
+		t.Errorf("the loss of picket's own rules would go unnoticed in:\n%s", got)
+	}
 	if got != want || mergeRules(got, []string{"own"}, nil, primary) != want || mergeRules(got, []string{"own"}, nil, nil) != want {
 		t.Errorf("%q", got)
 	}

@@ -443,4 +443,6 @@ const (
 	AlertGivenUp   Code = "ALERT_GIVEN_UP"
 	AlertTest      Code = "ALERT_TEST"
 	AlertKeepalive Code = "ALERT_KEEPALIVE"
+
+	ReportingFailed Code = "REPORTING_FAILED"
 )

@@ -60,6 +60,9 @@ func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testClus
 		if err := c.Lab.Close(); err != nil {
 			t.Errorf("close the lab: %v", err)
 		}
+		if err := c.Lab.CheckNoPanic(); err != nil {
+			t.Error(err)
+		}
 	})
 	return tc
 }

@@ -152,6 +152,23 @@ func (l *Lab) logTail() string {
 	return "; its log ends with:\n" + string(b)
 }
 
+// CheckNoPanic returns an error if the log of a daemon records a panic that the daemon has survived.
+func (l *Lab) CheckNoPanic() error {
+	logs, _ := filepath.Glob(filepath.Join(l.dir, "nodes", "*", "daemon.log")) // The pattern is valid.
+	for _, path := range logs {
+		log, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		for line := range bytes.Lines(log) {
+			if bytes.Contains(line, []byte("panic: ")) && bytes.Contains(line, []byte("REPORTING_FAILED")) {
+				return fmt.Errorf("%s: %s", path, line)
+			}
+		}
+	}
+	return nil
+}
+
 // Status returns the state of the lab and its nodes.
 func (l *Lab) Status(ctx context.Context) (Status, error) {
 	var s Status

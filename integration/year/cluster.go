@@ -176,7 +176,7 @@ func (lc *labCluster) close() error {
 	if lc.witnessServer != nil {
 		lc.witnessServer.Close()
 	}
-	return lc.Close()
+	return errors.Join(lc.Lab.CheckNoPanic(), lc.Close())
 }
 
 func (lc *labCluster) sharedDir() string { return filepath.Join(lc.Dir, "shared") }

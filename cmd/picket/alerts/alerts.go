@@ -39,6 +39,8 @@ const (
 	lateAfter = 15 * time.Second
 	// proposeTimeout bounds the proposal of one Raft log entry.
 	proposeTimeout = 10 * time.Second
+	// taskCompose and taskSend name the work of the Notifier for status.Defects.
+	taskCompose, taskSend = "preparation of alerts", "delivery of an alert"
 )
 
 // Options holds the dependencies of a Notifier.
@@ -67,6 +69,8 @@ type Options struct {
 	// Clock returns the time on a monotonic clock.
 	Clock  func() time.Duration
 	Sender send.Sender
+	// Defects contains panics. It may be nil.
+	Defects *status.Defects
 }
 
 // Notifier sends alerts to the configured targets.
@@ -175,7 +179,7 @@ func (r *Notifier) Run(ctx context.Context) error {
 	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
 		s := r.knownState()
 		if len(s.Config.Alerts) > 0 {
-			r.updateLeaderlessAlert(ctx, &s)
+			_ = r.Defects.Contain(taskCompose, func() { r.updateLeaderlessAlert(ctx, &s) }) // The next round reports the defect.
 		}
 		if !r.Leads() || len(s.Config.Alerts) == 0 {
 			if r.term != 0 {
@@ -183,7 +187,11 @@ func (r *Notifier) Run(ctx context.Context) error {
 			}
 			return idlePollInterval
 		}
-		if r.pollAsLeader(ctx) {
+		hasPolled := false
+		if r.Defects.Contain(taskCompose, func() { hasPolled = r.pollAsLeader(ctx) }) != nil {
+			r.markLeaderStuck()
+		}
+		if hasPolled {
 			return leaderPollInterval
 		}
 		return idlePollInterval

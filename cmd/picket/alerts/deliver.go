@@ -127,8 +127,10 @@ func (r *Notifier) startReminders(ctx context.Context, s *state.State, now time.
 }
 
 // sendOnce makes one attempt to send a notification, and records any delay that the target requests.
-func (r *Notifier) sendOnce(ctx context.Context, t *state.AlertTarget, l compose.Notification) error {
-	err := r.Sender.Send(ctx, t, l)
+func (r *Notifier) sendOnce(ctx context.Context, t *state.AlertTarget, l compose.Notification) (err error) {
+	if defect := r.Defects.Contain(taskSend, func() { err = r.Sender.Send(ctx, t, l) }); defect != nil {
+		return defect
+	}
 	if f := asFailure(err); f.Wait > 0 {
 		until := r.Clock() + f.Wait
 		r.mu.Lock()

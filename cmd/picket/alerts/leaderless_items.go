@@ -16,6 +16,9 @@ import (
 // unloggedItems returns what a node reports when no leader can, and the groups that are not known to be served. The caller
 // must not hold r.mu, because rendering a status calls Conditions.
 func (r *Notifier) unloggedItems(ctx context.Context, v core.View) (items []state.AlertItem, down []ids.Group) {
+	if why, ok := r.Defects.Recent(taskCompose, steadyAfter); ok {
+		return []state.AlertItem{defectItem(why)}, nil
+	}
 	st := r.Render(v)
 	if v.Leader == "" {
 		return leaderlessItems(&v.State, &st)
@@ -26,6 +29,14 @@ func (r *Notifier) unloggedItems(ctx context.Context, v core.View) (items []stat
 		}
 	}
 	return mutedLeaderItems(&v.State, &st)
+}
+
+// defectItem reports that this node cannot tell whether there is an outage. It uses nothing of the status, which may be what fails.
+func defectItem(why reason.Reason) state.AlertItem {
+	h := control.Headline{Text: why.Text(), Remedy: why.Problem("").Remedy, Act: control.ActNow}
+	return state.AlertItem{
+		Kind: state.AlertProblem, Code: why.Code, Severity: reason.Critical, Text: h.Text, Action: why.Advice(), Parts: headlineParts(h, ""),
+	}
 }
 
 // mutedLeaderItems returns the critical outages in the status of a leader that cannot report them.
@@ -75,6 +86,9 @@ func leaderRestoredItem(self ids.Node, reported []state.AlertItem) state.AlertIt
 	i := state.AlertItem{Code: reason.NoQuorum, Severity: reason.Critical, Parts: &state.AlertParts{}}
 	if len(reported) > 0 {
 		i = reported[0]
+	}
+	if i.Code == reason.ReportingFailed {
+		return compose.ResolvedAs(i, "the leader can send alerts again")
 	}
 	return compose.ResolvedAs(i, string(self)+" has quorum and a leader again")
 }

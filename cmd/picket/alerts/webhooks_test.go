@@ -37,9 +37,12 @@ type webhookHarness struct {
 	t    *testing.T
 	sim  hooksim.Server
 	stop func()
+	// containsPanics takes effect at the next restart.
+	containsPanics bool
 
 	// The following fields are guarded by the harness's mutex.
 	troubles     []control.Trouble
+	statusPanics bool
 	recoveries   map[uint64]status.Recovery // by the log index at which they happened
 	refuse       func(http.ResponseWriter)
 	requestTimes []time.Time // the times of the requests to the receiver of picket's own format
@@ -80,9 +83,15 @@ func (w *webhookHarness) restart() {
 	synctest.Wait()
 	n := w.newNotifier()
 	n.Sender.Transport = w
+	if w.containsPanics {
+		n.Defects = &status.Defects{Self: "n1", Log: n.Log, Clock: n.Clock}
+	}
 	n.Render = func(core.View) control.Status {
 		w.mu.Lock()
 		defer w.mu.Unlock()
+		if w.statusPanics {
+			panic("boom")
+		}
 		return control.Status{Conditions: w.conditions, Troubles: w.troubles}
 	}
 	n.Returns = func(after uint64) (list []status.Recovery, upTo uint64) {

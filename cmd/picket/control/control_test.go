@@ -188,6 +188,18 @@ func TestErrorsReachClient(t *testing.T) {
 	}
 }
 
+// panickingBackend has a bug in its status.
+type panickingBackend struct{ *fakeBackend }
+
+func (panickingBackend) Status(context.Context) (Status, error) { panic("boom") }
+
+func TestPanicReachesClient(t *testing.T) {
+	c := NewClient(startServer(t, panickingBackend{&fakeBackend{EventLog: NewEventLog(8)}}, Options{PeerOf: peerWithUID(0)}))
+	if _, err := c.Status(t.Context()); ExitCode(err) != ExitDegraded || !strings.Contains(err.Error(), "a bug in picket") {
+		t.Errorf("got %v, exit %d", err, ExitCode(err))
+	}
+}
+
 // TestOnlyRootMayOperate checks that every peer may read and that only root may run operations, first with fake
 // credentials and then with those of the test process.
 func TestOnlyRootMayOperate(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"time"
@@ -237,8 +238,18 @@ func (s *Server) jsonHandler(f func(context.Context, *http.Request) (any, error)
 		defer release()
 		ctx, cancel := context.WithTimeout(r.Context(), s.opt.RequestTimeout)
 		defer cancel()
+		defer s.answerPanic(w)
 		v, err := f(ctx, r)
 		s.writeResult(w, v, err)
+	}
+}
+
+// answerPanic must be deferred. net/http would only close the connection, and the client would blame a stopped daemon.
+func (s *Server) answerPanic(w http.ResponseWriter) {
+	if p := recover(); p != nil {
+		s.log.Error("a query failed", "code", reason.ReportingFailed, "err", fmt.Sprint("panic: ", p), "stack", string(debug.Stack()))
+		s.writeError(w, 0, &Error{Class: ClassInternal, Text: "the query failed because of a bug in picket, which does not affect running services",
+			Action: "report it and attach the daemon's log"})
 	}
 }
 

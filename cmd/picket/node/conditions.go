@@ -24,6 +24,7 @@ func (n *Node) registerConditionSources() {
 		n.shadow.Conditions,
 		n.fileRestorer.Conditions,
 		n.alerts.Conditions,
+		n.defects.Conditions,
 		n.foreignResourceConditions,
 		n.stallConditions,
 		n.pendingTimingConditions,

@@ -141,6 +141,7 @@ type Node struct {
 	locator       *members.Locator
 
 	conditions *status.Conditions
+	defects    *status.Defects
 	reports    *status.Reports
 	observer   *status.Observer
 	leaderless *status.Leaderless
@@ -203,6 +204,7 @@ func New(o Options) (n *Node, err error) {
 	}
 	n.events.OfShadow = n.ca.Shadow
 	n.lifecycle = cluster.NewLifecycle(n.Fatal)
+	n.defects = &status.Defects{Self: n.self, Log: n.log, Clock: BootClock}
 	n.decisions = newDecisionLog(o.StateDir, n.self, Version, n.log)
 	n.eventsFile = &status.EventsFile{Dir: o.StateDir, Log: n.log, Node: n}
 	n.eventsFile.Load(n.events.AppendHistory)
@@ -293,6 +295,7 @@ func (n *Node) Start() (err error) {
 // startBackgroundTasks starts the monitoring and periodic tasks, each of which runs until the node stops.
 func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run := n.lifecycle.Go
+	runReporter := func(name string, f func(context.Context) error) { run(name, n.defects.Restarting(name, f)) }
 	n.reportAndReserveDiskSpace()
 	run("disk space monitor", func(ctx context.Context) error {
 		return cluster.Every(ctx, diskCheckInterval, n.reportAndReserveDiskSpace)
@@ -314,19 +317,19 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("missed event retrieval", func(ctx context.Context) error { return n.missedEvents.Run(ctx, n.cluster) })
 	run("saved decisions", n.decisions.Run)
 	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Run(ctx, n.queryHeartbeatKeys) })
-	run("node reports", n.reports.Run)
+	runReporter("collection of node reports", n.reports.Run)
 	run("certificate", func(ctx context.Context) error { return n.trust.Certificate.Run(ctx, n.opt.CheckCertificate) })
 	run("CA", n.trust.Authority.Run)
 	run("standing", n.trust.Standing.Run)
 	run("web UI logins", n.logins.Run)
 	run("votes", n.trust.Votes.VerifyStoreAndAllowVoting)
-	run("leaderless", n.leaderless.Run)
-	run("status tracking", n.status.Run)
+	runReporter("diagnosis of elections", n.leaderless.Run)
+	runReporter("tracking of outages", n.status.Run)
 	if n.shadow != nil {
-		run("shadow observer", n.shadow.Run)
+		runReporter("shadow comparison", n.shadow.Run)
 	} else { // A shadow cluster sends no alerts, because its Raft log records fencing that did not happen.
 		run("alerts", n.alerts.Run)
-		run("status scripts", n.alerts.RunStatusScripts)
+		runReporter("notification of status scripts", n.alerts.RunStatusScripts)
 	}
 	run("fence device checks", n.fences.RunHealthChecks)
 	run("resource replicas", n.resourceReplicas.RunReconcilers)

@@ -336,6 +336,7 @@ func (n *Node) createStatusComponents() error {
 		Looks:      n.replicaProgress,
 
 		FailedActions: n.failedActions.List,
+		Defects:       n.defects,
 	}, n.handlers)
 	n.alerts = alerts.New(alerts.Options{
 		Cluster:      n.cluster,
@@ -352,6 +353,7 @@ func (n *Node) createStatusComponents() error {
 		Event:        func(e control.Event) { n.events.Append(e) },
 		Clock:        BootClock,
 		Sender:       sender,
+		Defects:      n.defects,
 	}, n.handlers)
 	n.meters.RegisterSource(status.MetricsSource{
 		Context:  n.lifecycle.Context,

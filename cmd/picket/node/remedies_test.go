@@ -114,7 +114,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogNotDisarmed, reason.WebCertNotRenewed, reason.WitnessFileFailed, reason.WitnessFileRestored,
 	},
 	"words, which stop nothing that serves": {
-		reason.CheckOutdated, reason.CleanupBlocksRejoin, reason.WaitsForFence,
+		reason.CheckOutdated, reason.CleanupBlocksRejoin, reason.WaitsForFence, reason.ReportingFailed,
 		reason.AddedFailed, reason.CannotStartThere, reason.CarrierWaits, reason.CatchingUp,
 		reason.CopyAils, reason.CopyFailed, reason.RefusedEverywhere, reason.CertNotRenewed, reason.DaemonFails, reason.FailedFence, reason.FailedIgnored,
 		reason.FenceContradicted, reason.FenceIdentity, reason.FenceNoExecutor, reason.FilesGone,

@@ -64,6 +64,8 @@ type Options struct {
 	Looks func(context.Context) ReplicaProgressByNode
 	// FailedActions returns the failed actions of this node. It may be nil.
 	FailedActions func() []control.FailedAction
+	// Defects contains the panics of background computations. It may be nil.
+	Defects *Defects
 }
 
 // Status answers an operator's read-only queries about the cluster.
@@ -85,6 +87,7 @@ const (
 // New returns a Status and registers its RPC handlers with calls.
 func New(o Options, calls cluster.CallMux) *Status {
 	r := &Status{Options: o}
+	r.survival.defects = o.Defects
 	r.recorder = newOutageRecorder(o.Log, calls)
 	r.Files = newFiles(r.node(), func(ctx context.Context) (core.View, bool) {
 		v, isConfirmed, _ := viewWithLeaderConfirmation(ctx, r.Raft, r.viewWithoutPlan)

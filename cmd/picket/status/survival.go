@@ -20,6 +20,8 @@ import (
 // survivalCache caches the survival summary (control.Promise), which states the node failures that the cluster
 // would survive, until one of its inputs changes.
 type survivalCache struct {
+	defects *Defects
+
 	mu sync.Mutex
 	// state, facts and plan are the inputs of the cached summary.
 	state       state.State
@@ -79,15 +81,25 @@ func (p *survivalCache) compute(v core.View, facts plan.Facts) {
 	var predictions []plan.Survival
 	var stopObstacles map[ids.Node]reason.Reason
 	began := time.Now()
-	err := RunForecastExclusively(ctx, func(proceed func() bool) {
-		predictions = plan.PredictSurvival(v.State, v.Facts, plan.Assumptions{Goes: proceed})
-		stopObstacles = predictGroupStopObstacles(v, proceed)
+	var summary *control.Promise
+	var err error
+	defect := p.defects.Contain("forecast of node failures", func() {
+		err = RunForecastExclusively(ctx, func(proceed func() bool) {
+			predictions = plan.PredictSurvival(v.State, v.Facts, plan.Assumptions{Goes: proceed})
+			stopObstacles = predictGroupStopObstacles(v, proceed)
+		})
+		if err == nil {
+			summary = summarizeSurvival(v.State, predictions)
+		}
 	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err == nil {
+	switch {
+	case defect != nil: // The previous summary could stay outdated forever.
+		p.predictions, p.summary, p.stopObstacles = nil, nil, nil
+	case err == nil:
 		p.state, p.facts, p.plan, p.stopObstacles = v.State, facts, v.Plan, stopObstacles
-		p.predictions, p.summary = predictions, summarizeSurvival(v.State, predictions)
+		p.predictions, p.summary = predictions, summary
 		p.computeCount++
 	}
 	if len(v.State.Groups) > survivalThrottleGroups {

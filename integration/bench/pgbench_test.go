@@ -24,13 +24,14 @@ type pgbenchCluster struct {
 }
 
 // comparePgbench reports the throughput of the second cluster as a ratio of that of the first. They take short turns, so that a
-// change in the host's speed affects both.
-func comparePgbench(b *testing.B, clusters [2]pgbenchCluster, workload, label string) {
+// change in the host's speed affects both. It calls beginTurn with the index of the cluster that it measures next.
+func comparePgbench(b *testing.B, clusters [2]pgbenchCluster, workload, label string, beginTurn func(int)) {
 	var ratios, base, busy []float64
 	for run := range opt.runs {
 		busy = append(busy, measureCPUBusy())
 		var tps [2]float64
 		for _, i := range []int{run % 2, 1 - run%2} {
+			beginTurn(i)
 			tps[i] = clusters[i].measure(b, workload)
 		}
 		ratios, base = append(ratios, tps[1]/tps[0]), append(base, tps[0])

@@ -33,7 +33,7 @@ func BenchmarkServiceDeadline(b *testing.B) {
 	picket := buildPicket(b)
 	clusters := [2]pgbenchCluster{newPgbenchCluster(b, picket, version, "addresses"), newPgbenchCluster(b, picket, version, "services")}
 	for _, workload := range []string{"select-only", "simple-update"} {
-		comparePgbench(b, clusters, workload, "services/addresses")
+		comparePgbench(b, clusters, workload, "services/addresses", func(int) {})
 	}
 }
 

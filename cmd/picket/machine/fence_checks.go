@@ -43,6 +43,8 @@ type deviceRecord struct {
 	lastCheck       time.Time // when the latest check began
 	checking        bool
 	ok              bool
+	reportsOff      bool      // the latest check passed, and the machine was off
+	isSilent        bool      // the latest check received no reply
 	lastOn          time.Time // when the device last reported "on"; zero after a failed check
 	onInBoot        ids.Boot  // the node's boot when the device last reported "on"
 	respondingSince time.Time // start of the unbroken series of successful logins in this boot; zero if the latest login failed
@@ -74,8 +76,8 @@ func (rec *deviceRecord) isCheckDue(now time.Time, inputs checkInputs, interval 
 }
 
 // loginResult is the outcome of a login to a fence device. timedOut means that the deadline passed while the
-// device was still responding.
-type loginResult struct{ ok, poweredOn, refused, timedOut bool }
+// device was still responding, and silent that it did not respond at all.
+type loginResult struct{ ok, poweredOn, refused, timedOut, silent bool }
 
 // recordLogin records the outcome of a login. If a BMC refuses logins and then stops responding, it may have
 // blocked this node's address, so the backoff remains in effect.
@@ -95,6 +97,7 @@ func (rec *deviceRecord) recordLogin(now time.Time, inputs checkInputs, result l
 	}
 	rec.tracksPower = result.ok && (result.poweredOn || rec.tracksPower && inputs.options == rec.options && inputs.boot == rec.boot && now.Sub(rec.lastResponse) < powerReadingTTL)
 	rec.checkInputs, rec.ok = inputs, result.ok
+	rec.reportsOff, rec.isSilent = result.ok && !result.poweredOn, result.silent
 	switch {
 	case result.ok:
 		rec.refusals, rec.nextLogin = 0, time.Time{}

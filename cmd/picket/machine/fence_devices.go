@@ -128,6 +128,24 @@ func (d *FenceDevices) passedLastCheck(node ids.Node, x state.FenceDevice) bool 
 	return d.recordFor(node, x.ID).ok
 }
 
+// LatestReadings reports whether the latest checks have found a node powered off, and whether none of its devices answered them.
+// This explains why a node is missing, and is not proof.
+func (d *FenceDevices) LatestReadings(node ids.Node) (isOff, areSilent bool) {
+	s := d.opts.State()
+	nc := s.Config.Node(node)
+	if nc == nil || len(nc.Fence) == 0 {
+		return false, false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	isOn, areSilent := false, true
+	for _, x := range nc.Fence {
+		rec := d.recordFor(node, x.ID)
+		isOff, isOn, areSilent = isOff || rec.reportsOff, isOn || rec.ok && !rec.reportsOff, areSilent && rec.isSilent
+	}
+	return isOff && !isOn, areSilent
+}
+
 // checkInputsOf returns the current inputs for a check of the given device.
 func checkInputsOf(s state.State, node ids.Node, d state.FenceDevice) checkInputs {
 	x := checkInputs{options: d.OptionsKey(), secretStamps: fileChangeTokens(devices.InfoOf(d).Secrets), revision: s.Revision}
@@ -239,6 +257,7 @@ func (d *FenceDevices) runCheck(ctx context.Context, node ids.Node, x state.Fenc
 		poweredOn: st.On,
 		refused:   dev.LoginRefused(),
 		timedOut:  call.FaultOf(err) == call.FaultTimeout,
+		silent:    fact.NoAnswer,
 	})
 	return fact
 }

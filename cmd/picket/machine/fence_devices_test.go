@@ -92,6 +92,32 @@ func TestCheckAndPowerResultsAreReported(t *testing.T) {
 	}
 }
 
+func TestLatestReadings(t *testing.T) {
+	s := state.State{}
+	s.Config.Nodes = []state.NodeConfig{{Name: "node2", Fence: []state.FenceDevice{{ID: "a"}, {ID: "b"}}}}
+	on, off, silent := loginResult{ok: true, poweredOn: true}, loginResult{ok: true}, loginResult{silent: true}
+	d := NewFenceDevices(FenceOptions{State: func() state.State { return s }})
+	for _, c := range []struct {
+		a, b             loginResult
+		isOff, areSilent bool
+	}{
+		{off, off, true, false},
+		{off, silent, true, false},
+		{off, on, false, false},
+		{silent, silent, false, true},
+		{silent, loginResult{refused: true}, false, false},
+	} {
+		d.recordLogin(time.Now(), "node2", "a", checkInputs{}, c.a)
+		d.recordLogin(time.Now(), "node2", "b", checkInputs{}, c.b)
+		if isOff, areSilent := d.LatestReadings("node2"); isOff != c.isOff || areSilent != c.areSilent {
+			t.Errorf("%+v: got off %t, silent %t", c, isOff, areSilent)
+		}
+	}
+	if isOff, areSilent := d.LatestReadings("node3"); isOff || areSilent {
+		t.Error("got a reading for a node without a device")
+	}
+}
+
 // TestCheckFailsIfRunningNodeReadsOff checks that a device check fails if the device reports a node as off
 // while that node is sending heartbeats.
 func TestCheckFailsIfRunningNodeReadsOff(t *testing.T) {

@@ -286,6 +286,8 @@ func (n *Node) createStatusComponents() error {
 		SetBack:    func() bool { return len(n.trust.Votes.Conditions()) > 0 },
 		Tell:       n.report,
 		IsRejected: inbound.IsRejected,
+
+		FenceReadings: n.fences.LatestReadings,
 		IsRenumbered: func() bool {
 			s := n.lastKnown.State()
 			self := s.Node(n.self)

@@ -60,6 +60,8 @@ type LeaderlessOptions struct {
 	Fails func(ids.Node) string
 	// IsRejected, which may be nil, reports whether a firewall rejects a connection through the given interface.
 	IsRejected func(ctx context.Context, iface string, to netip.AddrPort) bool
+	// FenceReadings, which may be nil, reports whether a node's fence devices have found it powered off, and whether they are all silent.
+	FenceReadings func(ids.Node) (isOff, areSilent bool)
 	// SetBack reports whether this node's Raft store was found to have been restored from an older copy.
 	SetBack func() bool
 	// IsRenumbered, if not nil, reports whether this node's addresses differ from those in its Raft log.
@@ -246,6 +248,9 @@ func (l *Leaderless) probeVoters(ctx context.Context) []voterProbe {
 		x := voterProbe{name: name, isVoter: true, hasHeartbeats: HasHeartbeats(v, name), startError: l.Fails(name)}
 		x.neverSeen = !slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == name && p.Ever })
 		x.connRefused, _ = l.Mesh.Refused(name)
+		if l.FenceReadings != nil && !x.hasHeartbeats && !x.connRefused { // The reading may be from before a boot.
+			x.isOff, x.areDevicesSilent = l.FenceReadings(name)
+		}
 		for _, w := range paths {
 			if w.Peer == name {
 				x.links = append(x.links, w)

@@ -26,6 +26,8 @@ type voterProbe struct {
 	links           []mesh.PathStatus
 	report          *logReport // nil if it sent no report
 	startError      string     // why its daemon fails to start, according to its own report
+
+	isOff, areDevicesSilent bool // see LeaderlessOptions.FenceReadings
 }
 
 // leaderlessCause states why there is no leader, how to fix that, and which voters are at fault.
@@ -109,7 +111,8 @@ func findLeaderlessCause(self ids.Node, port int, voters []voterProbe) leaderles
 	}
 	c.why, c.remedy = strings.Join(why, "; "), strings.Join(remedy, separator)
 	isRenumbered := slices.ContainsFunc(voters, func(v voterProbe) bool { return v.isRenumbered })
-	if len(voters) > 1 && !isRenumbered && !slices.ContainsFunc(voters, voterProbe.isPeerInContact) {
+	mayBeRunning := slices.ContainsFunc(voters, func(v voterProbe) bool { return !v.isSelf && !v.isOff })
+	if mayBeRunning && !isRenumbered && !slices.ContainsFunc(voters, voterProbe.isPeerInContact) {
 		c.remedy += isolationAdvice
 	}
 	if slices.ContainsFunc(faults, func(f voterFault) bool { return f.mayHaveNewAddress }) {
@@ -172,6 +175,14 @@ func (v voterProbe) findFault(self ids.Node, port int) voterFault {
 		}
 	case !v.hasHeartbeats && v.connRefused:
 		return voterFault{why: "picket is not running on %s", remedy: "start picket on %s: systemctl start picket"}
+	case v.isOff:
+		return voterFault{why: "the fence devices report %s as powered off", remedy: "power %s on"}
+	case v.areDevicesSilent:
+		return voterFault{
+			why:               "no heartbeats are arriving from %s on any link, and no fence device of %s answers either",
+			remedy:            "restore the power supply of %s, or repair the network between the nodes",
+			mayHaveNewAddress: v.neverSeen,
+		}
 	case !v.hasHeartbeats:
 		return voterFault{why: "no heartbeats are arriving from %s on any link", remedy: "bring %s back, or repair the network between the nodes", mayHaveNewAddress: v.neverSeen}
 	case v.hasUsableLink(): // A usable link exists, so a fault on another link does not explain the missing response.

@@ -121,6 +121,9 @@ func (c *troubleCase) hasFailedLocalProbes() *Trouble {
 	unreached := c.failingProbers()
 	p := why.Problem("")
 	p.SetDeadline(max(a.Left, time.Second))
+	if c.hasCheckFailedRecently() {
+		p.Causes = append(p.Causes, reason.Remark("the same check has recently caused a restart"))
+	}
 	if len(unreached) > 0 {
 		p.Causes = append(p.Causes, probeFailureReason(reason.ClientCheckFailed, c.group, unreached).Cause())
 	}
@@ -128,9 +131,17 @@ func (c *troubleCase) hasFailedLocalProbes() *Trouble {
 }
 
 // toleratesProbes reports whether the failed probes of a check are no outage, because the check is ignored or because
-// only one has failed and no client check confirms it.
+// only one has failed and neither a client check nor a recent failure confirms it.
 func (c *troubleCase) toleratesProbes() bool {
-	return c.group.OnFail(c.activity.Resource) == state.OnFailIgnore || c.activity.FailedProbes == 1 && len(c.failingProbers()) == 0
+	return c.group.OnFail(c.activity.Resource) == state.OnFailIgnore ||
+		c.activity.FailedProbes == 1 && len(c.failingProbers()) == 0 && !c.hasCheckFailedRecently()
+}
+
+// hasCheckFailedRecently reports whether the check that is losing probes has failed on the owner within the restart window.
+func (c *troubleCase) hasCheckFailedRecently() bool {
+	return slices.ContainsFunc(c.group.Failures, func(f state.Failure) bool {
+		return f.Node == c.group.Owner.Node && f.Resource == c.activity.Resource && !f.Start && f.RecentCount() > 0
+	})
 }
 
 func (c *troubleCase) failingProbers() []ClientCheckFact {

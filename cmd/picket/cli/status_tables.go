@@ -71,7 +71,7 @@ func linkCell(n control.NodeStatus) string {
 		}
 	}
 	out := fmt.Sprintf("%d/%d", up, len(n.Links))
-	if n.Ping != nil {
+	if n.Ping != nil && up > 0 { // The results arrive with the heartbeats.
 		out += fmt.Sprintf(", ping %d/%d", n.Ping.Reachable, n.Ping.Total)
 	}
 	return out

@@ -188,13 +188,9 @@ func TestErrorsReachClient(t *testing.T) {
 	}
 }
 
-// panickingBackend has a bug in its status.
-type panickingBackend struct{ *fakeBackend }
-
-func (panickingBackend) Status(context.Context) (Status, error) { panic("boom") }
-
 func TestPanicReachesClient(t *testing.T) {
-	c := NewClient(startServer(t, panickingBackend{&fakeBackend{EventLog: NewEventLog(8)}}, Options{PeerOf: peerWithUID(0)}))
+	f := &fakeBackend{EventLog: NewEventLog(8), status: func(context.Context) (Status, error) { panic("boom") }}
+	c := NewClient(startServer(t, f, Options{PeerOf: peerWithUID(0)}))
 	if _, err := c.Status(t.Context()); ExitCode(err) != ExitDegraded || !strings.Contains(err.Error(), "a bug in picket") {
 		t.Errorf("got %v, exit %d", err, ExitCode(err))
 	}

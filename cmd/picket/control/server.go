@@ -246,7 +246,11 @@ func (s *Server) jsonHandler(f func(context.Context, *http.Request) (any, error)
 
 // answerPanic must be deferred. net/http would only close the connection, and the client would blame a stopped daemon.
 func (s *Server) answerPanic(w http.ResponseWriter) {
-	if p := recover(); p != nil {
+	switch p := recover(); p {
+	case nil:
+	case http.ErrAbortHandler:
+		panic(p)
+	default:
 		s.log.Error("a query failed", "code", reason.ReportingFailed, "err", fmt.Sprint("panic: ", p), "stack", string(debug.Stack()))
 		s.writeError(w, 0, &Error{Class: ClassInternal, Text: "the query failed because of a bug in picket, which does not affect running services",
 			Action: "report it and attach the daemon's log"})

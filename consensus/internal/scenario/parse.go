@@ -119,6 +119,9 @@ func ExpandUUID(n string) string {
 // a disk reservation, a promoted resource is fenced by replication, and any other resource may run twice.
 // Each suffix + makes a promoted resource require one more standby.
 func ParseResource(w string) state.ResourceConfig {
+	if w == checkID {
+		return state.ResourceConfig{ID: checkID}
+	}
 	if w, ok := strings.CutSuffix(w, "+"); ok {
 		r := ParseResource(w)
 		r.MinStandbys++
@@ -181,7 +184,7 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 	}
 	g.OnStopFail, g.KeepWithoutQuorum = l.Args["onstopfail"], l.Args["onquorumloss"] == "keep"
 	if fall := l.Uint("fall", 0); fall > 0 {
-		g.Resources = append(g.Resources, state.ResourceConfig{ID: "tcp:check", Other: state.NewOther("tcp", ""),
+		g.Resources = append(g.Resources, state.ResourceConfig{ID: checkID, Other: state.NewOther("tcp", ""),
 			Check: &state.HealthCheck{Rise: 1, Fall: int(fall)}, Monitor: time.Second, MonitorTimeout: time.Second})
 	}
 	for i, w := range splitList(l.Args["onfail"]) {
@@ -190,6 +193,9 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 		}
 	}
 }
+
+// checkID names the check that the argument "fall" adds to a group.
+const checkID = "tcp:check"
 
 // ParseConfig parses a cluster configuration. Each line describes one node, one group or one cluster-wide
 // setting:

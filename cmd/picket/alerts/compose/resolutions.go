@@ -168,18 +168,28 @@ func (e resolution) canMergeWith(o resolution) bool {
 func (e resolution) toItem(s *state.State) state.AlertItem {
 	i := resolvedItem(s, e.item, e.duration)
 	if e.running {
-		if e.downtime.DownMS == 0 || e.occurrences > 1 {
+		switch {
+		case e.occurrences > 1: // The duration is that of the last outage, which may not have had the reported cause.
+			e.downtime = control.Happening{}
+		case e.downtime.DownMS == 0:
 			e.downtime = control.Happening{DownMS: e.duration.Truncate(time.Second).Milliseconds()}
 		}
 		i = ResolvedAs(e.item, headline.RunAgain(i.Groups, headline.FormatDowntime(e.downtime)))
 	}
 	if e.occurrences > 1 && e.item.Kind == state.AlertDown {
-		i = withNote(i, fmt.Sprintf("%d outages in all, from any cause", e.occurrences))
+		note := fmt.Sprintf("%d outages in all, from any cause", e.occurrences)
+		if e.duration >= time.Second {
+			note += ", the last of which lasted " + e.duration.Truncate(time.Second).String()
+		}
+		i = withNote(i, note)
 	} else if e.occurrences > 1 {
 		i = withNote(i, fmt.Sprintf("occurred %d times", e.occurrences))
 	}
 	if e.age > 2*resolveDelay { // A resolution that was held back must not read as the answer to a newer alert.
 		when := fmt.Sprintf(" (the problem ended %s ago)", e.age.Round(time.Second))
+		if e.item.Kind == state.AlertDown { // After an election, the latest outage may not be the reported one.
+			when = fmt.Sprintf(" (no outage in the last %s)", e.age.Round(time.Second))
+		}
 		i.Text += when
 		if i.Parts != nil {
 			i.Parts.Heading += when

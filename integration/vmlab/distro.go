@@ -38,7 +38,7 @@ var (
 	networkPackages    = []string{"network-manager", "nftables", "iproute2", "util-linux"}
 	fileServerPackages = []string{"nfs-kernel-server", "samba", "dmsetup", "e2fsprogs", "coreutils"}
 	storagePackages    = slices.Concat(agentPackages, iscsiPackages, []string{"multipath-tools", "targetcli-fb", "kmod", "mawk"})
-	pacemakerPackages  = slices.Concat(storagePackages, []string{"pacemaker", "pacemaker-cli-utils", "corosync", "fence-agents-scsi", "sg3-utils", "psmisc"})
+	pacemakerPackages  = slices.Concat(storagePackages, []string{"pacemaker", "pacemaker-cli-utils", "corosync", "sbd", "fence-agents-sbd", "sg3-utils", "psmisc"})
 )
 
 // FindOrFetchDistro returns the minimal Debian system in the cache directory. If there is none, it downloads the

@@ -21,7 +21,7 @@ for d in /var/lib/pacemaker /var/lib/pacemaker/cib /var/lib/pacemaker/cores /var
 done
 mkdir -p /webdata /run/resource-agents /var/run/resource-agents /var/lib/corosync
 printf 'activation {\n volume_list = []\n}\n' > /etc/lvm/lvmlocal.conf
-fence_scsi -o metadata > /dev/null
+fence_sbd -o metadata > /dev/null
 `
 
 // clearReservations removes picket's keys, through one path of each disk.
@@ -36,20 +36,28 @@ done
 // startPacemaker bypasses the packaged units, whose start limits are too short for an emulated machine.
 const startPacemaker = `
 systemd-run -q --collect -u plain-corosync -p Type=notify -p LimitMEMLOCK=infinity corosync -f
-systemd-run -q --collect -u plain-pacemaker pacemakerd
+systemd-run -q --collect -u plain-pacemaker -E SBD_SYNC_RESOURCE_STARTUP=no pacemakerd
 `
 
-// resetFencedNode replaces the reboot that a node needs after fence_scsi, which would erase its root file system.
+// startSBD runs the daemon without a watchdog (-WW), and makes it exit instead of resetting its machine (-ZZ). Neither affects how
+// long the other node waits.
+var startSBD = `
+disk=` + storageDisk(2) + `
+sbd -d $disk allocate $(uname -n); sbd -d $disk message LOCAL clear
+systemd-run -q --collect -u plain-sbd -p Type=forking -E SBD_PACEMAKER=no -E SBD_SYNC_RESOURCE_STARTUP=no sbd -d $disk -R -WW -ZZ -p /run/sbd.pid watch
+`
+
+// resetFencedNode replaces the reboot that a node needs after fencing, which would erase its root file system.
 const resetFencedNode = `
-systemctl kill -s KILL plain-pacemaker plain-corosync || true
-systemctl stop plain-pacemaker plain-corosync || true
+systemctl kill -s KILL plain-pacemaker plain-corosync plain-sbd || true
+systemctl stop plain-pacemaker plain-corosync plain-sbd || true
 rm -rf /dev/shm/qb-*
 ip addr del ` + vip + `/24 dev eth0 || true
 umount /webdata || true
 test ! -e /dev/mapper/shared-data || dmsetup remove --retry shared-data
 `
 
-// corosyncConfig leaves all timeouts at their defaults. It has two nodes, because fence_scsi requires the disks on every node.
+// corosyncConfig leaves all timeouts at their defaults.
 func corosyncConfig(machines []*Machine) string {
 	text := "totem {\nversion: 2\ncluster_name: demo\ncrypto_cipher: none\ncrypto_hash: none\n}\n" +
 		"system {\nsched_rr: no\n}\nquorum {\nprovider: corosync_votequorum\ntwo_node: 1\n}\nnodelist {\n"
@@ -60,20 +68,16 @@ func corosyncConfig(machines []*Machine) string {
 	return text + "}\n"
 }
 
-// storageCIB is the equivalent of storageGroup. It disables load throttling, and allows for slow agents.
+// storageCIB is the equivalent of storageGroup. It disables load throttling, allows for slow agents, and does not delay fencing.
 var storageCIB = fmt.Sprintf(`<configuration>
 <crm_config><cluster_property_set id="options">
   <nvpair id="load" name="load-threshold" value="10000%%"/><nvpair id="fence-timeout" name="stonith-timeout" value="300s"/>
 </cluster_property_set></crm_config>
 <nodes><node id="1" uname="node1"/><node id="2" uname="node2"/></nodes>
 <resources>
-  <primitive id="scsi" class="stonith" type="fence_scsi">
-    <instance_attributes id="scsi-a">
-      <nvpair id="scsi-devices" name="devices" value="%s,%s"/><nvpair id="scsi-hosts" name="pcmk_host_list" value="node1 node2"/>
-      <nvpair id="scsi-reboot" name="pcmk_reboot_action" value="off"/>
-    </instance_attributes>
-    <meta_attributes id="scsi-m"><nvpair id="scsi-provides" name="provides" value="unfencing"/></meta_attributes>
-  </primitive>
+  <primitive id="sbd" class="stonith" type="fence_sbd"><instance_attributes id="sbd-a">
+    <nvpair id="sbd-devices" name="devices" value="%s"/><nvpair id="sbd-hosts" name="pcmk_host_list" value="node1 node2"/>
+  </instance_attributes></primitive>
   <group id="db">
     <primitive id="lvm" class="ocf" provider="heartbeat" type="LVM-activate"><instance_attributes id="lvm-a">
       <nvpair id="lvm-name" name="vgname" value="shared"/><nvpair id="lvm-mode" name="vg_access_mode" value="tagging"/>
@@ -92,25 +96,20 @@ var storageCIB = fmt.Sprintf(`<configuration>
 </constraints>
 <rsc_defaults><meta_attributes id="rsc"><nvpair id="stay" name="resource-stickiness" value="100"/></meta_attributes></rsc_defaults>
 <op_defaults><meta_attributes id="op"><nvpair id="op-timeout" name="timeout" value="300s"/></meta_attributes></op_defaults>
-</configuration>`, storageDisk(0), storageDisk(1), vip)
+</configuration>`, storageDisk(2), vip)
 
-// TestCompareStorageFailover measures the failover of the same storage stack under picket, and under Pacemaker with fence_scsi,
+// TestCompareStorageFailover measures the failover of the same storage stack under picket, and under Pacemaker with SBD,
 // on the same machines.
 func TestCompareStorageFailover(t *testing.T) {
 	distro := storageDistro(t, pacemakerPackages)
 	compilePython(t, distro)
 	s := startStorageLabWith(t, func(o *Options) { o.Distro, o.MemoryMB = distro, 2048 })
 	s.timing = "cluster: demo\nquarantine: off\ntiming: cautious\n"
-	var picket, pacemaker time.Duration
-	for _, product := range []struct {
-		name    string
-		measure func(storageTest) time.Duration
-		median  *time.Duration
-	}{{"picket", storageTest.measurePicket, &picket}, {"Pacemaker", storageTest.measurePacemaker, &pacemaker}} {
-		t.Run(product.name, func(t *testing.T) {
-			*product.median = product.measure(storageTest{&pairTest{t, s.testCluster, s.writers}, s.timing})
-		})
+	measure := func(name string, product func(storageTest) time.Duration) (median time.Duration) {
+		t.Run(name, func(t *testing.T) { median = product(storageTest{&pairTest{t, s.testCluster, s.writers}, s.timing}) })
+		return median
 	}
+	picket, pacemaker := measure("picket", storageTest.measurePicket), measure("Pacemaker", storageTest.measurePacemaker)
 	if picket > 0 && pacemaker > 0 {
 		t.Logf("median outage: picket %v, Pacemaker %v, ratio %.2f", picket, pacemaker, picket.Seconds()/pacemaker.Seconds())
 	}
@@ -138,10 +137,10 @@ func (s storageTest) measurePicket() time.Duration {
 
 func (s storageTest) measurePacemaker() time.Duration {
 	one := s.l.Machines[0]
-	s.sh(one, "vgchange -an shared"+clearReservations)
+	s.Log(s.sh(one, "vgchange -an shared"+clearReservations+"sbd -d "+storageDisk(2)+" create; sbd -d "+storageDisk(2)+" dump"))
 	for _, m := range s.l.Machines[:2] {
 		writeGuestFile(s, s.ctx, m, "/etc/corosync/corosync.conf", corosyncConfig(s.l.Machines[:2]), 0o644)
-		s.sh(m, "vgchange -an shared"+installPacemaker+startPacemaker)
+		s.sh(m, "vgchange -an shared"+installPacemaker+startSBD+startPacemaker)
 	}
 	writeGuestFile(s, s.ctx, one, "/tmp/cib.xml", storageCIB, 0o644)
 	s.sh(one, "until crmadmin -Dq | grep node; do sleep 5; done; cibadmin --replace -o configuration -x /tmp/cib.xml")
@@ -150,9 +149,9 @@ func (s storageTest) measurePacemaker() time.Duration {
 	}
 	settle(one)
 	return s.medianOutage(func(former, owner *Machine) {
-		s.Log(s.sh(owner, `crm_resource --wait; grep -E 'state is now lost|Requesting fencing|Operation .* targeting|fence_scsi|Result of start' /var/log/pacemaker/pacemaker.log | tail -n 20`))
+		s.Log(s.sh(owner, `crm_resource --wait; grep -E 'state is now lost|Requesting fencing|Operation .* targeting|Result of start' /var/log/pacemaker/pacemaker.log | tail -n 20`))
 		s.must(former.Resume())
-		s.sh(former, resetFencedNode+startPacemaker)
+		s.sh(former, resetFencedNode+startSBD+startPacemaker)
 		settle(owner)
 	})
 }

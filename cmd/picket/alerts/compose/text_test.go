@@ -39,7 +39,7 @@ func TestTitlesNameAllGroupsOfLostNode(t *testing.T) {
 			t.Errorf("%q omits a group", title)
 		}
 	}
-	if got := d.s.Alerts.Messages[5].Items[0].Text; !strings.Contains(got, "ended 1m4s ago") {
+	if got := d.s.Alerts.Messages[5].Items[0].Text; !strings.Contains(got, "no outage in the last 1m4s") {
 		t.Errorf("a resolution that was held back does not say so: %q", got)
 	}
 }

@@ -33,7 +33,7 @@ import (
 //	       [unheard=NIC unconfirmed=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
 //	ahead N M for=D                       N has reached more ping nodes than M
 //	cannot G N RESOURCE [unreachable]     a start blocker
-//	probe G N OUTCOME [for=D] [run=R] [recovering] [discounted]
+//	probe G N OUTCOME [for=D] [run=R] [recovering] [discounted] [never-served]
 //	                                      the result of N's client check, by default for the current run
 //	inspected G [passed=N,N] [revision=R] [gen=G]
 //	vote PLACE [claim=N] [emptied] [fails=N,N] [overruled=N]
@@ -108,7 +108,7 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 		case "probe":
 			g, outcome := ids.Group(l.Word(1)), plan.ProbeOutcome(l.Word(3))
 			r := plan.ProbeResult{Group: g, Run: l.Uint("run", plan.ProbeRun(&s, g)), Outcome: outcome, Discounted: l.HasWord("discounted"),
-				LatestFailed: outcome == plan.ProbeUnreachable && !l.HasWord("recovering"), Why: l.Args["why"]}
+				LatestFailed: outcome == plan.ProbeUnreachable && !l.HasWord("recovering"), FailedSinceStart: l.HasWord("never-served"), Why: l.Args["why"]}
 			f.ClientChecks = append(f.ClientChecks, plan.ClientCheckFact{ProbeResult: r, Node: ids.Node(l.Word(2)), For: l.Duration("for", time.Minute)})
 		case "vote":
 			by := ids.Node(l.Args["claim"])

@@ -173,6 +173,11 @@ func (c *troubleCase) failsProbes() *Trouble {
 	}
 	p.Causes = append(p.Causes, reason.Remark("another node is tried if this persists"))
 	t := &Trouble{Silent: true, For: c.unreachableFor(), Problem: p}
+	for _, x := range failing {
+		if x.Outcome == ProbePending && x.FailedSinceStart { // Without an age, the deadline would keep moving during the grace period.
+			t.For = max(t.For, x.For)
+		}
+	}
 	c.attributeToDeadPort(t, failing[0].Node)
 	return t
 }

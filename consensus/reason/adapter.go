@@ -125,7 +125,7 @@ var (
 	// numberPattern matches ages, counts and addresses, but not the digits at the end of a name.
 	numberPattern    = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
 	durationPattern  = regexp.MustCompile(`\b([0-9.]+(ms|µs|h|m|s))+\b`)
-	runDetailPattern = regexp.MustCompile(`\d\d:\d\d:\d\d([.,]\d+)?|[(\[]\d{3,}[)\]]`)
+	runDetailPattern = regexp.MustCompile(`\d\d:\d\d:\d\d([.,]\d+)?|[(\[]\d{3,}[)\]]|(?i)\bpid[ =:]+\d+|\b\d+#\d+\b|\b\d+:[CMSX] `)
 	// namePattern matches a word that may be the name of a node or a group.
 	namePattern = regexp.MustCompile(`\w+(?:-\w+)*`)
 )

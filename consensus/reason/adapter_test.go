@@ -27,3 +27,22 @@ func TestParseResourceError(t *testing.T) {
 		}
 	}
 }
+
+func TestMaskRunDetails(t *testing.T) {
+	for _, c := range []struct {
+		a, b string
+		same bool
+	}{
+		{"10:01:02 [emerg] 81#81: bind() failed", "10:01:07 [emerg] 1502#1502: bind() failed", true},
+		{"[ALERT] (8112) : cannot bind", "[ALERT] (977) : cannot bind", true},
+		{"81:M 10:01:02.123 # out of memory", "1502:M 10:01:07.456 # out of memory", true},
+		{"the process with PID 81 has exited", "the process with PID 1502 has exited", true},
+		{"pid=81 has exited", "pid=1502 has exited", true},
+		{"exit status 1", "exit status 2", false},
+		{"cannot bind 10.0.0.1:80", "cannot bind 10.0.0.1:443", false},
+	} {
+		if same := reason.MaskRunDetails(c.a) == reason.MaskRunDetails(c.b); same != c.same {
+			t.Errorf("%q and %q count as the same error: %v, want %v", c.a, c.b, same, c.same)
+		}
+	}
+}

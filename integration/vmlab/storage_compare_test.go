@@ -3,6 +3,7 @@
 package vmlab
 
 import (
+	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
+
+var compareTiming = flag.String("compare-timing", "cautious", "picket's timing profile in TestCompareStorageFailover; default needs a fast, idle host")
 
 // installPacemaker creates what an installation of the packages would. It also runs the fence agent, whose first run under TCG
 // takes longer than Pacemaker waits for its metadata.
@@ -104,7 +107,7 @@ func TestCompareStorageFailover(t *testing.T) {
 	distro := storageDistro(t, pacemakerPackages)
 	compilePython(t, distro)
 	s := startStorageLabWith(t, func(o *Options) { o.Distro, o.MemoryMB = distro, 2048 })
-	s.timing = "cluster: demo\nquarantine: off\ntiming: cautious\n"
+	s.timing = "cluster: demo\nquarantine: off\ntiming: " + *compareTiming + "\n"
 	measure := func(name string, product func(storageTest) time.Duration) (median time.Duration) {
 		t.Run(name, func(t *testing.T) { median = product(storageTest{&pairTest{t, s.testCluster, s.writers}, s.timing}) })
 		return median

@@ -49,13 +49,18 @@ func (l Notification) Title() string {
 	tidy := func(text string) string { return directoryPattern.ReplaceAllString(text, "$1") }
 	text, room := l.Cluster+": "+tidy(l.nameCountedGroups(lead.text)), maxTitleLen-len(more)
 	if len(text) > room && lead.heading != "" {
-		text = joinWithin(l.Cluster+": "+tidy(l.nameCountedGroups(lead.heading)), tidy(lead.cause), room)
+		heading := l.Cluster + ": " + tidy(l.nameCountedGroups(lead.heading))
+		text = joinWithin(heading, tidy(lead.cause), room)
+		if strings.Contains(truncateAtWord(heading, room), lead.group) && !strings.Contains(truncateAtWord(text, room), lead.group) {
+			text = heading // The reader needs the group more than the details.
+		}
 	}
 	return truncateAtWord(text, room) + more
 }
 
 // sentence is the text of a title. If that is too long, the title has only the heading and the cause, which may be empty.
-type sentence struct{ text, heading, cause string }
+// group is the first affected group, if there is one.
+type sentence struct{ text, heading, cause, group string }
 
 // minHeadingLen and minCauseLen are the lengths below which the parts of a title are not shortened in favor of each other.
 const minHeadingLen, minCauseLen = 72, 30
@@ -129,6 +134,9 @@ func (l Notification) leadSentence() (lead sentence, covers func(state.AlertItem
 	p := partsOf(first)
 	prefix := map[string]string{control.ActNow: "ACT NOW: ", control.ActWait: "NO ACTION YET: "}[p.Act]
 	lead = sentence{text: prefix + first.Text, heading: prefix + cmp.Or(p.Heading, first.Text)}
+	if len(first.Groups) > 0 {
+		lead.group = string(first.Groups[0])
+	}
 	switch {
 	case !strings.Contains(p.Heading, p.Cause):
 		lead.cause = p.Cause

@@ -22,6 +22,15 @@ func TestLongTitleKeepsCause(t *testing.T) {
 	}
 }
 
+func TestLongTitleKeepsGroup(t *testing.T) {
+	heading := "another machine is using address 192.168.60.200 of node2, and may receive the clients of web"
+	i := problemItem(reason.LinkConflict, "node2:eth0", heading+": its MAC address is 02:00:00:00:be:ef, seen on eth0")
+	i.Groups = []ids.Group{"web"}
+	if got := (Notification{Cluster: "production", Items: []state.AlertItem{i}}).Title(); !strings.HasSuffix(got, heading) {
+		t.Errorf("got %q, want the ending %q", got, heading)
+	}
+}
+
 func TestTitlesNameAllGroupsOfLostNode(t *testing.T) {
 	d := newHarness(t)
 	var held []state.AlertItem

@@ -659,6 +659,8 @@ type Trouble struct {
 	// Unconfirmed is true if State is [TroubleDown], but the groups may still be serving clients on a node that picket
 	// no longer controls.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// Reachable is true if Unconfirmed is, and the client check still succeeds.
+	Reachable bool `json:"reachable,omitempty"`
 	// Problem is the structured form of Cause and Action. An older leader omits it.
 	Problem *reason.Problem `json:"problem,omitempty"`
 }

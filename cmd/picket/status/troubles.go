@@ -134,6 +134,7 @@ func renderTrouble(t plan.Trouble) control.Trouble {
 		ForMS:       t.For.Milliseconds(),
 		Ordered:     t.Ordered,
 		Unconfirmed: t.Unconfirmed,
+		Reachable:   t.Reachable,
 		Problem:     &t.Problem,
 	}
 	if t.Down {

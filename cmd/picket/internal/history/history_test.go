@@ -88,6 +88,9 @@ func TestHistory(t *testing.T) {
 	blocked := observed(started, 105, "running", trouble(control.TroubleUnknown, 0, reason.ClientCheckBlocked))
 	unmanaged := observed(started, 100, "unmanaged", trouble(control.TroubleDown, 0, reason.MonitorFailed, "resource", "script:app"))
 
+	reachable := control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Unconfirmed: true, Reachable: true}
+	frozen := observed(then(started, lost(102, "node1")), 105, "held", reachable)
+
 	// Each case covers the seconds from 0 to 1000. A period is written as its start and its state.
 	for _, c := range []struct {
 		name               string
@@ -235,6 +238,18 @@ func TestHistory(t *testing.T) {
 		events:  then(started, event(100, reason.GroupStopped, "stop_within", "10s"), event(100, reason.GroupStopped), runs(900, "node2")),
 		periods: "0 up node1, 100 stopped, 900 up node2", incidents: "",
 	}, {
+		name: "a group responds on its lost node until that is fenced", group: running("node2", 140),
+		events:  then(observed(observed(frozen, 120, "held", reachable), 137, "starting"), runs(140, "node2")),
+		periods: "0 up node1, 100 unknown, 137 down, 140 up node2", incidents: "failover node1>node2 3..40",
+	}, {
+		name: "a group responds on its lost node at the last observation", group: running("node2", 140),
+		events:  then(frozen, runs(140, "node2")),
+		periods: "0 up node1, 100 unknown, 140 up node2", incidents: "failover node1>node2 0..40",
+	}, {
+		name: "a group responds on its lost node again", group: running("node2", 140),
+		events:  then(observed(observed(observed(frozen, 110, "held"), 115, "held", reachable), 130, "held"), runs(140, "node2")),
+		periods: "0 up node1, 100 unknown, 130 down, 140 up node2", incidents: "failover node1>node2 10..40",
+	}, {
 		name: "a node that is not fenced yet may still be serving", group: control.GroupStatus{State: "held", Owner: "node1"},
 		events: then(started, lost(902, "node1")), adjust: func(s *control.Status) { down(s); s.Troubles[0].Unconfirmed = true },
 		periods: "0 up node1, 900 unknown", incidents: "ongoing node1> 0..100",
@@ -335,5 +350,21 @@ func TestSignature(t *testing.T) {
 	}
 	if of("web", "exit code 1") == of("web", "exit code 7") {
 		t.Error("different errors have the same signature")
+	}
+}
+
+// TestMoveThatEndsOutage checks that the incident names the failure, because the request does not explain the downtime.
+func TestMoveThatEndsOutage(t *testing.T) {
+	at := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	events := []control.Event{groupRunsEvent(at, "web", "node1")}
+	p := reason.New(reason.DatabaseDiskFull, "why", "the disk was full").Problem("")
+	events = append(events, replay(events).Observe(&control.Status{AsOf: at.Add(time.Minute), Index: 1, Source: control.SourceLeader,
+		Groups:   []control.GroupStatus{{Name: "web", State: "running", Owner: "node1"}},
+		Troubles: []control.Trouble{{Groups: []string{"web"}, State: control.TroubleDown, Problem: &p}}})...)
+	released := groupEvent(at.Add(2*time.Minute), "web", reason.Moved, "node", "node2")
+	released.Step = string(state.StepRelease)
+	got := replay(append(events, released, groupRunsEvent(at.Add(3*time.Minute), "web", "node2"))).Incidents
+	if len(got) != 1 || !strings.Contains(got[0].Text, "operator") || !strings.Contains(got[0].Text, "the disk was full") {
+		t.Errorf("got %+v, want one incident that names the operator and the disk", got)
 	}
 }

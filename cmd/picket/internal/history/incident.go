@@ -32,6 +32,9 @@ func (c *run) incident(e *control.Event) (Incident, bool) {
 	switch {
 	case failure != nil && failure.moved && isMoved:
 		x.Kind, x.Text = control.IncidentFailover, moveText
+		if c.release.Code == reason.Moved { // The request ended the outage, and so does not explain the downtime.
+			x.Text = fmt.Sprintf("%s was moved from %s to %s by an operator after a problem: %s", e.Group, c.lastNode, node, failure.why)
+		}
 	case failure != nil:
 		x.Kind, x.Text = control.IncidentRecovery, fmt.Sprintf("%s failed and recovered on %s: %s", e.Group, node, failure.why)
 		if node != c.lastNode {

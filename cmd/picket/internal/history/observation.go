@@ -30,13 +30,24 @@ func EndsOutage(e *control.Event) bool { return e.Arg("service") == string(contr
 func (h *History) Observe(s *control.Status) (events []control.Event) {
 	for _, now := range s.Groups {
 		g, service, t := h.group(now.Name), s.ServiceOf(now), s.TroubleOf(now.Name)
-		if s.Source != control.SourceLeader || now.Owner == "" || g.isInterrupted() || g.lastIndex > s.Index {
+		if s.Source != control.SourceLeader || g.lastIndex > s.Index {
 			continue
 		}
 		e := control.Event{Time: s.AsOf, Kind: ObservationKind, Group: now.Name}
 		add := func(key, value string) { e.Args = append(e.Args, control.Arg{Key: key, Value: value}) }
 		isNew := g.observed == nil || g.observed.latest.IsZero() && service.State == control.NotServed
+		isReachable, node := t != nil && t.Reachable, now.Owner
 		switch {
+		case g.failure != nil && g.failure.lostNode != "" && g.failure.isReachable != isReachable:
+			node = g.failure.lostNode
+			e.Text = fmt.Sprintf("group %s is no longer known to respond on %s", now.Name, node)
+			if isReachable {
+				e.Text = fmt.Sprintf("group %s still responds on %s, although picket has lost that node", now.Name, node)
+			}
+			add("service", string(control.ServiceUnknown)) // An older version ignores this event if it knows of the failure.
+			add("reachable", strconv.FormatBool(isReachable))
+		case now.Owner == "" || g.isInterrupted():
+			continue
 		case service.Outage && isNew && (now.Is(state.GroupUnmanaged, state.GroupHeld) || now.Is(state.GroupRunning) && !t.Ordered):
 			cause := mainCause(t)
 			e.Text = fmt.Sprintf("group %s may not be serving its clients on %s: %s", now.Name, now.Owner, cause.Text())
@@ -58,7 +69,7 @@ func (h *History) Observe(s *control.Status) (events []control.Event) {
 		default:
 			continue
 		}
-		add("node", now.Owner)
+		add("node", node)
 		add("index", strconv.FormatUint(s.Index, 10))
 		add("id", fmt.Sprint(s.Term, "-", s.AsOf.UnixMilli()))
 		events = append(events, e)
@@ -69,7 +80,7 @@ func (h *History) Observe(s *control.Status) (events []control.Event) {
 // AwaitsObservation reports whether the end of an observed outage has yet to be recorded.
 func (h *History) AwaitsObservation() bool {
 	for _, g := range h.groups {
-		if g.observed != nil && !g.isInterrupted() {
+		if g.observed != nil && !g.isInterrupted() || g.failure != nil && g.failure.isReachable {
 			return true
 		}
 	}
@@ -92,6 +103,8 @@ func (h *History) applyObservation(g *group, e *control.Event) {
 	index, _ := strconv.ParseUint(e.Arg("index"), 10, 64)
 	switch {
 	case index < g.startIndex: // The group has been started again since.
+	case e.Arg("reachable") != "":
+		g.recordReachability(e.Arg("reachable") == "true", e.Time)
 	case !EndsOutage(e):
 		o := observedOutage(e, h.conf, g.startedAt)
 		if g.observed != nil {

@@ -23,6 +23,8 @@ type outage struct {
 	lostNode  string // the node whose loss caused the outage, if any
 	// moved is set if the group was moved gracefully, away from a node that its clients could not reach.
 	moved bool
+	// isReachable is set while the client check shows that the group still responds on lostNode.
+	isReachable bool
 }
 
 // failureOutage returns the outage that begins with the failure of a group on a node that is still running.

@@ -74,6 +74,18 @@ func (c *run) recordOutage(o outage) {
 	c.failure = &o
 }
 
+// recordReachability records whether the group responds on its lost node. While it does, the outage need not have begun. The
+// earliest start remains, because a successful probe does not show that the service can write.
+func (c *run) recordReachability(isReachable bool, at time.Time) {
+	if c.failure == nil || c.failure.lostNode == "" || c.failure.isReachable == isReachable {
+		return
+	}
+	c.failure.isReachable, c.failure.latest = isReachable, at
+	if isReachable {
+		c.failure.latest = time.Time{}
+	}
+}
+
 // recordStop records the times at which a stop of the group was ordered and took effect.
 func (c *run) recordStop(e *control.Event) {
 	if c.stopOrderedAt.IsZero() && e.Arg("stop_within") != "" {

@@ -219,6 +219,7 @@ const (
 	LinkUDPBlocked  Code = "LINK_UDP_BLOCKED"
 	LinkTCPBlocked  Code = "LINK_TCP_BLOCKED"
 	LinkMTU         Code = "LINK_MTU"
+	ClientLinkMTU   Code = "CLIENT_LINK_MTU"
 	LinkFlaps       Code = "LINK_FLAPS"
 	LinkMended      Code = "LINK_MENDED"
 )

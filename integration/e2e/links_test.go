@@ -87,6 +87,7 @@ func (s *scenario) testSmallMTUOnAllLinks() {
 		}
 	}
 	s.awaitLinkCondition("LINK_MTU")
+	s.awaitClientMTUCondition()
 	each("has not named it", func(n string, st cluster.Status) bool {
 		return slices.ContainsFunc(st.Conditions, func(c cluster.Condition) bool {
 			return c.Code == "LINK_MTU" && strings.Contains(c.Text, "between "+n+" ")
@@ -99,6 +100,15 @@ func (s *scenario) testSmallMTUOnAllLinks() {
 	s.assertNotMoved(st)
 	s.assertNoFencing()
 	s.assertNoOutage()
+}
+
+// awaitClientMTUCondition waits until the status says that the loss of large packets may affect the clients.
+func (s *scenario) awaitClientMTUCondition() {
+	s.Helper()
+	s.awaitStatusWithin(actionTimeout+30*time.Second, "status names the clients", func(st cluster.Status) bool {
+		c, ok := st.FindCondition("CLIENT_LINK_MTU", cluster.WebGroup)
+		return ok && strings.Contains(c.Text, netlab.LinkPublic+" of "+s.owner)
+	})
 }
 
 // testFollowersDisconnected blocks TCP between the two followers while their heartbeats still pass. They could
@@ -139,6 +149,9 @@ func (s *scenario) testLinkFault(n, link string, f linkFault) {
 	}
 	if f.name == "large" {
 		s.applyLargeConfig()
+		if n == s.owner && link == netlab.LinkPublic {
+			s.awaitClientMTUCondition()
+		}
 	}
 	st := s.assertStatusHolds("the service runs on", 2*time.Second, isWebRunning)
 	s.assertNotMoved(st)

@@ -101,6 +101,7 @@ type Links struct {
 	damper           *heartbeat.Damper
 	returnedOwners   map[ids.Node]returnedOwner
 	mtuBlackHoles    map[heartbeat.Path]bool
+	jumboNICs        map[string]bool
 	peerIncarnations map[ids.Node]ids.Incarnation // the incarnation of each peer for which damper has counted changes
 }
 
@@ -304,6 +305,7 @@ func (ls *Links) diagnoseRecordedFacts(now time.Duration, b heartbeat.Beat, path
 			out[string(p.Peer)+":"+l.Interface] = flapReason(p)
 		}
 	}
+	markLossToAllPeers(out, b.Links, ls.jumboNICs)
 	ls.addConflictFindings(now, out)
 	return out
 }

@@ -260,3 +260,29 @@ func TestConflictEndsWhenProbesGoUnanswered(t *testing.T) {
 		}
 	}
 }
+
+func TestMarkLossToAllPeers(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		lossy         []string
+		node3         heartbeat.LinkState
+		jumbo, marked bool
+	}{
+		{name: "both peers", lossy: []string{"node2:eth0", "node3:eth0"}, node3: heartbeat.LinkUp, marked: true},
+		{name: "one of two peers", lossy: []string{"node2:eth0", "node3:eth1"}, node3: heartbeat.LinkUp},
+		{name: "the only peer that is heard", lossy: []string{"node2:eth0"}, node3: heartbeat.LinkDead, marked: true},
+		{name: "jumbo frames", lossy: []string{"node2:eth0", "node3:eth0"}, node3: heartbeat.LinkUp, jumbo: true},
+	} {
+		faults := map[string]reason.Reason{}
+		for _, subject := range c.lossy {
+			faults[subject] = reason.New(reason.LinkMTU)
+		}
+		markLossToAllPeers(faults, []heartbeat.LinkView{
+			{Peer: "node2", Interface: "eth0", State: heartbeat.LinkUp}, {Peer: "node3", Interface: "eth0", State: c.node3},
+			{Peer: "node2", Interface: "eth1", State: heartbeat.LinkUp}, {Peer: "node3", Interface: "eth1", State: c.node3},
+		}, map[string]bool{"eth0": c.jumbo})
+		if got := faults["node2:eth0"].Get("peers") == "all"; got != c.marked {
+			t.Errorf("%s: marked is %v, want %v", c.name, got, c.marked)
+		}
+	}
+}

@@ -83,7 +83,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.ReadSourceStopped, reason.ProbeFailed,
 		reason.TooFewStandbys, reason.DatabaseSlotLost, reason.DatabaseSlotStale,
 		reason.DatabaseNodesDiffer, reason.DatabaseRestartPending, reason.DatabaseArchiveGap, reason.DatabaseRestored, reason.NoStandbyProof,
-		reason.ClientCheckFailedHere, reason.ClientCheckExhausted, reason.ClientCheckBlocked,
+		reason.ClientCheckFailedHere, reason.ClientCheckExhausted, reason.ClientCheckBlocked, reason.ClientLinkMTU,
 		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,
 	},
 	// Each of these commands is in reviewedShellCommands.

@@ -82,7 +82,7 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 			Reason:  reason.New(reason.CatchingUp, "node", string(v.Inc.Node), "index", strconv.FormatUint(v.State.Index, 10)),
 		})
 	}
-	list = slices.Concat(list, v.Plan.Conditions, movingGroupConditions(v.Plan), watchdogConditions(v.State), reported)
+	list = slices.Concat(list, v.Plan.Conditions, movingGroupConditions(v.Plan), watchdogConditions(v.State), clientMTUConditions(&v.State, reported), reported)
 	isRebooting := func(n ids.Node) bool {
 		return slices.ContainsFunc(v.Plan.Conditions,
 			func(x plan.Condition) bool { return x.Subject == string(n) && x.Reason.Code == reason.NodeAway })
@@ -124,6 +124,27 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 		return int(b.Reason.Code.Severity()) - int(a.Reason.Code.Severity())
 	})
 	return list
+}
+
+// clientMTUConditions returns a condition for each running group that has a virtual IP on an interface that loses large packets
+// to all other nodes. A client check rarely notices that, because its responses are small.
+func clientMTUConditions(s *state.State, reported []plan.Condition) (out []plan.Condition) {
+	for _, c := range reported {
+		if c.Reason.Code != reason.LinkMTU || c.Reason.Get("peers") != "all" {
+			continue
+		}
+		node, nic := c.Reason.Get("self"), c.Reason.Get("interface")
+		usesNIC := func(r state.ResourceConfig) bool { return r.IP != nil && r.IP.Interface == nic }
+		for i := range s.Groups {
+			g := &s.Groups[i]
+			isListed := func(x plan.Condition) bool { return x.Subject == string(g.Name) }
+			conf := s.Config.Group(g.Name)
+			if string(g.Owner.Node) == node && s.IsRunning(g) && conf != nil && slices.ContainsFunc(conf.Resources, usesNIC) && !slices.ContainsFunc(out, isListed) {
+				out = append(out, plan.Condition{Subject: string(g.Name), Reason: reason.New(reason.ClientLinkMTU, "group", string(g.Name), "node", node, "interface", nic)})
+			}
+		}
+	}
+	return out
 }
 
 // deadLinkCondition reports that node's link l is dead. If farNIC, the peer's interface, is given, the advice names both ends.

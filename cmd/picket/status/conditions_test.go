@@ -1,6 +1,8 @@
 package status
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,6 +42,22 @@ func TestAddressConflictIsReportedOnce(t *testing.T) {
 		if got := dropRedundantConditions([]plan.Condition{duplicate, owner}); len(got) != want || got[len(got)-1].Reason.Code != reason.LinkConflict {
 			t.Errorf("%s: %v", what, got)
 		}
+	}
+}
+
+func TestClientMTUConditions(t *testing.T) {
+	var s state.State
+	for name, place := range map[ids.Group][2]string{"web": {"a", "eth0"}, "other-nic": {"a", "eth1"}, "other-node": {"b", "eth0"}} {
+		s.Groups = append(s.Groups, state.Group{Name: name, Phase: state.PhaseStarted, Owner: ids.Incarnation{Node: ids.Node(place[0])}})
+		s.Config.Groups = append(s.Config.Groups, state.GroupConfig{Name: name, Resources: []state.ResourceConfig{{IP: &state.IPResource{Interface: place[1]}}}})
+	}
+	slices.SortFunc(s.Config.Groups, func(a, b state.GroupConfig) int { return cmp.Compare(a.Name, b.Name) })
+	loss := func(self, peers string) plan.Condition {
+		return plan.Condition{Reason: reason.New(reason.LinkMTU, "self", self, "interface", "eth0", "peers", peers)}
+	}
+	got := clientMTUConditions(&s, []plan.Condition{loss("b", ""), loss("a", "all"), loss("a", "all")})
+	if len(got) != 1 || got[0].Subject != "web" || got[0].Reason.Code != reason.ClientLinkMTU {
+		t.Errorf("got %v, want one condition for web", got)
 	}
 }
 

@@ -126,6 +126,9 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if err != nil {
 		return err
 	}
+	if err := m.refreshTablespaces(ctx); err != nil {
+		return err
+	}
 	if err := m.stopServer(ctx); err != nil {
 		return err
 	}
@@ -152,10 +155,26 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 			return err
 		}
 		m.why, m.seen = err.Error(), m.dataFingerprint()
+		if err := m.refreshTablespaces(ctx); err != nil {
+			return err
+		}
 	} else if rewind {
 		m.why += ", and pg_rewind cannot undo those writes"
 	}
 	return m.reinitialize(ctx, parseInt(out))
+}
+
+// refreshTablespaces asks the primary for its tablespaces again. The standby's copy of the list is some seconds old, and a
+// tablespace that it lacks would fail the base backup only after the old data had been deleted.
+func (m *resyncJob) refreshTablespaces(ctx context.Context) error {
+	now, err := fetchPrimaryInfo(ctx, m.cluster, m.view, false)
+	if err != nil {
+		return err
+	}
+	updated := *m.primary // The standby shares the original.
+	updated.Tablespaces, updated.NestedTablespace = now.Tablespaces, now.NestedTablespace
+	m.primary = &updated
+	return nil
 }
 
 // guardDataOverwrite runs change, which overwrites the data directory. It first verifies that the primary is unchanged

@@ -52,6 +52,7 @@ type probeRun struct {
 	sentAt, nextAt      time.Duration
 	graceUntil          time.Duration
 	failingSince        time.Duration // when the first of the consecutive failed probes began
+	detection           time.Duration // see plan.ProbeResult
 	outcome             plan.ProbeOutcome
 	successes, failures int // consecutive probes with the same result
 	why                 string
@@ -68,7 +69,7 @@ func (p *serviceProbe) begin(run uint64, now time.Duration) {
 }
 
 // record counts the result of the probe in progress.
-func (p *serviceProbe) record(e ServiceProbed) {
+func (p *serviceProbe) record(e ServiceProbed, now time.Duration) {
 	p.token, p.mayHaveServed = 0, p.mayHaveServed || e.Err == "" || e.Local
 	switch {
 	case e.Err == "":
@@ -85,6 +86,9 @@ func (p *serviceProbe) record(e ServiceProbed) {
 			p.failingSince = p.sentAt
 		}
 		p.successes, p.failures, p.why = 0, p.failures+1, truncateError(e.Err)
+		if p.failures == 1 || p.outcome != plan.ProbeUnreachable { // The leader's count of the outcome's age begins now.
+			p.detection = now - p.failingSince
+		}
 		if p.failures >= p.conf.Fall {
 			p.outcome = plan.ProbeUnreachable
 		}
@@ -106,7 +110,7 @@ func (p *serviceProbe) compare(other plan.ProbeResult) {
 }
 
 func (p *serviceProbe) result() plan.ProbeResult {
-	return plan.ProbeResult{
+	r := plan.ProbeResult{
 		Group:            p.group,
 		Run:              p.run,
 		Outcome:          p.outcome,
@@ -115,6 +119,10 @@ func (p *serviceProbe) result() plan.ProbeResult {
 		FailedSinceStart: p.why != "" && !p.mayHaveServed,
 		Why:              p.why,
 	}
+	if r.Outcome == plan.ProbeUnreachable && r.LatestFailed {
+		r.Detection = p.detection
+	}
+	return r
 }
 
 // syncProbes adapts the probes to the state after it has changed.
@@ -168,7 +176,7 @@ func (c *clientChecks) handleProbed(e ServiceProbed) {
 	}
 	p := c.probes[i]
 	was := p.result()
-	p.record(e)
+	p.record(e, c.now)
 	now := p.result()
 	if was.Why = now.Why; was != now { // An error text may contain a port number that differs each time.
 		c.noteChange()

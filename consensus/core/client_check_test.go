@@ -230,3 +230,19 @@ func TestProbesDuringFencing(t *testing.T) {
 		t.Errorf("got %+v and %+v", b.ownResult(), f.ClientChecks)
 	}
 }
+
+// TestProbeDetectionTime checks that a result tells how long the probes had been timing out before its outcome changed.
+func TestProbeDetectionTime(t *testing.T) {
+	p := serviceProbe{conf: state.ClientCheck{Fall: 3, Rise: 2}}
+	p.begin(1, 0)
+	for i, step := range []struct {
+		err  string
+		want time.Duration
+	}{{"", 0}, {"timeout", 0}, {"timeout", 0}, {"timeout", 15 * time.Second}, {"timeout", 15 * time.Second}, {"", 0}, {"timeout", 5 * time.Second}} {
+		p.sentAt = time.Duration(i) * 5 * time.Second
+		p.record(ServiceProbed{Err: step.err}, p.sentAt+5*time.Second)
+		if got := p.result().Detection; got != step.want {
+			t.Errorf("after probe %d, the detection time is %v, want %v", i, got, step.want)
+		}
+	}
+}

@@ -37,6 +37,8 @@ type ProbeResult struct {
 	// FailedSinceStart is true if probes have been made in this run and all have failed, including those of the grace period,
 	// which affect neither Outcome nor LatestFailed. It only serves to report the outage.
 	FailedSinceStart bool `json:"failed_since_start,omitempty"`
+	// Detection is how long the probes had been failing when the outcome became ProbeUnreachable. It only serves to report the outage.
+	Detection time.Duration `json:"detection,omitempty"`
 	// Why is the error of the latest probe that did not succeed.
 	Why string `json:"why,omitempty"`
 }
@@ -195,7 +197,24 @@ func (p *placement) clientCheckReason(code reason.Code, failing []ClientCheckFac
 	if !slices.ContainsFunc(failing, func(x ClientCheckFact) bool { return !x.FailedSinceStart }) {
 		kv = append(kv, "grace", p.conf.ClientCheck.Grace.String())
 	}
+	if d := shortestDetection(failing); d > 0 && code == reason.ClientCheckFailed {
+		kv = append(kv, "detection", d.Truncate(100*time.Millisecond).String())
+	}
 	return probeFailureReason(code, p.group, failing, kv...)
+}
+
+// shortestDetection returns the least Detection of the nodes that count the group as unreachable, or 0 if there are none.
+func shortestDetection(results []ClientCheckFact) time.Duration {
+	var times []time.Duration
+	for _, x := range results {
+		if x.Outcome == ProbeUnreachable {
+			times = append(times, x.Detection)
+		}
+	}
+	if len(times) == 0 {
+		return 0
+	}
+	return slices.Min(times)
 }
 
 // The ranks of a node with respect to the client check, from best to worst. An owner that clients cannot reach

@@ -120,7 +120,7 @@ func (c *troubleCase) isUnreachableForClients() *Trouble {
 	if c.view.Is(state.GroupUnmanaged) { // Its reason is its mode, so only a condition has the result of the client check.
 		for _, x := range c.p.Conditions {
 			if x.Subject == string(c.group.Name) && x.Reason.Code == reason.ClientCheckBlocked {
-				return &Trouble{Silent: true, For: c.unreachableFor(), Problem: x.Reason.Problem("")}
+				return &Trouble{Silent: true, For: c.failingFor(), Problem: x.Reason.Problem("")}
 			}
 		}
 	}
@@ -128,7 +128,7 @@ func (c *troubleCase) isUnreachableForClients() *Trouble {
 		return nil
 	}
 	if c.code() == reason.ClientCheckExhausted || c.code() == reason.ClientCheckBlocked {
-		return &Trouble{Silent: true, For: c.unreachableFor(), Problem: c.problem()}
+		return &Trouble{Silent: true, For: c.failingFor(), Problem: c.problem()}
 	}
 	if t := c.failsProbes(); t != nil || c.code() != reason.ReachDamped {
 		return t
@@ -145,6 +145,11 @@ func (c *troubleCase) unreachableFor() (age time.Duration) {
 		}
 	}
 	return age
+}
+
+// failingFor is like unreachableFor, but counts from the first failed probe.
+func (c *troubleCase) failingFor() time.Duration {
+	return c.unreachableFor() + shortestDetection(c.f.ClientCheckResults(&c.s, c.group.Name))
 }
 
 // failsProbes applies while the client check has yet to act, if no node reaches the group and more than one has failed to. After a

@@ -40,7 +40,7 @@ func groupRunsEvent(at time.Time, group, node string) control.Event {
 func replay(events []control.Event) *History {
 	log := control.NewEventLog(1000)
 	log.MergeIntoHistory(events...)
-	return Replay(log.All(), &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Fall: 3},
+	return Replay(log.All(), &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Timeout: 5 * time.Second, Fall: 3},
 		Resources: []state.ResourceConfig{{ID: "script:app", Monitor: 10 * time.Second}}}}})
 }
 
@@ -208,11 +208,27 @@ func TestHistory(t *testing.T) {
 	}, {
 		name: "a blocked client check has failed throughout its grace period", group: running("node1", 0),
 		events:  observed(observed(started, 105, "running", trouble(control.TroubleUnknown, 0, reason.ClientCheckBlocked, "grace", "30s")), 140, "running"),
-		periods: "0 up node1, 70 unknown, 140 up node1", incidents: "recovery node1>node1 0..70",
+		periods: "0 up node1, 68 unknown, 140 up node1", incidents: "recovery node1>node1 0..72",
+	}, {
+		name: "probes have timed out before the failover", group: running("node2", 118),
+		events:  then(started, event(117, reason.ClientCheckFailed, "stop_within", "10s", "detection", "17s"), runs(118, "node2")),
+		periods: "0 up node1, 100 down, 118 up node2", incidents: "failover node1>node2 18..?",
+	}, {
+		name: "probes have timed out before the check is blocked", group: running("node1", 0),
+		events:  observed(observed(started, 117, "running", trouble(control.TroubleUnknown, 15_000, reason.ClientCheckBlocked)), 140, "running"),
+		periods: "0 up node1, 100 unknown, 140 up node1", incidents: "recovery node1>node1 0..40",
+	}, {
+		name: "the first probes time out", group: running("node1", 0),
+		events:  observed(observed(started, 108, "running", trouble(control.TroubleUnknown, 0, reason.ClientCheckFailed)), 140, "running"),
+		periods: "0 up node1, 100 unknown, 140 up node1", incidents: "recovery node1>node1 0..40",
+	}, {
+		name: "a node reports the end of a shortage late", group: running("node1", 0),
+		events:  observed(observed(started, 115, "running", trouble(control.TroubleDown, 15_000, reason.DatabaseDiskFull, "end_delay", "5s")), 145, "running"),
+		periods: "0 up node1, 100 down, 140 up node1", incidents: "recovery node1>node1 40..40",
 	}, {
 		name: "a blocked client check succeeds again", group: running("node1", 0),
 		events:  observed(blocked, 140, "running"),
-		periods: "0 up node1, 100 unknown, 140 up node1", incidents: "recovery node1>node1 0..40",
+		periods: "0 up node1, 98 unknown, 140 up node1", incidents: "recovery node1>node1 0..42",
 	}, {
 		name: "a blocked client check moves the group later", group: running("node2", 140),
 		events:  then(blocked, event(139, reason.ClientCheckFailed, "stop_within", "10s"), runs(140, "node2")),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -60,8 +61,10 @@ func (h *History) Observe(s *control.Status) (events []control.Event) {
 			for _, key := range causeKeys {
 				add(key, cause.Get(key))
 			}
-			if grace := cause.Get("grace"); grace != "" {
-				add("grace", grace)
+			for _, key := range []string{"grace", "end_delay"} {
+				if value := cause.Get(key); value != "" {
+					add(key, value)
+				}
 			}
 		case !service.Outage && g.observed != nil && now.Is(state.GroupRunning, state.GroupUnmanaged):
 			e.Text = fmt.Sprintf("the outage of group %s on %s has ended", now.Name, now.Owner)
@@ -112,7 +115,9 @@ func (h *History) applyObservation(g *group, e *control.Event) {
 		}
 		g.observed, g.lastNode = &o, e.Arg("node")
 	case g.observed != nil && !g.isInterrupted():
-		h.endRun(g, e)
+		end := *e
+		end.Time = later(e.Time.Add(-g.observed.endDelay), g.observed.noticedAt)
+		h.endRun(g, &end)
 	}
 }
 
@@ -130,13 +135,19 @@ func observedOutage(e *control.Event, conf *state.Config, startedAt time.Time) o
 	}
 	coded := *e
 	coded.Code = string(cause.Code)
+	var check state.ClientCheck
+	if g := conf.Group(ids.Group(e.Group)); g != nil && g.ClientCheck != nil {
+		check = *g.ClientCheck
+	}
 	o := outage{earliest: e.Time.Add(-ago), why: cmp.Or(cause.Get("why"), "picket could not confirm that it was running")}
 	switch {
 	case cause.Code == reason.MonitorFailed:
 		o = resourceFailureOutage(&coded, conf)
 	case isClientCheckVerdict(cause.Code):
 		o = clientCheckOutage(&coded, conf)
-		o.earliest = o.latest
+		o.earliest = earlier(o.latest, e.Time.Add(-ago)).Add(-check.Interval)
+	case cause.Code == reason.ClientCheckFailed: // A probe begins up to an interval after the failure, and may have to time out.
+		o.earliest = o.earliest.Add(-check.Interval - check.Timeout)
 	case cause.Code.Has(reason.AboutLostNode):
 		o.why = "picket had lost contact with " + node
 	case cause.Get("interface") != "":
@@ -145,7 +156,7 @@ func observedOutage(e *control.Event, conf *state.Config, startedAt time.Time) o
 	if ago == 0 {
 		o.earliest = o.earliest.Add(-ObservationInterval)
 	}
-	o.cause, o.moved = cause, true
+	o.cause, o.moved, o.endDelay = cause, true, durationArg(e, "end_delay")
 	o.earliest, o.latest, o.noticedAt = later(o.earliest, startedAt), time.Time{}, later(e.Time.Add(-ago), startedAt)
 	if e.Arg("service") == string(control.NotServed) {
 		o.latest = o.noticedAt

@@ -23,6 +23,8 @@ type outage struct {
 	lostNode  string // the node whose loss caused the outage, if any
 	// moved is set if the group was moved gracefully, away from a node that its clients could not reach.
 	moved bool
+	// endDelay is how long after the end of an observed outage its node stops reporting it.
+	endDelay time.Duration
 	// isReachable is set while the client check shows that the group still responds on lostNode.
 	isReachable bool
 }
@@ -126,7 +128,8 @@ func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
 func clientCheckOutage(e *control.Event, conf *state.Config) outage {
 	o := outage{latest: e.Time, why: "the other nodes could not reach it on " + e.Arg("node") + ": " + e.Arg("why"), cause: eventReason(e)}
 	if g := conf.Group(ids.Group(e.Group)); g != nil && g.ClientCheck != nil {
-		o.latest = e.Time.Add(-time.Duration(g.ClientCheck.Fall-1)*g.ClientCheck.Interval - durationArg(e, "grace"))
+		detection := max(time.Duration(g.ClientCheck.Fall-1)*g.ClientCheck.Interval, durationArg(e, "detection"))
+		o.latest = e.Time.Add(-detection - durationArg(e, "grace"))
 	}
 	return o
 }

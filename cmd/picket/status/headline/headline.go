@@ -263,7 +263,8 @@ func healthyHeadline(s *control.Status) control.Headline {
 		return h
 	}
 	i := slices.IndexFunc(s.Brief.Lately, func(x control.Happening) bool {
-		return x.WithNewestOutage().DownMS > 0 && !x.Planned && s.AsOf.Sub(x.Time) < recentOutageWindow
+		newest := x.WithNewestOutage()
+		return (newest.DownMS > 0 || newest.MostMS > 0) && !x.Planned && s.AsOf.Sub(x.Time) < recentOutageWindow
 	})
 	if i < 0 {
 		return h

@@ -58,7 +58,8 @@ func checkRouteToService(ctx context.Context, host string) error {
 	defer conn.Close()
 	to := conn.RemoteAddr().(*net.UDPAddr).IP
 	if routes, err := netlink.RouteGet(to); err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
-		return fmt.Errorf("the node has the address %s itself, so a probe would not reach the active node", to)
+		return fmt.Errorf("the node has the address %s itself, so a probe would not reach the active node, and clients may reach "+
+			"the wrong one; unless that is intended, find its interface with 'ip address' and remove it", to)
 	}
 	return nil
 }

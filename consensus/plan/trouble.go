@@ -69,7 +69,7 @@ func (t Trouble) Impact() string {
 	switch {
 	case t.Code == reason.DatabaseConnectionsFull:
 		how = "REFUSING CLIENTS"
-	case t.Code == reason.DatabaseDiskFull:
+	case t.Code == reason.DatabaseDiskFull, t.Code == reason.DatabaseReadOnly:
 		how = "FAILING WRITES"
 	case t.Reachable:
 		how = "still reachable, but UNMONITORED"

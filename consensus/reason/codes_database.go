@@ -10,6 +10,7 @@ const (
 	DatabaseConnectionsFull   Code = "DATABASE_CONNECTIONS_FULL"
 	DatabaseDiskFull          Code = "DATABASE_DISK_FULL"
 	DatabaseNodesDiffer       Code = "DATABASE_NODES_DIFFER"
+	DatabaseReadOnly          Code = "DATABASE_READ_ONLY"
 	DatabaseRestartPending    Code = "DATABASE_RESTART_PENDING"
 	DatabaseSessionsEnded     Code = "DATABASE_SESSIONS_ENDED"
 	DatabaseSettingOverridden Code = "DATABASE_SETTING_OVERRIDDEN"
@@ -47,6 +48,10 @@ var databaseCatalogue = []definition{
 		"{resource} may behave differently after a failover, because its nodes differ in {what}",
 		Remedy{Do("set the parameters under 'parameters' and install the same packages on all nodes, or list intended differences under 'may_differ'"),
 			Run("to see all differences, run", "picket postgresql status {group}")}},
+	{DatabaseReadOnly, Critical, Urgent | DeniesService,
+		"default_transaction_read_only is on for the primary on {node}; writes to {resource} fail unless a session turns it off",
+		Remedy{Do("on {node}, remove the setting from {file}, and run 'select pg_reload_conf()'"),
+			Do("or, if the database should be read-only, set it under 'parameters' in the cluster configuration")}},
 	{DatabaseRestartPending, Info, Informs,
 		"{resource} has changes that take effect only after a restart on {what}",
 		Remedy{Run("when you can accept a short interruption of the database, run", "picket postgresql restart {group} --pending")}},

@@ -1,6 +1,7 @@
 package postgresql
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -9,8 +10,9 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// This file detects a primary that passes its health check, but has no connection slot or no disk space for its clients, or blocks
-// their commits. That is not a failure: a restart would end the sessions that still work, and the clients and the data would follow a failover.
+// This file detects a primary that passes its health check, but has no connection slot or no disk space for its clients, blocks
+// their commits, or has been made read-only. That is not a failure: a restart would end the sessions that still work, and the cause would
+// usually follow a failover.
 
 const (
 	capacitySampleInterval = time.Second
@@ -55,8 +57,9 @@ func (s shortage) update(isPresent bool, now time.Time) shortage {
 type capacityCheck struct {
 	sampledAt         time.Time
 	connections, disk shortage
-	commits           shortage
+	commits, writes   shortage
 	fullDir           string
+	readOnlyIn        string
 }
 
 func (d *Database) capacityConditions(ctx context.Context, v resources.View, st serverStatus, now time.Time) (out []reason.Reason) {
@@ -73,16 +76,19 @@ func (d *Database) capacityConditions(ctx context.Context, v resources.View, st 
 		}
 		c.sampledAt, c.disk, c.connections = now, c.disk.update(full >= 0, now), c.connections.update(d.areConnectionsFull(ctx, st), now)
 		c.commits = c.commits.update(d.inSync.awaitsInVain, now)
+		c.writes, c.readOnlyIn = c.writes.update(d.monitors.readOnlyIn != "", now), cmp.Or(d.monitors.readOnlyIn, c.readOnlyIn)
 	}
 	// The history of incidents quotes the argument "why", so it is in the past tense.
 	add := func(s shortage, code reason.Code, args ...string) {
 		if s.isLasting {
-			out = append(out, d.newReason(v, code, args...).With("age", now.Sub(s.since).Round(time.Second).String()))
+			r := d.newReason(v, code, args...).With("end_delay", shortageEndDelay.String())
+			out = append(out, r.With("age", now.Sub(s.since).Round(time.Second).String()))
 		}
 	}
 	add(c.disk, reason.DatabaseDiskFull, "dir", c.fullDir, "why", "the disk of the primary was full")
 	add(c.connections, reason.DatabaseConnectionsFull, "why", "all connection slots were in use")
 	add(c.commits, reason.DatabaseCommitsBlocked, "why", "commits were waiting for a standby that had failed")
+	add(c.writes, reason.DatabaseReadOnly, "file", c.readOnlyIn, "why", "the primary had been made read-only")
 	return out
 }
 

@@ -5,6 +5,7 @@ package postgresql
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -64,4 +65,37 @@ func TestPrimaryWithoutCapacity(t *testing.T) {
 	p.tendUntil("both have ended", func() bool {
 		return a.condition(reason.DatabaseConnectionsFull) == "" && a.condition(reason.DatabaseDiskFull) == ""
 	})
+}
+
+func TestReadOnlyPrimary(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	a := p.a
+	readOnlyIn := func() string { return a.db.inspectServer(p.ctx(), a.View()).ReadOnlyIn }
+	a.sql("create role app")
+	a.sql("alter system set default_transaction_read_only = on")
+	if file := readOnlyIn(); file != "" {
+		t.Errorf("the setting in %s is reported before it has been loaded", file)
+	}
+	a.sql("select pg_reload_conf()")
+	p.tendUntil("the outage is reported", func() bool {
+		if text := a.condition(reason.DatabaseNodesDiffer); text != "" {
+			t.Fatalf("the outage is reported as a warning: %s", text)
+		}
+		return a.condition(reason.DatabaseReadOnly) != ""
+	})
+	if file := readOnlyIn(); !strings.HasSuffix(file, "/postgresql.auto.conf") {
+		t.Errorf("the setting is reported in %q", file)
+	}
+
+	a.sql("alter role app set default_transaction_read_only = false")
+	if file := readOnlyIn(); file != "" {
+		t.Errorf("the setting in %s is reported although a role overrides it", file)
+	}
+	a.sql("drop role app")
+
+	p.declare(declaredSettings{Parameters: settings{readOnlyParameter: "on"}})
+	p.tendUntil("the declared setting is no outage", func() bool { return a.condition(reason.DatabaseReadOnly) == "" })
 }

@@ -19,13 +19,14 @@ type monitors struct {
 	configuration periodic[configurationCheck]
 	archive       archiveKeeper
 	capacity      capacityCheck
+	readOnlyIn    string // from the latest ServerReport
 }
 
 // stop ends the checks and discards their results.
 func (m *monitors) stop() {
 	m.configuration.stop()
 	m.archive.stop()
-	m.capacity = capacityCheck{}
+	m.capacity, m.readOnlyIn = capacityCheck{}, ""
 }
 
 // pollConditions runs the periodic checks, and returns the problems that they have found so far.
@@ -68,12 +69,14 @@ func (d *Database) configurationConditions(v resources.View, st serverStatus) (o
 			c.all = Compare(append([]ServerReport{c.own}, askOtherNodes[ServerReport](ctx, d.cluster, withoutAsyncNodes(v), RequestReport)...))
 		}
 		for _, x := range c.all.Differences {
-			if slices.ContainsFunc(previous.all.Differences, func(o Difference) bool { return o.Name == x.Name }) {
+			isOutage := x.Name == readOnlyParameter && c.own.ReadOnlyIn != "" // capacityConditions reports it.
+			if !isOutage && slices.ContainsFunc(previous.all.Differences, func(o Difference) bool { return o.Name == x.Name }) {
 				c.lasting = append(c.lasting, x.String())
 			}
 		}
 		return c
 	})
+	d.monitors.readOnlyIn = check.own.ReadOnlyIn
 	add := func(code reason.Code, items []string) {
 		if len(items) > 0 {
 			out = append(out, d.newReason(v, code, "what", summarize(items)))

@@ -54,6 +54,8 @@ type ServerReport struct {
 	StartFailed bool            `json:"start_failed,omitempty"`
 	// StatementTimeouts lists what has a statement_timeout, if commits wait for standbys.
 	StatementTimeouts []string `json:"statement_timeouts,omitempty"`
+	// ReadOnlyIn is the file that makes the sessions of a primary read-only, unless the cluster configuration asks for that.
+	ReadOnlyIn string `json:"read_only_in,omitempty"`
 	// Details is needed only by Compare, which removes it.
 	Details *serverDetails `json:"details,omitempty"`
 }
@@ -94,6 +96,11 @@ const (
 			from pg_settings s where context <> 'internal'
 		union all select '` + extensionPrefix + `' || name, default_version, false from pg_available_extensions`
 
+	readOnlyParameter = "default_transaction_read_only"
+	// readOnlyQuery finds the file that turns readOnlyParameter on. If a role or a database turns it off again, it is only a precaution.
+	readOnlyQuery = `select sourcefile from pg_settings where name = '` + readOnlyParameter + `' and setting = 'on' and sourcefile is not null
+		and not exists (select from pg_db_role_setting, unnest(setconfig) c where c ~* '^` + readOnlyParameter + `=(of|f|n|0)')`
+
 	// collationsQuery finds the version of each collation library from one of its collations.
 	collationsQuery = `select case collprovider when 'i' then 'ICU' else 'libc' end || ' collation version', pg_collation_actual_version(min(oid))
 		from pg_collation where collname = 'und-x-icu' or collprovider = 'c' and collcollate !~ '^(C|POSIX)([.]|$)' group by collprovider`
@@ -123,7 +130,7 @@ func (s diskState) inspectServer(ctx context.Context, v resources.View) ServerRe
 	if s.rejected.err != nil {
 		r.Rejected = s.rejected.err.Error()
 	}
-	c, err := s.connect(ctx)
+	c, err := s.connectWith(ctx, readSessionOptions)
 	if err == nil {
 		defer c.Close(ctx)
 		err = s.queryReport(ctx, c, &r)
@@ -151,6 +158,11 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 	}
 	if r.Primary && s.MaxLoss == 0 {
 		r.StatementTimeouts = statementTimeouts(s.localSettings, query(statementTimeoutsQuery))
+	}
+	if r.Primary && canonicalValue(s.applied.Parameters[readOnlyParameter]) != "on" {
+		for _, row := range query(readOnlyQuery) {
+			r.ReadOnlyIn = row[0]
+		}
 	}
 	r.ConfigErrors = slices.Concat(query(configErrorsQuery)...)
 	if problem := cmp.Or(s.dataDirProblem(), s.startupProblem(s.localSettings)); problem != "" {

@@ -22,7 +22,10 @@ import (
 
 // sessionOptions keeps other people's settings from affecting picket's statements, and keeps those statements
 // out of the server's log.
-const sessionOptions = "-c search_path=pg_catalog -c default_transaction_read_only=off " +
+const sessionOptions = readSessionOptions + " -c " + readOnlyParameter + "=off"
+
+// readSessionOptions are the options of a session that only reads. It sees readOnlyParameter as the clients do.
+const readSessionOptions = "-c search_path=pg_catalog " +
 	"-c default_transaction_isolation=read\\\\ committed -c log_statement=none -c log_min_duration_statement=-1 " +
 	"-c log_duration=off -c log_min_duration_sample=-1 -c log_transaction_sample_rate=0"
 
@@ -52,12 +55,16 @@ func (s *diskState) socketDirAndPort() (dir, port string, err error) {
 }
 
 func (s *diskState) connect(ctx context.Context) (*pgconn.PgConn, error) {
+	return s.connectWith(ctx, sessionOptions)
+}
+
+func (s *diskState) connectWith(ctx context.Context, options string) (*pgconn.PgConn, error) {
 	dir, port, err := s.socketDirAndPort()
 	if err != nil {
 		return nil, err
 	}
 	return pgconn.Connect(ctx, fmt.Sprintf("host='%s' port=%s user=%s password=none dbname=postgres application_name=picket options='%s'",
-		dir, port, localRole, sessionOptions+s.noTimeouts()))
+		dir, port, localRole, options+s.noTimeouts()))
 }
 
 // sqlState returns the SQLSTATE code of a server error, or "" for any other error.

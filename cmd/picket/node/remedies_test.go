@@ -132,7 +132,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.DatabaseFileOverwritten, reason.DatabaseCommitsBlocked, reason.PoolHasMinimum,
 		reason.DatabaseConfigInvalid, reason.DatabaseSettingOverridden, reason.DatabaseSettingRemoved, reason.DatabaseSettingsRejected,
 		reason.DatabaseConnectionsFull, reason.DatabaseDiskFull, reason.PoolNotPaused, reason.PoolResumed, reason.PoolUnreachable,
-		reason.DatabaseAsyncStalled, reason.FilterInaccessible,
+		reason.DatabaseAsyncStalled, reason.DatabaseReadOnly, reason.FilterInaccessible,
 		reason.ClientCheckFailed, reason.ClientCheckUnconfirmed, reason.ClientCheckUnavailable,
 		reason.RefusedInvariant, reason.RefusedIrreversible, reason.RefusedNotFinal, reason.RefusedOlder,
 		reason.ResourceAdvancing, reason.ResourceInTheWay, reason.RestartLasts, reason.ResourceKilled,

@@ -29,7 +29,7 @@ func (s *diskState) dataDirProblem() string {
 	switch {
 	case unix.Stat(s.dataDir, &st) != nil:
 	case isOtherUser(st.Uid):
-		return "the data directory must belong to the user postgres (run: chown postgres " + s.dataDir + ")"
+		return "the data directory and its files must belong to the user postgres (run: chown -R postgres " + s.dataDir + "/)"
 	case st.Mode&0o027 != 0:
 		return fmt.Sprintf("the data directory has mode %04o, but needs 0700 or 0750 (run: chmod go= %s)", st.Mode&0o777, s.dataDir)
 	}

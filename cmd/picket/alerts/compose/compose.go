@@ -282,7 +282,11 @@ func (c *Composer) updateTopicStates(s *state.State, snap Snapshot, problems []k
 	for _, k := range problems {
 		x := c.topics[k.key]
 		if x == nil {
-			x = &topicState{lastSeen: snap.Now, activeSince: snap.Now, hasRecurred: mayHaveRecurred(s.Alerts.Topic(k.key), snap.Now-c.startedAt)}
+			t, watched := s.Alerts.Topic(k.key), snap.Now-c.startedAt
+			x = &topicState{lastSeen: snap.Now, activeSince: snap.Now, hasRecurred: mayHaveRecurred(t, watched)}
+			if t != nil && t.Thread != 0 && t.Item.Kind == state.AlertDown && watched >= newCauseDelay {
+				x.occurrences = 1 // The reported outage had ended before this leader could see it.
+			}
 			c.topics[k.key] = x
 		}
 		x.observe(k.item, snap)

@@ -518,3 +518,33 @@ func TestLastingRecurrences(t *testing.T) {
 		}
 	}
 }
+
+// TestNewLeaderResolvesEarlierOutage covers the transfer of the leadership that often follows a failover, while the
+// resolution of a repeated outage is still held back.
+func TestNewLeaderResolvesEarlierOutage(t *testing.T) {
+	begin := func() (*harness, ids.Group) {
+		d := newHarness(t)
+		g := d.addGroups(1)[0]
+		down := Snapshot{Wrong: []state.AlertItem{downItem(g)}}
+		d.poll(10, down)
+		d.poll(60, Snapshot{})
+		d.poll(10, down)
+		d.c, d.sent = Composer{}, nil
+		return d, g
+	}
+
+	d, _ := begin()
+	if d.poll(31, Snapshot{}); len(d.sent) != 1 || !strings.Contains(d.sent[0], resolvedPrefix) {
+		t.Errorf("the new leader has sent %q, want the resolution", d.sent)
+	}
+
+	d, g := begin()
+	hang := downItem(g)
+	hang.Code, hang.Severity = reason.ProbeFailed, reason.Info
+	d.poll(15, Snapshot{})
+	d.poll(5, Snapshot{Wrong: []state.AlertItem{hang}})
+	d.poll(60, Snapshot{Happened: RecoveryItems([]Recovery{{Group: g, Node: "n1", How: "recovered", Cause: "it hung", CauseKey: "hang", Down: 19 * time.Second}})})
+	if len(d.sent) != 2 || !strings.Contains(d.sent[0], "it hung") || strings.Contains(d.sent[1], "19") {
+		t.Errorf("a later outage with another cause has led to %q, want its own message and the resolution", d.sent)
+	}
+}

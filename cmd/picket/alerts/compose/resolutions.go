@@ -62,17 +62,18 @@ func (c *Composer) isResolved(s *state.State, t state.AlertTopic, now time.Durat
 	if slices.ContainsFunc(t.Item.Groups, c.hasOutage) {
 		return false
 	}
-	wait, at := resolveDelay, c.startedAt // A topic that this leader has never seen counts as absent since its first snapshot.
-	x := c.topics[t.Key]
-	if x != nil {
-		if at = x.lastSeen; isGroupRunningAgain(s, t) {
-			wait = settleTime
-		}
+	wait := resolveDelay
+	if isGroupRunningAgain(s, t) {
+		wait = settleTime
 	}
 	for range t.Times - 1 {
 		wait = min(wait*repeatFactor, maxResolveDelay)
 	}
-	return (x == nil || !x.active) && now-at >= wait
+	x := c.topics[t.Key]
+	if x == nil { // A new leader may not have the nodes' reports yet.
+		return now-c.startedAt >= max(wait, resolveDelay)
+	}
+	return !x.active && now-x.lastSeen >= wait
 }
 
 // addResolutions adds the resolved topics to cmd. A thread is resolved when all of its topics are, except that

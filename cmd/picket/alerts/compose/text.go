@@ -66,7 +66,7 @@ type sentence struct{ text, heading, cause, group string }
 const minHeadingLen, minCauseLen = 72, 30
 
 // joinWithin joins a heading and its cause, if possible in n bytes. A cause is a chain that ends with the original error, so it is
-// shortened from the front.
+// shortened from the front, but never inside parentheses.
 func joinWithin(heading, cause string, n int) string {
 	if cause == "" {
 		return heading
@@ -74,7 +74,8 @@ func joinWithin(heading, cause string, n int) string {
 	n -= len(": ")
 	for len(heading)+len(cause) > n {
 		_, rest, _ := strings.Cut(cause, ": ")
-		if len(rest) < minCauseLen && len(cause) <= n-min(len(heading), minHeadingLen) || rest == "" {
+		if len(rest) < minCauseLen && len(cause) <= n-min(len(heading), minHeadingLen) || rest == "" ||
+			strings.Count(rest, ")") > strings.Count(rest, "(") {
 			break
 		}
 		cause = rest

@@ -22,6 +22,13 @@ func TestLongTitleKeepsCause(t *testing.T) {
 	}
 }
 
+func TestCauseIsNotCutInsideParentheses(t *testing.T) {
+	const cause = "the data directory must belong to the user postgres (run: chown postgres /srv/postgresql/main)"
+	if got := joinWithin("the replica of postgresql:15/main on node2 has failed", cause, 100); !strings.HasSuffix(got, cause) {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestLongTitleKeepsGroup(t *testing.T) {
 	heading := "another machine is using address 192.168.60.200 of node2, and may receive the clients of web"
 	i := problemItem(reason.LinkConflict, "node2:eth0", heading+": its MAC address is 02:00:00:00:be:ef, seen on eth0")

@@ -18,11 +18,13 @@ type ProbeService struct {
 }
 
 // ServiceProbed is an event that delivers the result of a ProbeService. Err is "" if the probe succeeded. Local is true
-// if this node could not make the probe, so that Err says nothing about the service.
+// if this node could not make the probe, so that Err says nothing about the service. OwnAddress is true if the reason is that
+// the probed address is on this node.
 type ServiceProbed struct {
-	Token uint64
-	Err   string
-	Local bool
+	Token      uint64
+	Err        string
+	Local      bool
+	OwnAddress bool
 }
 
 func (ProbeService) action() {}

@@ -19,7 +19,7 @@ import (
 // because this node lacks a file, a name server or a route, or would only reach itself.
 func (insp *Inspector) ProbeService(ctx context.Context, a core.ProbeService) core.ServiceProbed {
 	local := func(err error) core.ServiceProbed {
-		return core.ServiceProbed{Token: a.Token, Err: err.Error(), Local: true}
+		return core.ServiceProbed{Token: a.Token, Err: err.Error(), Local: true, OwnAddress: errors.Is(err, errOwnAddress)}
 	}
 	c := a.Check
 	check, done, err := insp.openResource(state.ResourceConfig{
@@ -44,6 +44,8 @@ func (insp *Inspector) ProbeService(ctx context.Context, a core.ProbeService) co
 	return core.ServiceProbed{Token: a.Token}
 }
 
+var errOwnAddress = errors.New("a probe would not reach the active node")
+
 // checkRouteToService returns an error unless this node can send a packet to host, and host is
 // another machine. The probe's own error cannot show that, because a router that has no route to the service causes
 // the same error as a missing local route. Connecting a UDP socket sends nothing.
@@ -58,8 +60,7 @@ func checkRouteToService(ctx context.Context, host string) error {
 	defer conn.Close()
 	to := conn.RemoteAddr().(*net.UDPAddr).IP
 	if routes, err := netlink.RouteGet(to); err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL {
-		return fmt.Errorf("the node has the address %s itself, so a probe would not reach the active node, and clients may reach "+
-			"the wrong one; unless that is intended, find its interface with 'ip address' and remove it", to)
+		return fmt.Errorf("the node has the address %s itself, so %w", to, errOwnAddress)
 	}
 	return nil
 }

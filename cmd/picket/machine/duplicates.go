@@ -32,6 +32,8 @@ const (
 	// duplicateRoundsToReport is the number of consecutive rounds that must find a duplicate before it is
 	// reported.
 	duplicateRoundsToReport = 2
+	// suspectScanInterval replaces duplicateScanInterval while a group is suspected.
+	suspectScanInterval = time.Second
 )
 
 // DuplicateDetector finds duplicates: resources that run on this machine although another node owns their
@@ -49,6 +51,9 @@ type DuplicateDetector struct {
 	startedManually map[ids.Group]bool // unmanaged groups without an owner that run on this node
 	epochs          map[ids.Group]observedEpoch
 	nextBatch       int // the batch that the next round checks
+	// suspects holds the groups whose client check has found their address on this node, and how many more rounds must check each.
+	suspects map[ids.Group]int
+	wake     chan struct{}
 
 	stopMu sync.Mutex // held while duplicates are being stopped, so that a start waits for that
 }
@@ -79,14 +84,42 @@ func (d *DuplicateDetector) RunChecks(ctx context.Context) error {
 	if d == nil {
 		return nil // A node in shadow mode already compares all resources.
 	}
-	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, d.wake, func(bool) time.Duration {
 		began := time.Now()
 		for _, gc := range d.groupsToCheck(d.state(), began) {
 			d.checkGroup(ctx, gc)
 		}
 		d.checkUnownedGroups(ctx, d.state())
-		return max(duplicateScanInterval, duplicateScanIdleFactor*time.Since(began))
+		return max(d.scanInterval(), duplicateScanIdleFactor*time.Since(began))
 	})
+}
+
+// NoteProbe takes note of whether a probe of a group's client check has found the probed address on this node. The group is then
+// checked at once, because clients may be reaching this node. That is not repeated while the address stays, as it does on the
+// loopback interface behind some load balancers. NoteProbe does nothing on a nil receiver.
+func (d *DuplicateDetector) NoteProbe(g ids.Group, isAddressLocal bool) {
+	if d == nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, isKnown := d.suspects[g]; !isAddressLocal {
+		delete(d.suspects, g)
+	} else if !isKnown {
+		d.suspects[g] = duplicateRoundsToReport
+		cluster.Wake(d.wake)
+	}
+}
+
+func (d *DuplicateDetector) scanInterval() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for g, rounds := range d.suspects {
+		if _, runsElsewhere := d.epochs[g]; runsElsewhere && rounds > 0 {
+			return suspectScanInterval
+		}
+	}
+	return duplicateScanInterval
 }
 
 // groupRunningElsewhere returns the group if it is started on another node, self is one of its nodes, and
@@ -113,7 +146,7 @@ func mayStartHereNext(s *state.State, self ids.Node, gc *state.GroupConfig) bool
 		slices.Contains(gc.Nodes, self)
 }
 
-// groupsToCheck returns the groups to check in this round: those with a known duplicate, and the next batch of
+// groupsToCheck returns the groups to check in this round: those with a known or suspected duplicate, and the next batch of
 // the others. It also forgets the duplicates that are no longer relevant.
 func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.GroupConfig {
 	d.mu.Lock()
@@ -144,7 +177,11 @@ func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.
 	}
 	batchSize := (len(all) + duplicateScanBatches - 1) / duplicateScanBatches
 	for i, gc := range all {
-		if d.found[gc.Name] != nil || batchSize > 0 && i/batchSize == d.nextBatch {
+		isSuspected := d.suspects[gc.Name] > 0
+		if isSuspected {
+			d.suspects[gc.Name]--
+		}
+		if isSuspected || d.found[gc.Name] != nil || batchSize > 0 && i/batchSize == d.nextBatch {
 			out = append(out, gc)
 		}
 	}
@@ -241,7 +278,11 @@ func (d *DuplicateDetector) recordCheck(gc *state.GroupConfig, current duplicate
 
 // duplicateReason describes a duplicate and, if possible, the commands that stop it.
 func (d *DuplicateDetector) duplicateReason(g *state.Group, x *duplicate) reason.Reason {
-	args := []string{"what", x.description, "group", string(g.Name), "node", string(d.self), "owner", string(g.Owner.Node), "who", x.process}
+	who := x.process
+	if slices.ContainsFunc(x.resources, func(r state.ResourceConfig) bool { return r.IP != nil }) {
+		who += ", and clients may reach the wrong node"
+	}
+	args := []string{"what", x.description, "group", string(g.Name), "node", string(d.self), "owner", string(g.Owner.Node), "who", who}
 	if do := stopCommands(x.resources); do != "" {
 		args = append(args, "do", "on "+string(d.self)+", and not on "+string(g.Owner.Node)+": "+do+
 			"; then find out what started it there, such as a user, configuration management, or systemctl enable")
@@ -339,6 +380,8 @@ func newDuplicateDetector(o ResourceOptions, inspector duplicateInspector) *Dupl
 		state:     o.State,
 		inspector: inspector,
 		found:     map[ids.Group]*duplicate{},
+		suspects:  map[ids.Group]int{},
+		wake:      make(chan struct{}, 1),
 		report: func(g ids.Group, why reason.Reason) {
 			ev := control.NewEvent("resource", why)
 			ev.Node, ev.Group = string(o.Self), string(g)

@@ -97,6 +97,28 @@ func TestDuplicateIsReported(t *testing.T) {
 	})
 }
 
+// TestSuspectedDuplicate checks that a hint from the client check is followed up at once, but only once.
+func TestSuspectedDuplicate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newDuplicatesTest()
+		w.scanFor(t, 12*time.Second)
+		w.inspector.queried = nil
+		for range 3 {
+			w.detector.NoteProbe("web", true)
+			w.scanFor(t, 2*time.Second)
+		}
+		if n := len(w.inspector.queried); n < duplicateRoundsToReport || n > duplicateRoundsToReport+1 {
+			t.Errorf("a lasting suspicion has caused %d checks", n)
+		}
+		w.inspector.running["script:foo"] = true
+		w.detector.NoteProbe("web", false)
+		w.detector.NoteProbe("web", true)
+		if got := w.scanFor(t, 2*time.Second); got == "" {
+			t.Error("a new suspicion has not led to a report")
+		}
+	})
+}
+
 // TestNoDuplicateIsReported checks that nothing is queried or reported in the states in which a running
 // resource is not a duplicate.
 func TestNoDuplicateIsReported(t *testing.T) {

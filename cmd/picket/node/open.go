@@ -125,7 +125,9 @@ func (n *Node) openCore() error {
 	}
 	if !n.ca.Shadow { // Another cluster manager places the service, so a probe would say nothing about picket's choice.
 		o.ProbeService = func(ctx context.Context, a core.ProbeService) core.ServiceProbed {
-			return n.inspector.ProbeService(ctx, a)
+			result := n.inspector.ProbeService(ctx, a)
+			n.duplicates.NoteProbe(a.Group, result.OwnAddress)
+			return result
 		}
 	}
 	if !n.ca.Shadow {

@@ -548,3 +548,20 @@ func TestNewLeaderResolvesEarlierOutage(t *testing.T) {
 		t.Errorf("a later outage with another cause has led to %q, want its own message and the resolution", d.sent)
 	}
 }
+
+// TestOutageIsNotResolvedWhileInDoubt checks that no all-clear for a group follows a page about its clients.
+func TestOutageIsNotResolvedWhileInDoubt(t *testing.T) {
+	d := newHarness(t)
+	g := d.addGroups(1)[0]
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{downItem(g)}})
+	doubt := problemItem(reason.ClientLinkMTU, string(g), "clients may get no large responses")
+	doubt.Groups, d.sent = []ids.Group{g}, nil
+	d.poll(120, Snapshot{Wrong: []state.AlertItem{doubt}})
+	isResolution := func(title string) bool { return strings.Contains(title, resolvedPrefix) }
+	if len(d.sent) != 1 || isResolution(d.sent[0]) {
+		t.Errorf("got %q, want only the new problem", d.sent)
+	}
+	if d.poll(10, Snapshot{}); !slices.ContainsFunc(d.sent, isResolution) {
+		t.Errorf("got %q, want the resolution once the doubt has ended", d.sent)
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -30,6 +31,17 @@ func (c *Composer) Health() Health {
 func (c *Composer) hasOutage(g ids.Group) bool {
 	_, isDown := c.downSince[g]
 	return isDown
+}
+
+// isInDoubt reports whether a critical problem in the latest snapshot may keep clients from reaching a running group.
+func (c *Composer) isInDoubt(g ids.Group) bool {
+	for _, x := range c.topics {
+		i := x.item
+		if x.active && i.Severity == reason.Critical && slices.Contains(i.Groups, g) && (i.Code.Has(reason.DoubtsService) || i.Code == reason.LinkConflict) {
+			return true
+		}
+	}
+	return false
 }
 
 // Health returns the argument of ApplyHealth.

@@ -59,7 +59,7 @@ func isRepeatedRestart(s *state.State, i state.AlertItem, failedOver []ids.Group
 // isResolved reports whether a topic has been absent for long enough to report its resolution. The wait is
 // shorter for a group that is running again. While a group is down, none of its topics is resolved.
 func (c *Composer) isResolved(s *state.State, t state.AlertTopic, now time.Duration) bool {
-	if slices.ContainsFunc(t.Item.Groups, c.hasOutage) {
+	if slices.ContainsFunc(t.Item.Groups, c.hasOutage) || t.Item.Kind == state.AlertDown && slices.ContainsFunc(t.Item.Groups, c.isInDoubt) {
 		return false
 	}
 	wait := resolveDelay

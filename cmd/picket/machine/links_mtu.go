@@ -60,7 +60,8 @@ func (ls *Links) MonitorMTU(ctx context.Context) error {
 		if len(blackHoles) > 0 {
 			return mtuRecheckInterval
 		}
-		return mtuCheckInterval
+		// All nodes check at about the same time, so that the first report already shows whose interface is at fault.
+		return max(time.Until(time.Now().Truncate(mtuCheckInterval).Add(mtuCheckInterval)), time.Second)
 	})
 }
 

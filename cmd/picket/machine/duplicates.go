@@ -122,12 +122,12 @@ func (d *DuplicateDetector) scanInterval() time.Duration {
 	return duplicateScanInterval
 }
 
-// groupRunningElsewhere returns the group if it is started on another node, self is one of its nodes, and
+// groupRunningElsewhere returns the group if it is started on another node, and
 // picket manages both the group and self. Any resource of the group that runs on self is then a duplicate.
 // Otherwise it returns nil.
 func groupRunningElsewhere(s *state.State, self ids.Node, gc *state.GroupConfig) *state.Group {
 	g, n := s.Group(gc.Name), s.Node(self)
-	if g == nil || n == nil || !slices.Contains(gc.Nodes, self) {
+	if g == nil || n == nil {
 		return nil
 	}
 	runsElsewhere := g.Phase == state.PhaseStarted && g.Owner.Node != self
@@ -171,22 +171,33 @@ func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.
 			t = observedEpoch{g.Epoch, now}
 		}
 		d.epochs[gc.Name] = t
-		if now.Sub(t.since) >= ownerSettleTime {
+		switch {
+		case now.Sub(t.since) < ownerSettleTime:
+		case slices.Contains(gc.Nodes, d.self):
 			all = append(all, *gc)
+		case d.takeSuspicion(gc.Name): // This node need not have the group's programs, so only the addresses are checked.
+			addresses := *gc
+			addresses.Resources = slices.DeleteFunc(slices.Clone(gc.Resources), func(r state.ResourceConfig) bool { return r.IP == nil })
+			out = append(out, addresses)
 		}
 	}
 	batchSize := (len(all) + duplicateScanBatches - 1) / duplicateScanBatches
 	for i, gc := range all {
-		isSuspected := d.suspects[gc.Name] > 0
-		if isSuspected {
-			d.suspects[gc.Name]--
-		}
-		if isSuspected || d.found[gc.Name] != nil || batchSize > 0 && i/batchSize == d.nextBatch {
+		if d.takeSuspicion(gc.Name) || batchSize > 0 && i/batchSize == d.nextBatch {
 			out = append(out, gc)
 		}
 	}
 	d.nextBatch = (d.nextBatch + 1) % duplicateScanBatches
 	return out
+}
+
+// takeSuspicion reports whether this round must check a group, and counts the round. The caller holds d.mu.
+func (d *DuplicateDetector) takeSuspicion(g ids.Group) bool {
+	if d.suspects[g] == 0 {
+		return d.found[g] != nil
+	}
+	d.suspects[g]--
+	return true
 }
 
 // checkGroup checks which resources of a group are running on this node, and reports a duplicate that has been

@@ -119,6 +119,29 @@ func TestSuspectedDuplicate(t *testing.T) {
 	})
 }
 
+// TestAddressOnNodeOutsideGroup checks that a node on which the group may not run reports its address, and checks nothing else.
+func TestAddressOnNodeOutsideGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newDuplicatesTest()
+		gc := &w.state.Config.Groups[0]
+		address := state.ResourceConfig{ID: "ip:10.0.0.9", IP: &state.IPResource{Prefix: netip.MustParsePrefix("10.0.0.9/24"), Interface: "eth0"}}
+		gc.Nodes, gc.Resources = []ids.Node{"node1"}, append(gc.Resources, address)
+		w.inspector.running[address.ID] = true
+		w.scanFor(t, time.Minute)
+		w.detector.NoteProbe("web", true)
+		if got := w.scanFor(t, 2*time.Second); !strings.Contains(got, "clients may reach the wrong node") {
+			t.Errorf("got %q", got)
+		}
+		if got := slices.Compact(w.inspector.queried); len(got) != 1 || got[0] != address.ID {
+			t.Errorf("the detector has checked %v", got)
+		}
+		w.inspector.running[address.ID] = false
+		if got := w.scanFor(t, 10*time.Second); got != "" {
+			t.Errorf("after the address was removed: got %q", got)
+		}
+	})
+}
+
 // TestNoDuplicateIsReported checks that nothing is queried or reported in the states in which a running
 // resource is not a duplicate.
 func TestNoDuplicateIsReported(t *testing.T) {

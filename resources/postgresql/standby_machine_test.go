@@ -26,7 +26,7 @@ type circumstance = func(*standbyCase)
 func newStandbyCase(list ...circumstance) *standbyCase {
 	c := &standbyCase{now: time.Unix(1000, 0), standbyFacts: standbyFacts{
 		view: resources.View{Self: "b", Owner: "a", Epoch: 20, Nodes: []resources.Peer{
-			{Name: "a", Complete: true}, {Name: "b", Behind: state.OutOfSyncNode{Since: 21}},
+			{Name: "a", Complete: true, Up: true}, {Name: "b", Behind: state.OutOfSyncNode{Since: 21}},
 		}},
 		record:   replicaRecord{System: "1", Epoch: 10},
 		primary:  &primaryInfo{Epoch: 20, System: "1", Timeline: 2, Ends: map[int64]int64{1: 100}, Made: map[int64]ids.Epoch{2: 20}, host: "a"},
@@ -142,6 +142,7 @@ func TestDecisionsThatKeepData(t *testing.T) {
 		"owner":               {given(whenAhead, func(c *c) { c.view.Owner = "b" }), phaseIdle, actNone},
 		"one failed query":    {given(whenSilent), phaseReplaying, actNone},
 		"failed queries":      {given(whenSilent, whenStarved), phaseConnecting, actNone},
+		"lost owner":          {given(whenStarved, func(c *c) { c.view.Nodes[0].Up = false }), phaseConnecting, actNone},
 		"no free connection":  {given(whenStalled, func(c *c) { c.server.connectionsFull = true }), phaseReplaying, actNone},
 		"hung":                {given(whenSilent, func(c *c) { c.now = c.now.Add(hungServerTimeout) }), phaseStarting, actStart},
 		"delayed":             {given(whenDelayed), phaseReplaying, actNone},

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"slices"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -36,7 +38,7 @@ func (c *troubleCase) isHeldOrFailed() *Trouble {
 	if c.group.Epoch == 0 || r.Code == reason.StopFailed || isRejoining(r) {
 		return t
 	}
-	probers := c.probersReachingLostOwner()
+	probers := c.probersReachingLostOwner(c.group)
 	t.Reachable = t.Unconfirmed && len(probers) > 0
 	c.explainLostOwner(t)
 	switch x, _ := c.f.node(c.group.Owner.Node); {
@@ -45,7 +47,7 @@ func (c *troubleCase) isHeldOrFailed() *Trouble {
 			"probers", state.JoinNodes(probers), "node", c.owner()))
 	case !t.Unconfirmed, r.Code == reason.StopBlocked: // The text of that code says that the group may still be running.
 	case x.Ever && x.Boot != c.group.Owner.Boot:
-	case x.Refused || x.Ever && !x.Silent:
+	case x.Refused || x.Ever && !x.Silent || c.servesAnotherGroup():
 		t.Problem.Causes = append(t.Problem.Causes, reason.Remark("{node} is up and may still be serving clients", "node", c.owner()))
 	default:
 		t.Problem.Causes = append(t.Problem.Causes, reason.Remark("if {node} has power, it may still be serving clients", "node", c.owner()))
@@ -53,14 +55,22 @@ func (c *troubleCase) isHeldOrFailed() *Trouble {
 	return t
 }
 
-// probersReachingLostOwner returns the nodes whose latest probe succeeded, and was made after the fencing of the owner had begun.
-func (c *troubleCase) probersReachingLostOwner() (nodes []ids.Node) {
-	run := ProbeRun(&c.s, c.group.Name)
-	if run == 0 || c.s.IsRunning(c.group) {
+// servesAnotherGroup reports whether the client check of any group still succeeds on the lost owner.
+func (c *troubleCase) servesAnotherGroup() bool {
+	return slices.ContainsFunc(c.f.ClientChecks, func(x ClientCheckFact) bool {
+		g := c.s.Group(x.Group)
+		return x.Outcome == ProbeReachable && g != nil && g.Owner == c.group.Owner && len(c.probersReachingLostOwner(g)) > 0
+	})
+}
+
+// probersReachingLostOwner returns the nodes whose latest probe of g succeeded, and was made after the fencing of its owner had begun.
+func (c *troubleCase) probersReachingLostOwner(g *state.Group) (nodes []ids.Node) {
+	run := ProbeRun(&c.s, g.Name)
+	if run == 0 || c.s.IsRunning(g) {
 		return nil
 	}
 	for _, x := range c.f.ClientChecks {
-		if x.Group == c.group.Name && x.Run == run && x.Outcome == ProbeReachable && !x.LatestFailed {
+		if x.Group == g.Name && x.Run == run && x.Outcome == ProbeReachable && !x.LatestFailed {
 			nodes = append(nodes, x.Node)
 		}
 	}

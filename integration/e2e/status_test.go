@@ -18,7 +18,7 @@ import (
 )
 
 // claimsUnreachable matches the statements that no heartbeats arrive from a node.
-var claimsUnreachable = regexp.MustCompile(`on any link|unreachable on all links|has sent no heartbeat for`)
+var claimsUnreachable = regexp.MustCompile(`on any link|no heartbeats arrive from|has sent no heartbeat for`)
 
 // stubbornScript fails to stop while /etc/picket/stuck exists. While /etc/picket/broken exists, it fails even if nothing runs.
 // A copy under another name is a different service.

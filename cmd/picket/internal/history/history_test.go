@@ -384,3 +384,18 @@ func TestMoveThatEndsOutage(t *testing.T) {
 		t.Errorf("got %+v, want one incident that names the operator and the disk", got)
 	}
 }
+
+// TestOtherGroupShowsThatNodeResponds covers a group without a client check beside one that has one.
+func TestOtherGroupShowsThatNodeResponds(t *testing.T) {
+	at := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	events := []control.Event{groupRunsEvent(at, "db", "node1"), groupRunsEvent(at, "web", "node1"),
+		nodeEvent(at.Add(time.Minute), "fence", "node1", reason.LostSilent)}
+	events = append(events, replay(events).Observe(&control.Status{AsOf: at.Add(62 * time.Second), Index: 1, Source: control.SourceLeader,
+		Groups: []control.GroupStatus{{Name: "db", State: "held", Owner: "node1"}, {Name: "web", State: "held", Owner: "node1"}},
+		Troubles: []control.Trouble{{Groups: []string{"db"}, State: control.TroubleDown, Unconfirmed: true},
+			{Groups: []string{"web"}, State: control.TroubleDown, Unconfirmed: true, Reachable: true}}})...)
+	got := replay(append(events, groupRunsEvent(at.Add(2*time.Minute), "db", "node2"))).Incidents
+	if len(got) != 1 || got[0].DownMS != 0 || got[0].MostMS != 60_000 {
+		t.Errorf("got %+v, want an outage of at most a minute", got)
+	}
+}

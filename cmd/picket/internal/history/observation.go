@@ -29,6 +29,12 @@ func EndsOutage(e *control.Event) bool { return e.Arg("service") == string(contr
 
 // Observe returns the events that record what the leader's status s shows and the history lacks.
 func (h *History) Observe(s *control.Status) (events []control.Event) {
+	respondingNodes := map[string]bool{}
+	for _, g := range s.Groups {
+		if t := s.TroubleOf(g.Name); t != nil && t.Reachable {
+			respondingNodes[g.Owner] = true
+		}
+	}
 	for _, now := range s.Groups {
 		g, service, t := h.group(now.Name), s.ServiceOf(now), s.TroubleOf(now.Name)
 		if s.Source != control.SourceLeader || g.lastIndex > s.Index {
@@ -37,13 +43,14 @@ func (h *History) Observe(s *control.Status) (events []control.Event) {
 		e := control.Event{Time: s.AsOf, Kind: ObservationKind, Group: now.Name}
 		add := func(key, value string) { e.Args = append(e.Args, control.Arg{Key: key, Value: value}) }
 		isNew := g.observed == nil || g.observed.latest.IsZero() && service.State == control.NotServed
-		isReachable, node := t != nil && t.Reachable, now.Owner
+		// The response of any group shows that the node has power, so its other groups may be serving too.
+		isReachable, node := t != nil && t.Unconfirmed && respondingNodes[now.Owner], now.Owner
 		switch {
 		case g.failure != nil && g.failure.lostNode != "" && g.failure.isReachable != isReachable:
 			node = g.failure.lostNode
-			e.Text = fmt.Sprintf("group %s is no longer known to respond on %s", now.Name, node)
+			e.Text = fmt.Sprintf("%s, which ran group %s, is no longer known to respond", node, now.Name)
 			if isReachable {
-				e.Text = fmt.Sprintf("group %s still responds on %s, although picket has lost that node", now.Name, node)
+				e.Text = fmt.Sprintf("%s still responds to a client check, so group %s may still be serving there", node, now.Name)
 			}
 			add("service", string(control.ServiceUnknown)) // An older version ignores this event if it knows of the failure.
 			add("reachable", strconv.FormatBool(isReachable))

@@ -25,7 +25,7 @@ type outage struct {
 	moved bool
 	// endDelay is how long after the end of an observed outage its node stops reporting it.
 	endDelay time.Duration
-	// isReachable is set while the client check shows that the group still responds on lostNode.
+	// isReachable is set while a client check shows that lostNode still responds.
 	isReachable bool
 }
 

@@ -74,7 +74,7 @@ func (c *run) recordOutage(o outage) {
 	c.failure = &o
 }
 
-// recordReachability records whether the group responds on its lost node. While it does, the outage need not have begun. The
+// recordReachability records whether the group's lost node responds. While it does, the outage need not have begun. The
 // earliest start remains, because a successful probe does not show that the service can write.
 func (c *run) recordReachability(isReachable bool, at time.Time) {
 	if c.failure == nil || c.failure.lostNode == "" || c.failure.isReachable == isReachable {

@@ -268,7 +268,7 @@ func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decisi
 	// A standby does not reconnect while its replay waits, or while it cannot load its configuration or store WAL.
 	isHindered := st.paused || st.blocked || st.delayed || f.hasInvalidConfig || f.lacksWALSpace || isSilenceHarmless
 	isConnected := f.primary != nil && f.primary.Connected
-	// A lost owner is not asked again, so its last response may predate the connection.
+	// No requests are sent to a lost owner, so its last response may predate the connection.
 	isStarved := f.isAttached() && f.reachesPrimary() && v.Node(v.Owner).Up && !isHindered && !isConnected && st.replayed == m.replayed
 	if !isStarved || m.starvedSince.IsZero() {
 		m.starvedSince, m.replayed = now, st.replayed

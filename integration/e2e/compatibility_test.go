@@ -327,10 +327,14 @@ func (s *scenario) undoCommand(words []string) {
 		}
 		s.runPicket(s.Nodes[0], "node", "online", placeholderValues["NODE"])
 	case "group", "switchover":
-		for _, order := range []string{"manage busy", "unban busy", "start busy", "move busy --to node1"} {
+		for _, order := range []string{"manage busy", "unban busy", "start busy"} {
 			s.runPicket(s.Nodes[0], append([]string{"group"}, strings.Fields(order)...)...)
 		}
-		s.awaitStatus("busy is back", func(st cluster.Status) bool { return st.Group("busy").Owner == "node1" })
+		// The command's own move may not have begun, and old releases ignore a move to the node that a group is about to leave.
+		for _, n := range []string{"node2", "node1"} {
+			s.runPicket(s.Nodes[0], "group", "move", "busy", "--to", n)
+			s.awaitStatus("busy is on "+n, func(st cluster.Status) bool { return st.Group("busy").Owner == n })
+		}
 	case "fence":
 		s.awaitStatus("no fence is open", func(cluster.Status) bool {
 			return !slices.ContainsFunc(s.fenceHistory(), func(f cluster.Fence) bool { return f.Evidence == "" })

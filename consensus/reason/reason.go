@@ -68,7 +68,7 @@ func (r Reason) Text() string { return r.expand(define(r.Code).text) }
 func (r Reason) BriefCause(node string) Cause {
 	switch {
 	case r.Code == LostSilent:
-		return New(r.Code, "node", node).CauseAs("no heartbeats are arriving from {node}")
+		return New(r.Code, "node", node).CauseAs("no heartbeats arrive from {node}")
 	case r.Code == LostDaemon:
 		return New(r.Code, "node", node).CauseAs("picket is not running on {node}, although the machine is up")
 	case r.Code == LostLease:

@@ -290,7 +290,7 @@ func (a *statusAnswer) checkNodes() {
 // followed by a node.
 var (
 	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and has not rejoined|` +
-		`has not sent a heartbeat)|no heartbeats are arriving from (node\d)|` +
+		`has not sent a heartbeat)|no heartbeats (?:are arriving|arrive) from (node\d)|` +
 		`picket is not running on (node\d)|start picket on (node\d)`)
 	claimsRunsOn  = regexp.MustCompile(`\b(db|web|mail|ftp) (?:failed and |is now |is )?(?:runs|running) on (node\d)`)
 	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:is|are) running again`)

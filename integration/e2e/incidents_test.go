@@ -55,7 +55,7 @@ func (s *scenario) crashShopService() { s.tryShell("node1", "rm /run/shop") }
 
 func incidents() []incident {
 	const (
-		node1Down       = `node1 (became unreachable|is unreachable|is lost|was fenced|went down)|heartbeats of node1 stopped|no heartbeats are arriving from node1`
+		node1Down       = `node1 (became unreachable|is unreachable|is lost|was fenced|went down)|heartbeats of node1 stopped|no heartbeats arrive from node1`
 		repairNode1     = `(?i)(repair|check|bring|power) node1`
 		checkNode1Power = `power of node1`
 		cable           = `check the cable`
@@ -66,7 +66,7 @@ func incidents() []incident {
 		{"owner and BMC die", 0, func(s *scenario) { s.must(s.Lab.UnplugPower(s.ctx, "node1")) }, `web.*DOWN`, node1Down, checkNode1Power},
 		{"owner of 22 groups and BMC die", 20, func(s *scenario) { s.must(s.Lab.UnplugPower(s.ctx, "node1")) }, `DOWN`, node1Down, checkNode1Power},
 		{"idle node dies", 0, func(s *scenario) { s.must(s.Lab.UnplugPower(s.ctx, "node2")) },
-			"", `node2 (went down|is unreachable|is lost)|no heartbeats are arriving from node2`, `check node2, including its power`},
+			"", `node2 (went down|is unreachable|is lost)|no heartbeats arrive from node2`, `check node2, including its power`},
 		{"two nodes die", 0, func(s *scenario) {
 			s.must(s.Lab.UnplugPower(s.ctx, "node1"))
 			s.must(s.Lab.UnplugPower(s.ctx, "node2"))

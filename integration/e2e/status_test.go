@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// claimsUnreachable matches the statements that no heartbeats are arriving from a node.
-var claimsUnreachable = regexp.MustCompile(`on any link|no heartbeats are arriving from|has sent no heartbeat for`)
+// claimsUnreachable matches the statements that no heartbeats arrive from a node.
+var claimsUnreachable = regexp.MustCompile(`on any link|no heartbeats arrive from|has sent no heartbeat for`)
 
 // stubbornScript fails to stop while /etc/picket/stuck exists. While /etc/picket/broken exists, it fails even if nothing runs.
 // A copy under another name is a different service.

@@ -474,7 +474,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		"large packets are lost between {self} and {node} on {interface}, although small ones arrive: the MTU may differ",
 		Remedy{Run("compare the MTU of the switch with that of {interface} on both nodes, which is shown by", "ip link show {interface}")}},
 	{ClientLinkMTU, Critical, Urgent | DoubtsService,
-		"clients of {group} may get no large responses: {interface} of {node} loses large packets to every other node, although small ones arrive",
+		"clients of {group} may get no large responses: {interface} of {node} loses large packets to all reachable nodes, although small ones arrive",
 		Remedy{Run("compare the MTU of the switch port with that of {interface} on {node}, which is shown by", "ip link show {interface}"),
 			Run("or, if the other nodes are not affected, run", "picket group move {group}")}},
 	{NodesApart, Warning, NeedsRepair,

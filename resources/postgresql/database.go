@@ -161,6 +161,13 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 	d.warnings = d.warnings.update(st, d.volumes())
 	d.warnings.replayBacklog = d.warnings.replayBacklog && v.Node(v.Self).Delay == 0
 	d.warnings.missingLocales, d.warnings.lacksSlots = d.monitors.configuration.result.own.MissingLocales, d.slots.lacksCopies
+	d.warnings.hang = ""
+	if d.standby.resync == nil && d.standby.machine.hangs(st, time.Now()) {
+		d.warnings.hang = unresponsiveError{d.processes()}.Error()
+		if c.Is == state.CopyBusy {
+			c.Why = d.warnings.hang
+		}
+	}
 	if c.Is == state.CopyReady {
 		c.Why = d.warnings.String()
 		if d.warnings.lacksSlots {

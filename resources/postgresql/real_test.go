@@ -318,6 +318,34 @@ func TestHungAsynchronousPrimary(t *testing.T) {
 	}
 }
 
+// TestHungStandbyIsReported covers a standby that is still in the in-sync set, because the primary is idle, and then one that has left it.
+func TestHungStandbyIsReported(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	frozen := p.b.db.processes()
+	signal := func(s unix.Signal) {
+		for _, x := range frozen {
+			_ = unix.Kill(x.pid, s)
+		}
+	}
+	signal(unix.SIGSTOP)
+	defer signal(unix.SIGCONT)
+	for _, want := range []state.CopyState{state.CopyReady, state.CopyBusy} {
+		p.tendUntil("the hang is reported", func() bool {
+			c := p.b.tend()
+			return c.Is == want && strings.Contains(c.Why, "suspended some of its processes")
+		})
+		p.a.sql("select pg_logical_emit_message(false, 'test', ''); select pg_switch_wal()")
+	}
+	signal(unix.SIGCONT)
+	p.awaitInSync()
+	if c := p.b.tend(); c.Why != "" {
+		t.Errorf("the standby has resumed, but reports %q", c.Why)
+	}
+}
+
 // TestCheckpointWithFrozenStandby checks that a WAL sender exits even if its socket is full. A checkpoint
 // terminates the sender of a slot that retains too much WAL, and waits for it to exit.
 func TestCheckpointWithFrozenStandby(t *testing.T) {

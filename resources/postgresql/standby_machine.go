@@ -23,6 +23,8 @@ const (
 	noWALTimeout = 15 * time.Second
 	// hungServerTimeout is how long a standby outside the in-sync set may have ceased to respond before it is restarted.
 	hungServerTimeout = time.Minute
+	// hangReportDelay is how long a standby must have ceased to respond before that is reported.
+	hangReportDelay = 5 * time.Second
 )
 
 // standbyPhase says what a standby is doing. It normally passes from phaseStarting to phaseStreaming in the order below. A new
@@ -242,6 +244,12 @@ func (m *standbyMachine) noteServer(f standbyFacts, now time.Time) {
 	} else if m.busyAt.IsZero() || f.isRecoveryBusy {
 		m.busyAt = now
 	}
+}
+
+// hangs reports whether a standby that has accepted connections has ceased to respond, without giving a reason.
+func (m standbyMachine) hangs(st serverStatus, now time.Time) bool {
+	isSilent := st.server == serverUnresponsive && !st.primary && !st.connectionsFull && st.refusal == nil
+	return isSilent && !m.respondedAt.IsZero() && now.Sub(m.respondedAt) > hangReportDelay
 }
 
 // decidePosition keeps a replica of the in-sync set from being ready before its data has reached the position at which a primary

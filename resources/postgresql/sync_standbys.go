@@ -120,7 +120,7 @@ func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLo
 	case now.Sub(w.since) > ackTimeout && !s.connected:
 		why = "the standby's replication connection is down"
 	case now.Sub(w.since) > ackTimeout:
-		why = "the standby is not keeping up with the primary"
+		why = "the standby has stalled, or is not keeping up with the primary"
 	case maxLoss > 0 && s.flushed > 0 && lag > maxLoss:
 		why = "the standby lags by more than max_loss"
 	}

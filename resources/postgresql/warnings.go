@@ -24,6 +24,8 @@ type warnings struct {
 	fullVolumes                             []volume
 	replayPaused, replayBacklog, lacksSlots bool
 	missingLocales                          []string
+	// hang describes a standby that has ceased to respond.
+	hang string
 }
 
 // update returns the warnings after a poll.
@@ -58,6 +60,7 @@ func (w warnings) String() string {
 			all = append(all, text)
 		}
 	}
+	add(w.hang != "", w.hang)
 	for _, v := range w.fullVolumes {
 		all = append(all, v.describeFull())
 	}

@@ -101,6 +101,10 @@ func (h *History) apply(e *control.Event) {
 		h.applyGroupEvent(h.group(e.Group), e)
 	case code == reason.Leaderless:
 		h.leaderLostAt = e.Time.Add(-durationArg(e, "age"))
+	case code == reason.ProvenOff:
+		for _, g := range h.groups {
+			g.recordPowerOff(e, h.conf.Group(g.name))
+		}
 	case (e.Kind == "fence" || code == reason.NewBoot) && e.Index != 0 && e.Node != "" && code.Has(reason.OpensFence):
 		for _, g := range h.groups {
 			if g.lastNode == e.Node {

@@ -399,3 +399,27 @@ func TestOtherGroupShowsThatNodeResponds(t *testing.T) {
 		t.Errorf("got %+v, want an outage of at most a minute", got)
 	}
 }
+
+// TestSlowFencingBoundsDowntime covers a node whose daemon may have hung while its service kept running.
+func TestSlowFencingBoundsDowntime(t *testing.T) {
+	at := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	for name, tt := range map[string]struct {
+		check     *state.ClientCheck
+		proof     reason.Code
+		took      time.Duration
+		wantLeast time.Duration
+	}{
+		"no evidence":         {nil, reason.ProvenOff, time.Minute, time.Second},
+		"prompt fencing":      {nil, reason.ProvenOff, 3 * time.Second, 4 * time.Second},
+		"failed client check": {&state.ClientCheck{}, reason.ProvenOff, time.Minute, 61 * time.Second},
+		"operator's word":     {nil, reason.ProvenHuman, time.Minute, 61 * time.Second},
+	} {
+		lost, log := at.Add(time.Hour), control.NewEventLog(10)
+		log.MergeIntoHistory(groupRunsEvent(at, "db", "node1"), nodeEvent(lost, "fence", "node1", reason.LostSilent),
+			nodeEvent(lost.Add(tt.took), "fence", "node1", tt.proof), groupRunsEvent(lost.Add(tt.took+time.Second), "db", "node2"))
+		got := Replay(log.All(), &state.Config{Groups: []state.GroupConfig{{Name: "db", ClientCheck: tt.check}}}).Incidents
+		if most := tt.took + time.Second; len(got) != 1 || got[0].DownMS != tt.wantLeast.Milliseconds() || got[0].MostMS != most.Milliseconds() {
+			t.Errorf("%s: got %+v, want an outage of %v to %v", name, got, tt.wantLeast, most)
+		}
+	}
+}

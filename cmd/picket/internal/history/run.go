@@ -86,6 +86,21 @@ func (c *run) recordReachability(isReachable bool, at time.Time) {
 	}
 }
 
+// slowFencing is how long fencing must have taken for it to matter whether a silent node kept serving meanwhile.
+const slowFencing = 20 * time.Second
+
+// recordPowerOff records that a fence device has confirmed that a node is off. If only the node's daemon had hung, group g was
+// served until then, and without a client check or expiring addresses nothing shows otherwise.
+func (c *run) recordPowerOff(e *control.Event, g *state.GroupConfig) {
+	o := c.failure
+	if o == nil || o.lostNode != e.Node || o.cause.Code != reason.LostSilent || o.latest.IsZero() || e.Time.Sub(o.latest) < slowFencing {
+		return
+	}
+	if g != nil && g.ClientCheck == nil && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.IsExpiringAddress() }) {
+		o.latest = e.Time
+	}
+}
+
 // recordStop records the times at which a stop of the group was ordered and took effect.
 func (c *run) recordStop(e *control.Event) {
 	if c.stopOrderedAt.IsZero() && e.Arg("stop_within") != "" {

@@ -519,6 +519,20 @@ func TestLastingRecurrences(t *testing.T) {
 	}
 }
 
+// TestWarningThatReturnsWithNewCause checks that a held resolution hides no other fault, and that causes that alternate are damped.
+func TestWarningThatReturnsWithNewCause(t *testing.T) {
+	d := newHarness(t)
+	for n := range 20 {
+		cause := []string{"its node is down", "it has stalled"}[n%2]
+		i := problemItem(reason.CopyBehind, "db", cause)
+		i.Parts = &state.AlertParts{Heading: cause, MergeKey: cause}
+		d.poll(60, Snapshot{Wrong: []state.AlertItem{i}})
+		d.poll(10, Snapshot{})
+	}
+	id := d.s.Alerts.Messages[0].ID
+	d.wantSent("4s its node is down", fmt.Sprintf("1m24s it has stalled >%d", id), fmt.Sprintf("3m4s its node is down >%d", id))
+}
+
 // TestNewLeaderResolvesEarlierOutage covers the transfer of the leadership that often follows a failover, while the
 // resolution of a repeated outage is still held back.
 func TestNewLeaderResolvesEarlierOutage(t *testing.T) {

@@ -113,19 +113,27 @@ func (x *topicState) isNews(reported state.AlertItem, now time.Duration) bool {
 		return isNewCause && isUrgent
 	}
 	lasted := now - x.activeSince
+	if i.Kind != state.AlertDown && i.Severity != reason.Critical {
+		was := partsOf(reported).MergeKey
+		return was != "" && was != partsOf(i).MergeKey && lasted >= x.growingDelay(newCauseDelay)
+	}
 	if i.Kind != state.AlertDown {
-		return isNewCause || i.Severity == reason.Critical && lasted >= x.criticalRecurrenceDelay()
+		return isNewCause || lasted >= x.criticalRecurrenceDelay()
 	}
 	return isNewCause || lasted >= recurrenceDelay || x.wasUrgent && lasted >= urgentRecurrenceDelay
 }
 
 // criticalRecurrenceDelay returns how long the recurrence of a critical problem other than an outage must last to be
-// reported. It grows with each such report.
+// reported.
 func (x *topicState) criticalRecurrenceDelay() time.Duration {
-	delay := recurrenceDelay
 	if x.wasUrgent {
-		delay = urgentRecurrenceDelay
+		return x.growingDelay(urgentRecurrenceDelay)
 	}
+	return x.growingDelay(recurrenceDelay)
+}
+
+// growingDelay lengthens a delay for each recurrence that has been reported.
+func (x *topicState) growingDelay(delay time.Duration) time.Duration {
 	for range x.reportedRecurrences {
 		delay = min(repeatFactor*delay, maxResolveDelay)
 	}

@@ -12,10 +12,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 	"github.com/picket-ha/picket/integration/tier"
 )
@@ -145,6 +147,11 @@ func (s *scenario) awaitServing() {
 	s.Helper()
 	s.awaitHealthy()
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
+	s.pollUntil("an ARP probe is answered", func() bool { // The first echo reply can precede the next round of the ARP prober.
+		h, err := s.Lab.History(s.ctx)
+		s.must(err)
+		return slices.ContainsFunc(h.Records, func(r check.Record) bool { return r.Stream == check.StreamARP && len(r.MACs) > 0 })
+	})
 	s.checkObservers()
 }
 

@@ -100,6 +100,7 @@ func markCovered(s *control.Status, h *control.Headline, p *reason.Problem, down
 		case code == reason.NodesApart && p.Code == reason.NoQuorum && !s.LacksLeaderOrQuorum(): // That is why quorum is at risk.
 		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && hasOwnRemedy && hasCondition(s, reason.ForeignCluster):
 			// The headline has its own remedy, which warns against following this one.
+		case code == reason.LinkMTU && p.Code == reason.ClientLinkMTU && isPathOf(c.Problem.Causes[0], p.Causes[0]):
 		case aboutNode && code == reason.VoterDown:
 			if !down {
 				addQuorumWarning(h)
@@ -120,6 +121,12 @@ func markCovered(s *control.Status, h *control.Headline, p *reason.Problem, down
 			h.Codes = append(h.Codes, c.Code)
 		}
 	}
+}
+
+// isPathOf reports whether a fault of the path between two nodes involves the interface that port names.
+func isPathOf(path, port reason.Cause) bool {
+	node := port.Get("node")
+	return path.Get("interface") == port.Get("interface") && (path.Get("self") == node || path.Get("node") == node)
 }
 
 // states reports whether a problem has the given fact among its causes.

@@ -177,7 +177,7 @@ func addDeadline(h *control.Headline, p *reason.Problem) {
 	if h.Act == control.ActWait {
 		h.DeadlineMS = p.DeadlineMS
 	} else if p.Overdue && h.Act != control.ActNone {
-		h.Why = append(h.Why, "this normally ends without an operator, but it has lasted too long")
+		h.Why = append(h.Why, "this has lasted longer than expected")
 	}
 }
 

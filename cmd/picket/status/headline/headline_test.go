@@ -217,3 +217,23 @@ func TestRestartingDaemon(t *testing.T) {
 		t.Errorf("the headlines are %+v, want only that web is at risk", s.Headlines)
 	}
 }
+
+// TestLossOfLargePacketsIsToldOnce checks that the headline about a node's port covers the faults of the paths from that port.
+func TestLossOfLargePacketsIsToldOnce(t *testing.T) {
+	s := newStatus("online")
+	for _, r := range []reason.Reason{
+		reason.New(reason.ClientLinkMTU, "group", "web", "node", "node1", "interface", "eth0"),
+		reason.New(reason.LinkMTU, "self", "node1", "node", "node2", "interface", "eth0"),
+		reason.New(reason.LinkMTU, "self", "node3", "node", "node1", "interface", "eth0"),
+		reason.New(reason.LinkMTU, "self", "node1", "node", "node2", "interface", "eth1"),
+	} {
+		s = withConditions(s, r.Get("node"), r)
+		s.Conditions[len(s.Conditions)-1].Problem = &reason.Problem{Code: r.Code, Causes: []reason.Cause{r.Cause()}, Remedy: r.Remedy()}
+	}
+	AddToStatus(&s)
+	for n, c := range s.Brief.Conditions {
+		if c.Told != (n < 3) {
+			t.Errorf("the headlines cover %q: %t", c.Text, c.Told)
+		}
+	}
+}

@@ -579,3 +579,11 @@ func TestOutageIsNotResolvedWhileInDoubt(t *testing.T) {
 		t.Errorf("got %q, want the resolution once the doubt has ended", d.sent)
 	}
 }
+
+func TestLongTextIsCutAtWord(t *testing.T) {
+	d := newHarness(t)
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", strings.Repeat("longish ", 100))}})
+	if got := d.s.Alerts.Messages[0].Items[0].Text; !strings.HasSuffix(got, " longish...") {
+		t.Errorf("the stored text is %q", got)
+	}
+}

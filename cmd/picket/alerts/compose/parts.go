@@ -77,6 +77,8 @@ func fitToFormat(s *state.State, cmd *state.Alert) {
 	cmd.NewIncident = cmd.NewIncident && s.Has(state.RuleOutagesPage)
 	for n, i := range cmd.Items {
 		cmd.Items[n].Parts = s.StorableAlertParts(i.Parts)
+		// The state machine would cut longer text in the middle of a word, and without a mark.
+		cmd.Items[n].Text, cmd.Items[n].Action = truncateAtWord(i.Text, state.MaxReason), truncateAtWord(i.Action, state.MaxReason)
 	}
 	for n, b := range cmd.Begun {
 		cmd.Begun[n].Item.Parts = s.StorableAlertParts(b.Item.Parts)

@@ -123,6 +123,7 @@ func TestTCPBlockedInOneDirection(t *testing.T) {
 		s.runPicket(leader, "group", "move", cluster.WebGroup, "--to", others[0])
 		s.awaitOutput(leader, "events", "group web runs on "+others[0])
 		s.sleep(10 * time.Second)
+		s.Log(s.awaitOutput(others[0], "status", "quorum 2/3, leader node")) // The node cannot connect to anyone, but the leader replicates to it.
 		unblock()
 		if owner := s.awaitHealthy().Group(cluster.WebGroup).Owner; owner != others[0] {
 			s.Errorf("the group has left %s for %s", others[0], owner)

@@ -336,7 +336,7 @@ func (r *Status) Run(ctx context.Context) error {
 		if !v.Leading {
 			v.Plan = plan.Plan{}
 		}
-		r.currentConditions(v, r.Quorum(v), time.Now())
+		r.currentConditions(v, r.reportedQuorum(v), time.Now())
 		if v.Leading && !r.Shadow {
 			r.observeServices(ctx, v)
 		}

@@ -133,6 +133,9 @@ func (l *Leaderless) condition() (plan.Condition, bool) {
 		"why", l.cause.why,
 		"remedy", l.cause.remedy,
 	)
+	if l.cause.othersLeader != "" {
+		r = r.With("others_leader", string(l.cause.othersLeader))
+	}
 	return plan.Condition{Subject: string(l.Self()), Reason: r}, true
 }
 

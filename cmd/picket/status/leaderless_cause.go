@@ -34,6 +34,7 @@ type voterProbe struct {
 type leaderlessCause struct {
 	why, remedy  string
 	faultyVoters []ids.Node
+	othersLeader ids.Node // the leader that the other voters follow, if any
 }
 
 // voterFault is a problem that keeps voters from forming a quorum. In why and remedy, %s stands for the names
@@ -124,7 +125,7 @@ func findLeaderlessCause(self ids.Node, port int, voters []voterProbe) leaderles
 	if c.why == "" {
 		c.why, c.remedy = "the leader is not reaching this node", waitAndReadLogAdvice(leader)
 	}
-	c.why = fmt.Sprintf("%s is the leader of the other nodes; %s", leader, c.why)
+	c.why, c.othersLeader = fmt.Sprintf("%s is the leader of the other nodes; %s", leader, c.why), leader
 	return c
 }
 

@@ -42,6 +42,17 @@ func (r *Status) Quorum(v core.View) control.Quorum {
 	return q
 }
 
+// reportedQuorum is like Quorum, but also counts a leader that replicates to this node although this node cannot connect to it.
+// The cluster then works, whereas a command that needs a quorum is still better refused here.
+func (r *Status) reportedQuorum(v core.View) control.Quorum {
+	q := r.Quorum(v)
+	if !v.Leading && v.Leader != r.node().Self() && HasHeartbeats(v, v.Leader) && !r.CanStoreEntries(v, v.Leader) {
+		q.Reachable++
+		q.OK = q.Reachable*2 > q.Voters
+	}
+	return q
+}
+
 // renderWitness describes the witness store that holds the tie-breaking vote of a two-node cluster. It returns
 // nil if the cluster has none.
 func renderWitness(v core.View) *control.Witness {

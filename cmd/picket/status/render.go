@@ -45,7 +45,7 @@ func (r *Status) Render(v core.View) control.Status {
 	}
 	s.RotatingKey = v.State.Keys.Due || v.State.Keys.Rotating()
 	s.PendingConfirmation, s.RolledBack = RenderConfirmation(&v.State, v.Facts), renderRollback(&v.State)
-	s.Quorum, s.Witness = r.Quorum(v), renderWitness(v)
+	s.Quorum, s.Witness = r.reportedQuorum(v), renderWitness(v)
 	for _, x := range v.State.Nodes {
 		s.Nodes = append(s.Nodes, r.renderNode(v, x, s.Source))
 	}

@@ -205,7 +205,11 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 			Problem: &p,
 		})
 	}
-	add(unknown, control.TroubleUnknown, "not running on "+self, reason.Remark("{node} cannot tell what is running on other nodes; clients are probably not served, unless those nodes have quorum without it", "node", self))
+	elsewhere := reason.Remark("{node} cannot tell what is running on other nodes; clients are probably not served, unless those nodes have quorum without it", "node", self)
+	if leader := why.Get("others_leader"); leader != "" {
+		elsewhere = reason.Remark("the other nodes have quorum, and picket status on {leader} shows whether clients are served", "leader", leader)
+	}
+	add(unknown, control.TroubleUnknown, "not running on "+self, elsewhere)
 	add(unplugged, control.TroubleUnknown, "unreachable on "+self, reason.Remark("the interface of a virtual IP has no carrier on {node}", "node", self))
 	add(here, control.TroubleDanger, "running on "+self+" only until its lease expires")
 	add(kept, control.TroubleDanger, "running on "+self+", but cannot fail over")

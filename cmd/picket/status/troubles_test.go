@@ -2,6 +2,7 @@ package status
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,6 +45,11 @@ func TestTroublesWithoutQuorum(t *testing.T) {
 	want[1].Text = "web is " + want[1].Impact + ": " + want[1].Cause
 	if d := cmp.Diff(want, got, cmpopts.IgnoreFields(control.Trouble{}, "Problem")); d != "" {
 		t.Error(d)
+	}
+	apart := reason.New(reason.Leaderless, "node", "node1", "others_leader", "node2")
+	got = r.listTroubles(v, control.Quorum{}, []timedCondition{{Condition: plan.Condition{Reason: apart}}})
+	if !strings.HasSuffix(got[0].Cause, "picket status on node2 shows whether clients are served") {
+		t.Errorf("the other nodes have a leader, but the cause is %q", got[0].Cause)
 	}
 	v.State.Groups[2].Held, v.Reach.Down = []state.ResourceConfig{{IP: &state.IPResource{Interface: "eth0"}}}, []string{"eth0"}
 	got = r.listTroubles(v, control.Quorum{}, []timedCondition{{Condition: plan.Condition{Reason: why}}})

@@ -117,7 +117,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) *Trouble {
 	case len(failed) > 0:
 		p.Remedy = failureRemedy(g.Name, failed, nextRetry, gv.Is(state.GroupRunning))
 		if !gv.Is(state.GroupRunning) && slices.ContainsFunc(failed, func(c failureCause) bool { return !c.fix.Exists() }) {
-			p.Remedy = slices.Insert(p.Remedy, 0, diagnosisSteps(g.Name, failed)...)
+			p.Remedy = slices.Insert(p.Remedy, 0, whyStep(g.Name))
 		}
 		if slices.Contains(operatorClearableCodes, easiest.Code) {
 			p.Remedy = append(p.Remedy, asAlternative(easiest.Remedy())...)
@@ -130,15 +130,6 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) *Trouble {
 	}
 	addRollbackAdvice(p, s, g)
 	return t
-}
-
-// diagnosisSteps says where to look for the cause of failures that have no known remedy. Many agents discard the output of their
-// daemon, so the error alone often does not show it.
-func diagnosisSteps(g ids.Group, failed []failureCause) reason.Remedy {
-	if len(failed) == 1 && len(failed[0].nodes) == 1 {
-		return reason.Remedy{whyStep(g)}
-	}
-	return reason.Remedy{whyStep(g), reason.Do("check the service's own log, and what the nodes share, such as its configuration")}
 }
 
 // failureRemedy returns the advice for a group that has failed on some nodes.

@@ -113,7 +113,7 @@ func TestEvaluateStandby(t *testing.T) {
 	}{
 		"keeps pace":          {peer: healthy, flushed: 1000, after: defaultInterval, near: true},
 		"is late":             {peer: healthy, flushed: 900, after: ackTimeout},
-		"stalls":              {peer: healthy, flushed: 900, after: ackTimeout + 1, why: "the standby is not keeping up with the primary"},
+		"stalls":              {peer: healthy, flushed: 900, after: ackTimeout + 1, why: "the standby has stalled, or is not keeping up with the primary"},
 		"reconnects":          {peer: healthy, flushed: 1000, gone: true, after: ackTimeout},
 		"stays away":          {peer: healthy, flushed: 1000, gone: true, after: ackTimeout + 1, why: "the standby's replication connection is down"},
 		"is not heard":        {flushed: 2000, why: "the node is not sending heartbeats"},

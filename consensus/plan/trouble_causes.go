@@ -139,7 +139,11 @@ func failureRemedy(g ids.Group, failed []failureCause, nextRetry string, runsEls
 			steps = append(steps, c.fix.On(c.nodes...))
 		}
 	}
-	if len(steps) == 0 {
+	switch {
+	case len(steps) > 0:
+	case len(failed) > 1 || len(failed) == 1 && len(failed[0].nodes) > 1: // Many agents discard the output that would show the cause.
+		steps = append(steps, reason.Do("fix the cause, such as a bad configuration"))
+	default:
 		steps = append(steps, reason.Do("fix the cause"))
 	}
 	if nextRetry == "" {

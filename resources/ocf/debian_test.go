@@ -419,8 +419,8 @@ func renderAgentsPage(rows map[string]tableRow, all int, bad []string) string {
 	fmt.Fprintf(&b, `# Tested OCF agents
 
 picket runs OCF resource agents without modification. This page lists the agents of Debian's resource-agents %s that
-have been tested, apart from [dnsupdate](../how-to/dns.md). Other agents are expected to work too, except for those that
-[picket refuses](../how-to/replicated-agents.md#agents-that-picket-refuses).
+have been tested, apart from [dnsupdate](../how-to/dns.md) and the [iSCSI agents](../testing.md). Other agents are expected to work
+too, except for those that [picket refuses](../how-to/replicated-agents.md#agents-that-picket-refuses).
 
 The following test generates this page, and is part of `+"`make test-all`"+`. It runs each agent in a network and mount
 namespace, and compares the agent's results with independent observations.

@@ -125,7 +125,7 @@ func (d *AddressDeadlines) serve(ctx context.Context, id uint64) {
 	if d.request.Load() == id {
 		return // The event loop may use the filter until Close.
 	}
-	if err := d.takeFilter().Remove(); err != nil {
+	if err := d.takeFilter().Remove(ctx); err != nil {
 		d.log.Warn("failed to remove the packet filter that enforces the address deadline", "code", reason.VIPUpdateFailed, "err", err)
 		return
 	}
@@ -135,7 +135,7 @@ func (d *AddressDeadlines) serve(ctx context.Context, id uint64) {
 // open tries to open the filter for as long as the request stands, and returns nil if it does not succeed.
 func (d *AddressDeadlines) open(ctx context.Context, id uint64) *addrfilter.Filter {
 	for delay := minOpenDelay; ctx.Err() == nil && d.request.Load() == id; delay = min(2*delay, maxOpenDelay) {
-		f, err := addrfilter.Open()
+		f, err := addrfilter.Open(ctx)
 		if err == nil {
 			return f
 		}

@@ -1,6 +1,7 @@
 package addrfilter
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -29,7 +30,7 @@ func mapName() (string, error) {
 // findMap returns the map with the given name that one of picket's attached programs uses, or nil if there is none.
 func findMap(name string) (*ebpf.Map, error) {
 	var found *ebpf.Map
-	err := eachInterface(func(ifindex int) error {
+	err := eachInterface(context.Background(), func(ifindex int) error {
 		for _, d := range directions {
 			if found != nil {
 				return nil

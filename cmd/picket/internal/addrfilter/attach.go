@@ -1,9 +1,11 @@
 package addrfilter
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
@@ -128,8 +130,15 @@ func detachAll(ifindex int) error {
 	return nil
 }
 
+// unpacedTime is how long eachInterface works without a pause. It suffices for a few new interfaces.
+const unpacedTime = 200 * time.Millisecond
+
 // eachInterface calls do for every interface, and returns the first error of an interface that still exists.
-func eachInterface(do func(ifindex int) error) error {
+//
+// Attaching or detaching a program holds the RTNL for an RCU grace period, and every other request then gets only one turn
+// per period. That is too little to extend the lifetimes of many addresses, so a long series leaves the lock free half of the time.
+// Canceling ctx only ends those pauses.
+func eachInterface(ctx context.Context, do func(ifindex int) error) error {
 	links, err := netlink.LinkList()
 	for attempt := 1; errors.Is(err, netlink.ErrDumpInterrupted) && attempt < listAttempts; attempt++ {
 		links, err = netlink.LinkList()
@@ -138,9 +147,18 @@ func eachInterface(do func(ifindex int) error) error {
 		return fmt.Errorf("cannot list the network interfaces: %w", err)
 	}
 	var first error
+	var busy time.Duration
 	for _, l := range links {
+		began := time.Now()
 		if err := do(l.Attrs().Index); err != nil && first == nil && !errors.Is(err, unix.ENODEV) {
 			first = fmt.Errorf("interface %s: %w", l.Attrs().Name, err)
+		}
+		took := time.Since(began)
+		if busy += took; busy > unpacedTime && took > time.Millisecond {
+			select {
+			case <-time.After(min(took, unpacedTime)):
+			case <-ctx.Done():
+			}
 		}
 	}
 	return first

@@ -26,9 +26,9 @@ func BenchmarkRoundTrip(b *testing.B) {
 			must(b, f.Set(append(manyBlocks(1000), blocks(time.Hour, 2*time.Hour)...)))
 			client, server := n.dial(c.addr)
 			compareRoundTrips(b, func() (without, with float64) {
-				must(b, eachInterface(detachAll))
+				must(b, eachInterface(b.Context(), detachAll))
 				without = timePerPacket(b, client, server)
-				must(b, eachInterface(f.Cover))
+				must(b, eachInterface(b.Context(), f.Cover))
 				return without, timePerPacket(b, client, server)
 			})
 		})

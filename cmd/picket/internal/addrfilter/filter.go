@@ -5,6 +5,7 @@
 package addrfilter
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -36,7 +37,7 @@ type Filter struct {
 // error explains to an administrator why the filter is unavailable.
 //
 // Open waits for the network configuration lock, and for two RCU grace periods per interface that has no program yet.
-func Open() (*Filter, error) {
+func Open(ctx context.Context) (*Filter, error) {
 	if err := checkSupport(); err != nil {
 		return nil, err
 	}
@@ -45,14 +46,14 @@ func Open() (*Filter, error) {
 		return nil, explain(err)
 	}
 	f := &Filter{table: t}
-	if err := f.install(); err != nil {
+	if err := f.install(ctx); err != nil {
 		_ = f.Close()
 		return nil, explain(err)
 	}
 	return f, nil
 }
 
-func (f *Filter) install() error {
+func (f *Filter) install(ctx context.Context) error {
 	for _, d := range directions {
 		h, err := loadHook(d, f.table.kernel)
 		if err != nil {
@@ -63,7 +64,7 @@ func (f *Filter) install() error {
 	if err := f.selfTest(); err != nil {
 		return fmt.Errorf("the eBPF program failed its self-test: %w", err)
 	}
-	f.incomplete = explain(eachInterface(f.Cover))
+	f.incomplete = explain(eachInterface(ctx, f.Cover))
 	return nil
 }
 
@@ -91,7 +92,7 @@ func (f *Filter) Close() error {
 }
 
 // Remove detaches the programs from every interface, which ends all blocks, and closes the filter.
-func (f *Filter) Remove() error {
+func (f *Filter) Remove(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.hooks == nil {
@@ -100,7 +101,7 @@ func (f *Filter) Remove() error {
 	f.ClearRetired()
 	f.table.tendRetired()
 	// An interface that has moved to another namespace keeps its programs, and with them the map.
-	return errors.Join(f.table.clearAll(), eachInterface(detachAll), f.closeHooks(), f.table.close())
+	return errors.Join(f.table.clearAll(), eachInterface(ctx, detachAll), f.closeHooks(), f.table.close())
 }
 
 func (f *Filter) eachHook(do func(*hook) error) error {

@@ -31,7 +31,7 @@ const argBlockAndDie = "block-and-die"
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == argBlockAndDie {
-		f, err := Open()
+		f, err := Open(context.Background())
 		if err == nil {
 			err = f.Set(blocks(0, time.Hour))
 		}
@@ -107,9 +107,9 @@ func TestSetAndClear(t *testing.T) {
 	f.mu.Unlock()
 	n.assertSilent("among many addresses")
 
-	must(t, f.Remove())
+	must(t, f.Remove(t.Context()))
 	n.awaitAnswers()
-	for _, err := range []error{f.Set(nil), f.Clear(nil), f.Cover(loopbackIndex), f.Remove()} {
+	for _, err := range []error{f.Set(nil), f.Clear(nil), f.Cover(loopbackIndex), f.Remove(t.Context())} {
 		if !errors.Is(err, errClosed) {
 			t.Errorf("after Remove: %v", err)
 		}
@@ -374,7 +374,7 @@ func TestRemoveEndsBlocksOnMovedInterface(t *testing.T) {
 	container.AddrAdd(t, "eth0", vip4.String()+"/24")
 	container.Up(t, "eth0")
 	n.assertSilent("after the move")
-	must(t, f.Remove())
+	must(t, f.Remove(t.Context()))
 	if n.isSilent(n.eth0) {
 		t.Error("the address is still blocked")
 	}

@@ -126,7 +126,7 @@ func (n *network) assertSilent(when string) {
 
 func open(t testing.TB) *Filter {
 	t.Helper()
-	f, err := Open()
+	f, err := Open(t.Context())
 	must(t, err)
 	t.Cleanup(func() { f.Close() })
 	return f

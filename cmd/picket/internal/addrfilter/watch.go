@@ -34,7 +34,7 @@ func (f *Filter) watch(ctx context.Context, interval time.Duration, report func(
 		if changed == nil {
 			changed, err = linkEvents(ctx)
 		}
-		if coverErr := eachInterface(f.Cover); coverErr != nil {
+		if coverErr := eachInterface(ctx, f.Cover); coverErr != nil {
 			err = explain(coverErr)
 		}
 		if errors.Is(err, errClosed) {

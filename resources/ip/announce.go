@@ -151,14 +151,14 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 	if err != nil {
 		return err
 	}
-	resp, err := v.waitReply(ctx, e, request, wait)
+	resp, err := v.waitConflict(ctx, e, request, wait)
 	if err == nil && v.mayBeStale(resp) {
 		// The previous active node's last frame may arrive late, for example through the queue of a macvlan. A
 		// machine that really has the address replies again. The request is sent twice because one frame may be
 		// lost.
 		if resp, err = v.skipStaleReplies(ctx, e); err == nil && resp.mac == nil {
 			if err = v.socket.write(request); err == nil {
-				resp, err = v.waitReply(ctx, e, request, wait)
+				resp, err = v.waitConflict(ctx, e, request, wait)
 			}
 		}
 	}
@@ -175,6 +175,21 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 		return fmt.Errorf("%s is already in use by %s on %s%s%s", addr, resp.mac, v.link.name, at, v.addr.expiredHint())
 	}
 	return nil
+}
+
+// waitConflict is like waitReply, but begins again after a probe by another node, which may have displaced a real reply.
+func (v *announcer) waitConflict(ctx context.Context, e *listener, request frame, wait time.Duration) (reply, error) {
+	for {
+		if resp, err := v.waitReply(ctx, e, request, wait); err != nil || !v.isPeerProbe(ctx, resp) {
+			return resp, err
+		}
+	}
+}
+
+// isPeerProbe reports whether resp is a probe by another node of the cluster. Such a node is only preparing to take over, and does
+// not add the address before it is granted the group.
+func (v *announcer) isPeerProbe(ctx context.Context, resp reply) bool {
+	return resp.isProbe && v.addr.opt.IsPeerMAC != nil && v.addr.opt.IsPeerMAC(ctx, resp.mac)
 }
 
 // waitReply sends request every probeRetransmitInterval until a reply arrives or wait has elapsed. It returns
@@ -222,7 +237,7 @@ func (v *announcer) skipStaleReplies(ctx context.Context, e *listener) (reply, e
 	for {
 		select {
 		case resp := <-e.replies:
-			if !v.mayBeStale(resp) {
+			if !v.mayBeStale(resp) && !v.isPeerProbe(ctx, resp) {
 				return resp, nil
 			}
 		case <-ctx.Done():

@@ -86,6 +86,10 @@ func (arpProtocol) mayBeStale(b []byte) bool {
 	return true
 }
 
+func (arpProtocol) isProbe(b []byte) bool {
+	return len(b) >= offARPSender+4 && bytes.Equal(b[offARPSender:offARPSender+4], make([]byte, 4))
+}
+
 // encodeARP builds a broadcast Ethernet frame that contains an ARP packet (RFC 826).
 func encodeARP(op arp.Operation, hw net.HardwareAddr, ip netip.Addr, thw net.HardwareAddr, tip netip.Addr) (frame, error) {
 	p, err := arp.NewPacket(op, hw, ip, thw, tip)

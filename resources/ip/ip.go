@@ -101,6 +101,8 @@ type Options struct {
 	// the address and will release it before this node starts it, or none if there is no such node or it is
 	// unknown.
 	FormerMACs func(context.Context) []net.HardwareAddr
+	// IsPeerMAC is kind.Node.IsPeerMAC.
+	IsPeerMAC func(context.Context, net.HardwareAddr) bool
 	// Logger receives warnings and reports of background activity. If it is nil, they are discarded.
 	Logger *slog.Logger
 	// Label follows "INTERFACE:" in the label of the address (ip-address(8)). Empty means DefaultLabel. If the

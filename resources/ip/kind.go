@@ -36,6 +36,7 @@ var Kind = kind.Kind{
 			RunDir:       on.RunDir,
 			OnRestored:   on.OnRestored,
 			FormerMACs:   on.FormerMACs,
+			IsPeerMAC:    on.IsPeerMAC,
 			Lifetime:     c.IP.Lifetime,
 			GrantedUntil: on.GrantedUntil,
 

@@ -148,6 +148,8 @@ func (ndpProtocol) mayBeStale(b []byte) bool {
 	return len(b) >= offICMPv6 && !bytes.Equal(b[offIPv6+8:offIPv6+24], make([]byte, 16))
 }
 
+func (s ndpProtocol) isProbe(b []byte) bool { return len(b) >= offICMPv6 && !s.mayBeStale(b) }
+
 // encode builds an Ethernet frame that carries m to the multicast group to.
 func (s ndpProtocol) encode(own net.HardwareAddr, from, to netip.Addr, m ndp.Message) (frame, error) {
 	body, err := ndp.MarshalMessageChecksum(m, from, to)

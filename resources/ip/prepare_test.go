@@ -3,7 +3,9 @@
 package ip
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"testing"
@@ -124,6 +126,38 @@ func TestPrepareConflict(t *testing.T) {
 	wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
 		t.Fatalf("addresses after the failed Start = %q, want none", got)
+	}
+}
+
+// TestStartWhilePeerPrepares covers a switchover that is requested while the active node is starting the address again.
+func TestStartWhilePeerPrepares(t *testing.T) {
+	t.Parallel()
+	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
+		for _, isPeer := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, peer: %t", p, isPeer), func(t *testing.T) {
+				l, prefix := newLab6(t), netip.MustParsePrefix(p)
+				asked := false
+				a := l.n1.newAddress(Options{Prefix: prefix, IsPeerMAC: func(_ context.Context, mac net.HardwareAddr) bool {
+					asked = true
+					return isPeer && bytes.Equal(mac, l.n2.mac("eth0"))
+				}})
+				v, err := a.newProber()
+				l.n1.must(err)
+				defer v.close()
+				e, stop, err := v.startListening()
+				l.n1.must(err)
+				defer stop()
+				next := l.n2.newAddress(Options{Prefix: prefix})
+				next.Prepare(t.Context())
+				<-next.preparation.done
+				wait.Until(t, 5*time.Second, "the other node's probe", e.sawConflict.Load)
+				if err := v.probeWith(t.Context(), e, DefaultProbeWait); !asked || (err == nil) != isPeer {
+					t.Fatalf("the probe ended with %v, and IsPeerMAC was called: %t", err, asked)
+				}
+				mustStart(t, l.n2.newAddress(Options{Prefix: prefix, DAD: DADOff}))
+				checkStartConflicts(t, a, l.n2.mac("eth0")) // A node that has the address is a conflict like any other machine.
+			})
+		}
 	}
 }
 

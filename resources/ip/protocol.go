@@ -35,6 +35,8 @@ type protocol interface {
 	// mayBeStale reports whether a conflicting frame could be the previous active node's last announcement
 	// instead of a reply to the probe.
 	mayBeStale(frame []byte) bool
+	// isProbe reports whether a conflicting frame only asks for the address.
+	isProbe(frame []byte) bool
 }
 
 // protocolOf returns the protocol for the family of addr.

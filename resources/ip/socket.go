@@ -60,6 +60,7 @@ type listener struct {
 type reply struct {
 	mac        net.HardwareAddr
 	mayBeStale bool // the frame may have been sent before the probe
+	isProbe    bool // the machine does not have the address
 }
 
 // readRetryDelay is the delay before reading again after a socket error.
@@ -313,7 +314,7 @@ func (w *sharedSocket) handleFrame(b []byte) {
 			}
 			e.sawConflict.Store(true)
 			select {
-			case e.replies <- reply{mac, w.protocol.mayBeStale(b)}:
+			case e.replies <- reply{mac, w.protocol.mayBeStale(b), w.protocol.isProbe(b)}:
 			default: // One reply is enough.
 			}
 		}

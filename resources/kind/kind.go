@@ -142,6 +142,8 @@ type Node struct {
 	// hardware addresses of the machine that still runs the resource and will release it before it is started
 	// here. It returns none if no machine runs the resource, or if the addresses are unknown.
 	FormerMACs func(ctx context.Context) []net.HardwareAddr
+	// IsPeerMAC, if set, reports whether a hardware address belongs to another node of the cluster. It may have to ask those nodes.
+	IsPeerMAC func(ctx context.Context, mac net.HardwareAddr) bool
 	// OnBlocked must be called when a stop begins to terminate processes that keep it from succeeding. who
 	// describes those processes.
 	OnBlocked func(who string)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +20,8 @@ const rpcHardwareAddrs = "hardware"
 // one request.
 const hardwareAddrsTTL = time.Second
 
-// hardwareAddrCache caches the hardware addresses of the nodes that are handing resources over to this node. A
-// host that responds from one of these addresses is the former owner, not a foreign machine.
+// hardwareAddrCache caches the hardware addresses of other nodes, so that their frames are not taken for those of a
+// foreign machine.
 type hardwareAddrCache struct {
 	mu      sync.Mutex
 	entries map[ids.Node]*hardwareAddrEntry
@@ -42,6 +43,32 @@ func (r *Resources) Register(t cluster.CallMux) {
 		}
 		return json.Marshal(ownHardwareAddrs(all))
 	})
+}
+
+// peerMACTimeout is how long isPeerMAC waits for the other nodes.
+const peerMACTimeout = time.Second
+
+// isPeerMAC reports whether another node has the hardware address. A node that does not respond counts as not having it.
+func (r *Resources) isPeerMAC(ctx context.Context, mac net.HardwareAddr) bool {
+	if r.opts.Ask == nil {
+		return false
+	}
+	nodes := r.opts.State().Nodes
+	hasMAC := make(chan bool, len(nodes))
+	for _, n := range nodes {
+		go func() {
+			ctx, cancel := context.WithTimeout(ctx, peerMACTimeout)
+			defer cancel()
+			hasMAC <- n.Name != r.opts.Self && !n.Left &&
+				slices.ContainsFunc(r.peerMACs.get(ctx, n.Name, r.opts.Ask), func(a net.HardwareAddr) bool { return bytes.Equal(a, mac) })
+		}()
+	}
+	for range nodes {
+		if <-hasMAC {
+			return true
+		}
+	}
+	return false
 }
 
 // vrrpPrefix is the prefix of VRRP's virtual MAC addresses (RFC 9568, section 7.3), which move between

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // TestHardwareAddrCache checks that a thousand concurrent lookups for one node cause a single request, and that
@@ -59,5 +61,24 @@ func TestOwnHardwareAddrs(t *testing.T) {
 	})
 	if !slices.EqualFunc(got, []string{"52:54:00:00:00:01"}, func(a net.HardwareAddr, b string) bool { return a.String() == b }) {
 		t.Errorf("told %v", got)
+	}
+}
+
+// TestIsPeerMAC checks that only the present other nodes count, even if one of them hangs.
+func TestIsPeerMAC(t *testing.T) {
+	st := state.State{Nodes: []state.Node{{Name: "hung"}, {Name: "left", Left: true}, {Name: "peer"}, {Name: "self"}}}
+	macs := map[ids.Node]net.HardwareAddr{"left": {2, 0, 0, 0, 0, 1}, "peer": {2, 0, 0, 0, 0, 2}, "self": {2, 0, 0, 0, 0, 3}}
+	r := &Resources{Inspector: NewInspector(ResourceOptions{Self: "self", State: func() state.State { return st },
+		Ask: func(ctx context.Context, to ids.Node, _ string, _ []byte) ([]byte, error) {
+			if to == "hung" {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return json.Marshal([]net.HardwareAddr{macs[to]})
+		}})}
+	for node, mac := range macs {
+		if got := r.isPeerMAC(t.Context(), mac); got != (node == "peer") {
+			t.Errorf("for the address of %s, got %t", node, got)
+		}
 	}
 }

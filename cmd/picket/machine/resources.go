@@ -55,8 +55,8 @@ type Resources struct {
 	FailedActions *FailedActions
 	// Lend returns the resource through which the owner starts and stops its replica of a replicated resource.
 	// name is the resource's description. Lend must be set before such a resource is run.
-	Lend             func(c state.ResourceConfig, name string) resources.Resource
-	formerOwnerAddrs hardwareAddrCache
+	Lend     func(c state.ResourceConfig, name string) resources.Resource
+	peerMACs hardwareAddrCache
 
 	mu        sync.Mutex
 	instances map[ids.Resource]*instance
@@ -190,10 +190,11 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 	}
 	env.FormerMACs = func(ctx context.Context) []net.HardwareAddr {
 		if from := x.formerOwner.Load(); from != "" && r.opts.Ask != nil {
-			return r.formerOwnerAddrs.get(ctx, ids.Node(from), r.opts.Ask)
+			return r.peerMACs.get(ctx, ids.Node(from), r.opts.Ask)
 		}
 		return nil
 	}
+	env.IsPeerMAC = r.isPeerMAC
 	if old != nil {
 		env.Previous = old.resource
 	}

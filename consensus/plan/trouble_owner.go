@@ -46,7 +46,7 @@ func (c *troubleCase) isHeldOrFailed() *Trouble {
 		t.Problem.Causes = append(t.Problem.Causes, reason.Remark("the client check still succeeds from {probers}, so {node} seems to have power",
 			"probers", state.JoinNodes(probers), "node", c.owner()))
 		if x.Silent && !x.Refused {
-			t.Problem.Causes = append(t.Problem.Causes, reason.Remark("the picket daemon on {node} may be hung, or its heartbeats may be blocked", "node", c.owner()))
+			t.Problem.Causes = append(t.Problem.Causes, reason.Remark("the daemon on {node} may be hung, or its heartbeats may be blocked", "node", c.owner()))
 		}
 	case !t.Unconfirmed, r.Code == reason.StopBlocked: // The text of that code says that the group may still be running.
 	case x.Ever && x.Boot != c.group.Owner.Boot:

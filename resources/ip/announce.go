@@ -38,6 +38,8 @@ const (
 // announcer probes for, announces and repairs one virtual IP. Until start is called, it is used only by the
 // goroutine that created it. Afterward it belongs to its background goroutine.
 type announcer struct {
+	isPreparing bool // it only probes ahead of a start
+
 	addr     *Address
 	protocol protocol
 	link     link
@@ -177,19 +179,23 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 	return nil
 }
 
+// maxPeerProbes is how many probes by other nodes a check ignores, so that it always ends.
+const maxPeerProbes = 16
+
 // waitConflict is like waitReply, but begins again after a probe by another node, which may have displaced a real reply.
 func (v *announcer) waitConflict(ctx context.Context, e *listener, request frame, wait time.Duration) (reply, error) {
-	for {
-		if resp, err := v.waitReply(ctx, e, request, wait); err != nil || !v.isPeerProbe(ctx, resp) {
+	for ignored := 0; ; ignored++ {
+		if resp, err := v.waitReply(ctx, e, request, wait); err != nil || ignored == maxPeerProbes || !v.isPeerProbe(ctx, resp) {
 			return resp, err
 		}
 	}
 }
 
 // isPeerProbe reports whether resp is a probe by another node of the cluster. Such a node is only preparing to take over, and does
-// not add the address before it is granted the group.
+// not add the address before it is granted the group. A preparation gives up instead, or two nodes would keep answering
+// each other's probes with new ones.
 func (v *announcer) isPeerProbe(ctx context.Context, resp reply) bool {
-	return resp.isProbe && v.addr.opt.IsPeerMAC != nil && v.addr.opt.IsPeerMAC(ctx, resp.mac)
+	return resp.isProbe && !v.isPreparing && v.addr.opt.IsPeerMAC != nil && v.addr.opt.IsPeerMAC(ctx, resp.mac)
 }
 
 // waitReply sends request every probeRetransmitInterval until a reply arrives or wait has elapsed. It returns

@@ -104,6 +104,7 @@ func (v *announcer) probeAndListen(ctx context.Context, p *preparation) {
 		return
 	}
 	defer stop()
+	v.isPreparing = true
 	if err = v.probeWith(ctx, e, v.addr.opt.ProbeWait); err == nil {
 		v.socket.resetConflict(e)
 	}

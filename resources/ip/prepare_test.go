@@ -161,6 +161,22 @@ func TestStartWhilePeerPrepares(t *testing.T) {
 	}
 }
 
+// TestPreparationYieldsToPeer checks that a preparation ends when another node starts the address, and does not disturb that start.
+func TestPreparationYieldsToPeer(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	o := l.client.observeARP("eth0")
+	isPeer := func(context.Context, net.HardwareAddr) bool { return true }
+	next := l.n1.newAddress(Options{ProbeWait: time.Hour, IsPeerMAC: isPeer})
+	next.Prepare(t.Context())
+	wait.Until(t, 5*time.Second, "the probe of the preparation", func() bool { return countProbes(l, o) > 0 })
+	mustStart(t, l.n2.newAddress(Options{IsPeerMAC: isPeer}))
+	<-next.preparation.done
+	if n := countProbes(l, o); next.preparation.isAddressFree() || n > maxPeerProbes {
+		t.Errorf("after %d probes, the preparation ended with %v", n, next.preparation.err)
+	}
+}
+
 // TestPrepareDuringSwitchover checks a Prepare that runs while the other node still has the address. That
 // node's replies are expected. Any other machine is a conflict, even one that appears between the probe and the
 // start.

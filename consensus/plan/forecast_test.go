@@ -43,6 +43,9 @@ func runForecastCommand(t *testing.T, d *datadriven.TestData, s state.State, f p
 			if !x.Doubt.IsZero() {
 				fmt.Fprintf(&b, " despite [%s]", x.Doubt)
 			}
+			if x.NeedsDevice {
+				b.WriteString(" if its fence device responds")
+			}
 			if x.Bound != 0 {
 				fmt.Fprintf(&b, " after %v", x.Bound)
 			}

@@ -20,6 +20,9 @@ type Survival struct {
 	// Bound is how long the failover would wait for the node's watchdog because no fence device would confirm a
 	// power-off. It is 0 if there would be no such wait.
 	Bound time.Duration
+	// NeedsDevice is true if OK would be false without a response from the node's fence devices, as when a node and
+	// its BMC lose power together.
+	NeedsDevice bool
 	// Doubt is set if a group would fail over to a node on which its client check has failed. Nothing can test that node in advance.
 	Doubt reason.Reason
 }
@@ -34,7 +37,12 @@ func PredictSurvival(s state.State, f Facts, a Assumptions) []Survival {
 		if !x.present || x.lost || x.isMarkedForFencing() || !x.storesLog {
 			continue
 		}
-		out = append(out, simulateNodeLoss(s, f, Assumptions{Lost: []ids.Node{x.node.Name}, Proof: ProofChecked, Goes: a.Goes}))
+		lose := func(proof ProofAssumption) Survival {
+			return simulateNodeLoss(s, f, Assumptions{Lost: []ids.Node{x.node.Name}, Proof: proof, Goes: a.Goes})
+		}
+		survival := lose(ProofChecked)
+		survival.NeedsDevice = survival.OK && !lose(ProofNone).OK
+		out = append(out, survival)
 	}
 	return out
 }

@@ -168,10 +168,9 @@ func (s *forecastCase) predict(st state.State, f plan.Facts) outcome {
 	}
 	a.Lost = s.lost
 	out := predictedOutcome(plan.Simulate(st, f, a))
-	if s.event == eventNodeDies {
-		promise := plan.PredictSurvival(st, f, plan.Assumptions{})
-		if i := slices.IndexFunc(promise, func(x plan.Survival) bool { return x.Node == m.name }); i >= 0 {
-			out.addSurvival(promise[i].Groups)
+	for _, x := range plan.PredictSurvival(st, f, plan.Assumptions{}) {
+		if x.Node == m.name && (s.event == eventNodeDies || s.event == eventPowerLoss && x.OK && !x.NeedsDevice) {
+			out.addSurvival(x.Groups)
 			s.hasSurvivalClaim = true
 		}
 	}

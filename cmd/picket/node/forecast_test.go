@@ -90,7 +90,8 @@ func checkSimulate(t *testing.T, tc *testCluster, f *testMachine) {
 		eventually(t, waitTimeout, m.name+" promises to survive the loss of any one node", func() bool {
 			st, err := m.client.Status(timeoutContext(t, waitTimeout))
 			return err == nil && st.Survives != nil && st.Survives.AnyOne &&
-				st.Survives.Text == "the loss of any one node" && len(st.Survives.Nodes) == 3
+				strings.HasPrefix(st.Survives.Text, "the loss of any one node (unless ") && strings.Contains(st.Survives.Text, owner) &&
+				len(st.Survives.Nodes) == 3
 		})
 	}
 	after := tc.waitForSameState()

@@ -112,7 +112,7 @@ node1 ready: has every acknowledged write
 node2 busy: has not completed its initial synchronization; it is being copied; 40% copied`)
 	assertText(t, sceneText(r, scene.AddNode2ToInSyncSet(), ReplicaProgressByNode{"node1": {statustest.DataResource: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
 none: the cluster is healthy
-survives the loss of any one node
+survives the loss of any one node (unless node1 fails together with its fence device)
 node1 ready: has every acknowledged write
 node2 ready: has every acknowledged write`)
 	assertText(t, forecastText(scene, "node2")+forecastText(scene, "node1"), `

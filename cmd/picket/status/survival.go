@@ -181,7 +181,7 @@ func equalIgnoringRenewals(a, b state.State) bool {
 // summarizeSurvival builds the survival summary from the predicted effect of losing each node.
 func summarizeSurvival(s state.State, list []plan.Survival) *control.Promise {
 	out := &control.Promise{Nodes: []control.PromiseNode{}}
-	var tolerated, notTolerated, caveats []string
+	var tolerated, notTolerated, needDevice, caveats []string
 	why := ""
 	for _, x := range list {
 		n := control.PromiseNode{Node: string(x.Node), OK: x.OK}
@@ -189,6 +189,9 @@ func summarizeSurvival(s state.State, list []plan.Survival) *control.Promise {
 			tolerated = append(tolerated, n.Node)
 			if n.BoundS = x.Bound.Seconds(); x.Bound > 0 {
 				caveats = append(caveats, fmt.Sprintf("failover from %s relies on its watchdog and takes %.1f s", x.Node, n.BoundS))
+			}
+			if x.NeedsDevice {
+				needDevice = append(needDevice, n.Node)
 			}
 			if !x.Doubt.IsZero() {
 				caveats = append(caveats, x.Doubt.CauseAs("but {group} would fail over to {node}, where clients could not reach it earlier").Text())
@@ -213,6 +216,9 @@ func summarizeSurvival(s state.State, list []plan.Survival) *control.Promise {
 		out.Text = "only while no further node fails (" + why + ")"
 	default:
 		out.Text = fmt.Sprintf("the loss of %s, but not of %s (%s)", strings.Join(tolerated, " or "), strings.Join(notTolerated, " or "), why)
+	}
+	if len(needDevice) > 0 {
+		caveats = slices.Insert(caveats, 0, "unless "+strings.Join(needDevice, " or ")+" fails together with its fence device")
 	}
 	if len(caveats) > 0 {
 		out.Text += " (" + strings.Join(caveats, "; ") + ")"

@@ -42,6 +42,8 @@ func TestSurvivalSummary(t *testing.T) {
 		{[]plan.Survival{{Node: "node1", OK: true, Bound: 13013 * time.Millisecond}, ok("node2"), ok("node3")}, true, "the loss of any one node (failover from node1 relies on its watchdog and takes 13.0 s)"},
 		{[]plan.Survival{{Node: "node1", OK: true, Doubt: reason.New(reason.ClientCheckFailedHere, "group", "db", "node", "node2")}, ok("node2"), ok("node3")}, true,
 			"the loss of any one node (but db would fail over to node2, where clients could not reach it earlier)"},
+		{[]plan.Survival{{Node: "node1", OK: true, NeedsDevice: true}, {Node: "node2", OK: true, NeedsDevice: true}, ok("node3")}, true,
+			"the loss of any one node (unless node1 or node2 fails together with its fence device)"},
 		{[]plan.Survival{held, ok("node2"), ok("node3")}, false, "the loss of node2 or node3, but not of node1 (web could not fail over: node1 has no fence device)"},
 		{[]plan.Survival{few("node1"), few("node2")}, false, "only while no further node fails (only 1 of 3 voters would remain)"},
 		{[]plan.Survival{few("node1"), few("node2"), few("node3")}, false, "only while no node fails (only 1 of 3 voters would remain)"},
@@ -70,12 +72,13 @@ func testSurvivalCache(t *testing.T) {
 			t.Fatalf("%s: got %+v after %d computations, want %d computations", what, got, p.computeCount, n)
 		}
 	}
-	want(1, "first", "the loss of any one node")
+	const anyOne = "the loss of any one node (unless node1 fails together with its fence device)"
+	want(1, "first", anyOne)
 	v.State, _ = state.Apply(v.State, v.State.Index+1,
 		state.Entry{Cmd: state.LeaseTick{Ticks: []state.Tick{{Inc: v.State.Nodes[0].Up, K: 1}}}})
 	v.Facts.Nodes = slices.Clone(v.Facts.Nodes)
 	v.Facts.Nodes[0].Age, v.Facts.Nodes[1].TickAge, v.Facts.Settled = time.Second, time.Second, time.Hour
-	want(1, "a tick, and time", "the loss of any one node")
+	want(1, "a tick, and time", anyOne)
 	devices := slices.Clone(v.Facts.Devices)
 	for i := range devices {
 		if devices[i].Node == "node1" {

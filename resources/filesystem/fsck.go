@@ -29,6 +29,9 @@ const (
 // maxFsckOutput is the number of bytes kept from the end of fsck's output.
 const maxFsckOutput = 400
 
+// fsckOperationalError is the exit code of an fsck that could not do its work, for example because the device is busy.
+const fsckOperationalError = 8
+
 // preenableTypes are the file system types whose fsck can repair automatically. By design, fsck.xfs and
 // fsck.btrfs do nothing.
 var preenableTypes = []string{"ext2", "ext3", "ext4"}
@@ -55,7 +58,13 @@ func (f *Filesystem) runFsck(ctx context.Context, node string) error {
 	}
 	f.ops.SetStep("fsck." + f.opt.Type)
 	began := time.Now()
-	code, output, err := f.sys.Fsck(ctx, f.opt.Type, node)
+	var code int
+	var output string
+	var err error
+	pollDevice(ctx, busyDeviceWait, func() bool {
+		code, output, err = f.sys.Fsck(ctx, f.opt.Type, node)
+		return code != fsckOperationalError
+	})
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("fsck of %s timed out and was terminated after %s: increase start_timeout, "+

@@ -14,12 +14,13 @@ func TestFsck(t *testing.T) {
 				t.Errorf("CheckFsck(%s, %s) succeeded, want an error", policy, fsType)
 			}
 		}
+		const retried = 1 + int(busyDeviceWait/devicePollInterval)
 		for _, x := range []struct {
 			policy, flags string
 			code, checked int
 			err           string
 		}{{"", "", 0, 0, ""}, {"off", "", 4, 0, ""}, {"preen", "", 0, 1, ""}, {"preen", "", 1, 1, ""}, {"preen", "", 3, 1, ""}, {"preen", "ro", 4, 0, ""},
-			{"preen", "", 4, 1, "cannot repair automatically (exit 4: said so)"}, {"preen", "", 8, 1, "run fsck manually"}, {"preen", "", -1, 1, "run fsck manually"}} {
+			{"preen", "", 4, 1, "cannot repair automatically (exit 4: said so)"}, {"preen", "", 8, retried, "run fsck manually"}, {"preen", "", -1, 1, "run fsck manually"}} {
 			f := newFakeSystem()
 			f.fsckCode = x.code
 			r := newTestFilesystem(t, f, func(o *Options) { o.Fsck, o.Flags = x.policy, x.flags })

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -435,5 +436,33 @@ func TestRealFsck(t *testing.T) {
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 3, false), "cannot repair automatically")
 	if procMountsContains(t, point) {
 		t.Error("the file system was mounted although fsck could not repair it")
+	}
+}
+
+// TestRealStartBesideForks checks that a start succeeds while this process starts programs. Until a child executes its
+// program, it shares the descriptor with which the start has opened the device exclusively.
+func TestRealStartBesideForks(t *testing.T) {
+	r, _, _ := newLoopExt4(t, "")
+	checked := r.opt
+	checked.Fsck = FsckPreen
+	withFsck, err := New(checked)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var forks sync.WaitGroup
+	defer forks.Wait()
+	defer stop()
+	for range 4 {
+		forks.Go(func() {
+			for ctx.Err() == nil {
+				_ = exec.Command("true").Run() // Only the fork matters.
+			}
+		})
+	}
+	for i := 0; i < 30 && !t.Failed(); i++ {
+		r := []*Filesystem{r, withFsck}[i%2]
+		checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
+		checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	}
 }

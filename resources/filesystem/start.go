@@ -15,8 +15,13 @@ import (
 	"github.com/picket-ha/picket/resources/internal/blockdev"
 )
 
-// devicePollInterval is the time between checks for a device that does not exist yet.
-const devicePollInterval = 100 * time.Millisecond
+const (
+	// devicePollInterval is the time between attempts to use a device that is missing or busy.
+	devicePollInterval = 100 * time.Millisecond
+	// busyDeviceWait is how long a start waits for a device that is open exclusively. picket can cause that itself,
+	// because a child that it has forked shares its descriptors until the child executes its program.
+	busyDeviceWait = 2 * time.Second
+)
 
 func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	if f.isRemote() {
@@ -57,23 +62,28 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	return f.claimAndMount(ctx, d, epoch)
 }
 
-// waitForDevice waits for the configured device to appear, and returns its number and resolved path. It waits
-// at most Options.DeviceWait, and at most half of the time left in ctx, because another node may have the
-// device and can be tried next.
-func (f *Filesystem) waitForDevice(ctx context.Context) (devno, string, error) {
-	wait := f.opt.DeviceWait
+// waitForDevice waits up to Options.DeviceWait for the configured device to appear, and returns its number and resolved path.
+func (f *Filesystem) waitForDevice(ctx context.Context) (dev devno, node string, err error) {
+	pollDevice(ctx, f.opt.DeviceWait, func() bool {
+		dev, node, err = f.sys.Device(devicePath(f.opt.Device))
+		return !errors.Is(err, os.ErrNotExist)
+	})
+	return dev, node, err
+}
+
+// pollDevice calls attempt until it reports that it is done. It waits at most for wait, and at most half of the time left
+// in ctx, because another node may be able to use the device and can be tried next.
+func pollDevice(ctx context.Context, wait time.Duration, attempt func() (done bool)) {
 	if end, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(end)/2)
 	}
-	for until := time.Now().Add(wait); ; {
-		dev, node, err := f.sys.Device(devicePath(f.opt.Device))
-		if !errors.Is(err, os.ErrNotExist) || !time.Now().Before(until) {
-			return dev, node, err
-		}
+	for until := time.Now().Add(wait); !attempt() && time.Now().Before(until); {
 		select {
 		case <-ctx.Done():
-			return dev, node, err
 		case <-time.After(min(devicePollInterval, max(time.Until(until), time.Millisecond))):
+		}
+		if ctx.Err() != nil {
+			return
 		}
 	}
 }
@@ -96,7 +106,7 @@ func (f *Filesystem) checkUnused(table []mount, d device) error {
 // claimAndMount claims the device in the cluster, reserves it if configured, and mounts it. It inspects the
 // device again after the claim, because another node may have written to it until then.
 func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoch) error {
-	head, err := f.inspectDevice(d.node)
+	head, err := f.inspectDevice(ctx, d.node)
 	if err != nil {
 		return err
 	}
@@ -115,7 +125,7 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	if err := f.refreshReservedVolume(ctx, d); err != nil {
 		return err
 	}
-	if _, err := f.inspectDevice(d.node); err != nil {
+	if _, err := f.inspectDevice(ctx, d.node); err != nil {
 		return err
 	}
 	if err := f.runFsck(ctx, d.node); err != nil {
@@ -125,7 +135,11 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	f.ops.SetStep("mount(2)")
-	if err := f.sys.Mount(d.node, f.opt.Mount, f.opt.Type, f.flags, f.data); err != nil {
+	pollDevice(ctx, busyDeviceWait, func() bool {
+		err = f.sys.Mount(d.node, f.opt.Mount, f.opt.Type, f.flags, f.data)
+		return !errors.Is(err, unix.EBUSY)
+	})
+	if err != nil {
 		return fmt.Errorf("mount of %s on %s as %s failed: %w%s", f.opt.Device, f.opt.Mount, f.opt.Type, err, mountHint(err))
 	}
 	f.setMountedDevice(mounted)
@@ -187,9 +201,12 @@ func (f *Filesystem) prepareMountPoint() error {
 
 // inspectDevice briefly opens the device exclusively, which fails while anything on this machine uses it, and
 // checks that its contents match the configuration.
-func (f *Filesystem) inspectDevice(node string) (deviceHead, error) {
+func (f *Filesystem) inspectDevice(ctx context.Context, node string) (head deviceHead, err error) {
 	f.ops.SetStep("open(2) of the device")
-	head, err := f.sys.Claim(node)
+	pollDevice(ctx, busyDeviceWait, func() bool {
+		head, err = f.sys.Claim(node)
+		return !errors.Is(err, unix.EBUSY)
+	})
 	switch {
 	case errors.Is(err, unix.EBUSY):
 		return head, fmt.Errorf("device %s is in use on this node by a RAID, LVM or multipath device, by fsck, "+

@@ -152,6 +152,21 @@ func newCommand(ctx context.Context, argv []string) *exec.Cmd {
 	return c
 }
 
+// signalDelay is how long a signal may take to cancel the context.
+var signalDelay = 250 * time.Millisecond
+
+// isInterrupted reports whether the run has been interrupted. Ctrl-C reaches the command and this program together, and
+// the command may fail before ctx is done. A resumed run would keep that failure, so a failure waits for the signal.
+func isInterrupted(ctx context.Context, hasFailed bool) bool {
+	if hasFailed {
+		select {
+		case <-ctx.Done():
+		case <-time.After(signalDelay):
+		}
+	}
+	return ctx.Err() != nil
+}
+
 // cpuTime returns the processor time that a finished command used, including the children that it waited for.
 func cpuTime(c *exec.Cmd) time.Duration {
 	if c.ProcessState == nil {
@@ -183,7 +198,7 @@ func runStep(ctx context.Context, rec *recorder, check string, c *exec.Cmd) erro
 	var out bytes.Buffer
 	c.Stdout, c.Stderr = &out, &out
 	err := c.Run()
-	if ctx.Err() != nil {
+	if isInterrupted(ctx, err != nil) {
 		return ctx.Err()
 	}
 	action := "pass"

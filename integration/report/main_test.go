@@ -8,5 +8,6 @@ import (
 
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
+	signalDelay = 0
 	m.Run()
 }

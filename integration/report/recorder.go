@@ -32,11 +32,12 @@ func (r *recorder) recordEvents(ctx context.Context, in io.Reader) error {
 	sc := bufio.NewScanner(in)
 	sc.Buffer(make([]byte, 64<<10), maxLine)
 	for sc.Scan() {
-		if ctx.Err() != nil {
+		var e event
+		err := json.Unmarshal(sc.Bytes(), &e)
+		if isInterrupted(ctx, e.Action == "fail") {
 			continue
 		}
-		var e event
-		if json.Unmarshal(sc.Bytes(), &e) != nil || e.Action == "" {
+		if err != nil || e.Action == "" {
 			if strings.HasPrefix(sc.Text(), "go: downloading ") {
 				continue
 			}
@@ -105,7 +106,7 @@ func (t *test) label() string { return strings.TrimSpace(shortPackageName(t.pkg)
 // recordEnd records how the command ended. If it failed although no test did, that counts as a failure of the
 // tier, so that a tier whose tests never started cannot appear to pass.
 func (r *recorder) recordEnd(ctx context.Context, err error, took, cpu time.Duration) error {
-	if ctx.Err() != nil {
+	if isInterrupted(ctx, err != nil) {
 		return ctx.Err()
 	}
 	e := event{Time: time.Now(), Action: tierEnd, Elapsed: took.Seconds(), CPU: cpu.Seconds()}

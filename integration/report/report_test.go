@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -219,6 +220,44 @@ func TestInterrupted(t *testing.T) {
 	}
 	if _, err := os.Stat(mark + ".term"); err != nil {
 		t.Errorf("the command did not receive SIGTERM: %v", err)
+	}
+}
+
+// TestInterruptionIsNoFailure checks a command that reacts to Ctrl-C before this program does.
+func TestInterruptionIsNoFailure(t *testing.T) {
+	defer func(d time.Duration) { signalDelay = d }(signalDelay)
+	signalDelay = time.Hour
+	for name, c := range map[string]struct{ verb, flag, script string }{
+		"check":      {"step", "-name", "exit 130"},
+		"test":       {"run", "-packages", `echo '{"Action":"fail","Package":"p","Test":"TestA"}'`},
+		"go command": {"run", "-packages", "exit 130"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			file := filepath.Join(t.TempDir(), "t.json")
+			done := make(chan int, 1)
+			go func() {
+				script := "echo $$ >" + file + ".pid; " + c.script
+				done <- run(ctx, []string{c.verb, "-out", file, "-tier", "x", c.flag, "p", "--", "sh", "-c", script}, io.Discard, io.Discard)
+			}()
+			wait.Until(t, 10*time.Second, "the command ends", func() bool {
+				pid, _ := os.ReadFile(file + ".pid")
+				_, err := os.Stat("/proc/" + strings.TrimSpace(string(pid)))
+				return err != nil
+			})
+			cancel()
+			<-done
+			events, err := readEvents(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, e := range events {
+				if e.Action != tierBegin {
+					t.Errorf("the interrupted command left the result %+v", e)
+				}
+			}
+		})
 	}
 }
 

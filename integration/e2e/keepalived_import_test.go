@@ -97,6 +97,8 @@ func TestKeepalivedImport(t *testing.T) {
 		s.must(s.Lab.Kill(s.ctx, "node2"))
 		awaitMaster("node1")
 		s.must(s.Lab.StartDaemon(s.ctx, "node2"))
+		// Until node2 has stopped its leftover service, it is not eligible, and a failed group would restart on node1.
+		s.pollUntil("node2 has rejoined", func() bool { return strings.Contains(s.eventLog(), "node2 has stopped a group") })
 		s.runOn("node1", "rm", "/run/master")
 		awaitMaster("node2")
 		s.assertNoFencing()

@@ -42,8 +42,8 @@ every group can run on another node that has an in-sync replica. The command wai
 succeeds once the groups run elsewhere. You can then reboot or shut down NODE.
 
 The lock is released when NODE is back and healthy after a reboot, or after a stop and a start of
-picket, or when you run "picket node undrain". It never expires. If the command fails or is
-interrupted, it withdraws its request. See docs/how-to/maintenance.md.
+picket, or when you run "picket node undrain". The lock of a successful drain never expires. If the
+command fails or is interrupted, it withdraws its request. See docs/how-to/maintenance.md.
 
 Exit codes: 0 the node is drained, 7 the timeout expired, 3 the timeout expired and the daemon or
 the leader could not be reached, 4 the request was refused, 8 the drain began but was given up,

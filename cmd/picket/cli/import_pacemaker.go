@@ -26,7 +26,7 @@ A virtual IP can rely on the routing table for its prefix length and its interfa
 
 Exit codes:
   0  The cluster configuration can be applied.
-  1  It lacks a resource or a mandatory constraint (listed first), or a value (listed last).
+  1  It lacks a resource or a constraint (listed first), or a value (listed last).
   2  The input cannot be read.
   6  It does not manage some replicated data, so Pacemaker must keep running.`,
 		Example: "  cibadmin -Q | picket import pacemaker - > cluster.yaml",

@@ -242,8 +242,8 @@ node to each other. At a terminal, the command prompts for the token and does no
 Without --link, heartbeats use this machine's addresses in the subnets of ADDRESS, or else
 the address from which its routes lead there. A machine in another subnet is refused unless UDP
 passes between it and every running node. The node becomes a voter when its daemon is running
-and has caught up with the Raft log. When the second node joins at a terminal, the command prints
-the join command and a token for the third.
+and has caught up with the Raft log, but voters are added in pairs. When the second node joins at
+a terminal, the command prints the join command and a token for the third.
 
 If the join is refused, the command reports the reason and leaves no files behind. The cluster
 revokes the token, unless the error tells you to try again.

@@ -18,8 +18,8 @@ var nodeOnline = Verb{
 		Parent: "node",
 		Use:    "online NODE [--accept-data-loss]",
 		Short:  "End standby or maintenance mode on a node",
-		Long: `Ends standby and maintenance mode, and undrains NODE. Groups return to NODE only if they have
-"failback: true" in the cluster configuration, or if you move them.
+		Long: `Ends standby and maintenance mode, and undrains NODE. Groups return to NODE only if you move them,
+or if "failback", "prefer_apart" or "replica_of" in the cluster configuration calls for it.
 
 The command is refused while a manually promoted replica on NODE is a primary, because picket
 would demote it and discard the writes that only it has.`,

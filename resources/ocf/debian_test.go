@@ -456,7 +456,7 @@ The package contains %d agents, and picket can read the metadata of %d.`, packag
 	for _, n := range more {
 		line(rows[n])
 	}
-	b.WriteString("\nPromotable agents (`promote: true`) are " +
+	b.WriteString("\nSome promotable agents (`promote: true`) are " +
 		"[tested in complete clusters](../testing.md).\n")
 	return b.String()
 }

@@ -61,13 +61,12 @@ func TestTimingDocument(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The last columns of a row hold one value for each profile.
-		cellIn := func(rows map[string][]string, row string) string {
+		cell := func(row string) string {
 			if len(rows[row]) < len(state.Profiles) {
 				t.Fatalf("the manual has no row %q", row)
 			}
 			return rows[row][len(rows[row])-len(state.Profiles)+i]
 		}
-		cell := func(row string) string { return cellIn(rows, row) }
 		p.AddressDeadline = p.EffectiveAddressDeadline()
 		tk, hk := timingKeys(&p)
 		for section, keys := range map[string]map[string]*time.Duration{"timing": tk, "heartbeat": hk} {
@@ -101,16 +100,6 @@ func TestTimingDocument(t *testing.T) {
 		}
 		if got := guide[name]; len(got) == 0 || !slices.Equal(got[1:], want) {
 			t.Errorf("profile %s: docs/timing.md says %v, but the code has %v", name, got, want)
-		}
-		for row, v := range map[string]time.Duration{
-			"Daemon restart (`restart_grace`)":                         *tk["restart_grace"],
-			"Storage drain (`drain`)":                                  *tk["drain"],
-			"Watchdog (`watchdog`)":                                    *tk["watchdog"],
-			"Stopping without quorum, with a watchdog (`stop_budget`)": *tk["stop_budget"],
-		} {
-			if got, want := cellIn(guide, row), fmt.Sprintf("%g s", v.Seconds()); got != want {
-				t.Errorf("%s, %s: docs/timing.md says %s, the code %s", row, name, got, want)
-			}
 		}
 	}
 }

@@ -34,9 +34,10 @@ func (r *runner) waitHealthyCommand() *cobra.Command {
 	c := r.configureWaitCommand(&cobra.Command{
 		Use:   "healthy [--ignore CODE]",
 		Short: "Wait until every node is online and every group is running",
-		Long: `Waits until every node is online and has any vote that it is due, the witness vote is available
-if the cluster has one, every group that should run is running and passes its health checks, every
-replica is in sync, no group is starting, stopping or moving, and the status reports no fault.
+		Long: `Waits until every node is online, every node that should vote does so, the witness vote is
+available if the cluster has one, every group that should run is running and passes its health
+checks, every replica is in sync, no group is starting, stopping or moving, and the status reports
+no fault.
 
 Warnings about the cluster's design or an operator's request do not count. For example, a cluster
 can be healthy without fence devices, with a node on standby, with a stopped group, before it has

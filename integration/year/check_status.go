@@ -76,6 +76,11 @@ func (f *weekFacts) wasReachableThroughout(node, from string, s span) bool {
 		!f.hadImpact(nodeDaemonRestarts|nodePublicDown|nodePrivateDown|nodePartitioned, "", "", s)
 }
 
+// wasReloading reports whether an event or the administrator reloaded the daemon of a node at some time during s.
+func (f *weekFacts) wasReloading(node string, s span) bool {
+	return f.hadImpact(nodeReloads, node, "", s) || slices.ContainsFunc(f.adminReloads[node], func(r span) bool { return s.overlaps(r.from, r.to) })
+}
+
 // wasOffThroughout reports whether a machine had no power throughout s.
 func (f *weekFacts) wasOffThroughout(node string, s span) bool {
 	return slices.ContainsFunc(f.powerOutages, func(o powerOutage) bool { return o.node == node && o.from < s.from && o.to > s.to })
@@ -91,7 +96,7 @@ func (f *weekFacts) checkNodeStatus(report reportFunc) {
 		during := span{f.sinceStart(sample.from), s.to}
 		for _, n := range sample.Nodes {
 			switch {
-			case n.State == "lost" && !f.hadImpact(nodeReloads, n.Name, "", during) && f.wasReachableThroughout(n.Name, sample.node, s):
+			case n.State == "lost" && !f.wasReloading(n.Name, during) && f.wasReachableThroughout(n.Name, sample.node, s):
 				report(s.to, "%s had been running and reachable for %s, and %s called it lost: %s", n.Name, statusLag, sample.node, sample.summary())
 			case n.State == "online" && sample.isCurrent() && f.wasOffThroughout(n.Name, s):
 				report(s.to, "%s had been off for %s, and %s called it online", n.Name, statusLag, sample.node)

@@ -227,6 +227,14 @@ func TestCheckers(t *testing.T) {
 			s.addFault("picket-reload", "web", "node3", 45*sec, 48*sec)
 			s.addStatus(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}}
 		}, ruleNodeStatus},
+		"a node is called lost while the administrator reloads it": {func(s *factsBuilder) {
+			s.adminReloads = map[string][]span{"node3": {{48 * sec, 51 * sec}}}
+			s.addStatus(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}}
+		}, ""},
+		"a node is called lost after the administrator has reloaded it": {func(s *factsBuilder) {
+			s.adminReloads = map[string][]span{"node3": {{45 * sec, 48 * sec}}, "node2": {{48 * sec, 51 * sec}}}
+			s.addStatus(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}}
+		}, ruleNodeStatus},
 		"an isolated node is called lost": {func(s *factsBuilder) {
 			s.addFault("isolated", "web", "node3", 40*sec, 60*sec)
 			s.addStatus(50*sec, "degraded", "").Nodes = []nodeReport{{"node3", "lost"}}

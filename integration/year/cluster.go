@@ -65,6 +65,16 @@ type labCluster struct {
 	finalized atomic.Bool
 	// hasPager is set once a configuration with pagerScript is active. The oldest release has no alerts.
 	hasPager atomic.Bool
+
+	// adminReloads lists the successful reloads that performStep has run.
+	adminReloads []adminReload
+	reloadsMu    sync.Mutex
+}
+
+// An adminReload is a reload of a node's daemon. Its start and end are values of check.Now.
+type adminReload struct {
+	node     string
+	from, to int64
 }
 
 // newLabCluster creates the cluster for a scenario in dir, and waits until its services are up.

@@ -31,6 +31,8 @@ type weekFacts struct {
 
 	faults   []fault
 	remedies []timedNote
+	// adminReloads holds, by node, the successful reloads that the administrator ran outside a reload event.
+	adminReloads map[string][]span
 	// refusals are the recommended commands that picket refused while it kept recommending them.
 	refusals   []timedNote
 	serviceLog []logEntry // without responses and local acknowledgements

@@ -149,7 +149,9 @@ func finalizeUpgrade(t *eventTask) error {
 		err := t.runPicket("upgrade finalize")
 		for _, n := range t.Nodes {
 			if isRefusal(err) || t.installedPicket(n) != currentProgram {
-				err = errors.Join(err, t.installPicket(n, currentProgram), t.labCluster.runShell(t.ctx, n, "picket reload"))
+				installErr := t.installPicket(n, currentProgram)
+				_, reloadErr := t.performStep(t.ctx, remedyStep{n, "picket reload"})
+				err = errors.Join(err, installErr, reloadErr)
 			}
 		}
 		return err

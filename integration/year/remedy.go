@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
@@ -104,8 +105,14 @@ func (lc *labCluster) oldReleaseRemedies(node string) (list []remedyStep) {
 // is returned only if the step's command line fails.
 func (lc *labCluster) performStep(ctx context.Context, s remedyStep) (string, error) {
 	if s.line != "" {
+		began := check.Now()
 		if err := lc.runShell(ctx, s.node, s.line); err != nil {
 			return fmt.Sprintf("on %s: %v", s.node, err), err
+		}
+		if s.line == "picket reload" {
+			lc.reloadsMu.Lock()
+			defer lc.reloadsMu.Unlock()
+			lc.adminReloads = append(lc.adminReloads, adminReload{s.node, began, check.Now()})
 		}
 		return fmt.Sprintf("on %s: %s", s.node, s.line), nil
 	}

@@ -257,6 +257,12 @@ func (wr *weekRunner) collectFacts(ctx context.Context, f *weekFacts) error {
 	for _, flt := range wr.faults {
 		f.faults = append(f.faults, *flt)
 	}
+	f.adminReloads = map[string][]span{}
+	wr.reloadsMu.Lock()
+	for _, r := range wr.adminReloads {
+		f.adminReloads[r.node] = append(f.adminReloads[r.node], span{f.sinceStart(r.from), f.sinceStart(r.to)})
+	}
+	wr.reloadsMu.Unlock()
 	f.loadServiceLog(entries)
 	if f.db != nil {
 		_, wr.db.acks = f.db.partitionAcksByLoss() // Report a missing row only once.

@@ -22,6 +22,9 @@ const (
 	// duplicateScanBatches rounds.
 	duplicateScanInterval = 5 * time.Second
 	duplicateScanBatches  = 8
+	// duplicateFirstChecks is how many groups a round checks ahead of their batch because they have not been checked under
+	// their current owner. Without that, a reload or a move would begin the whole wait for the batch again.
+	duplicateFirstChecks = 8
 	// duplicateCheckTimeout limits the check of one resource. After a round, the detector stays idle for at
 	// least duplicateScanIdleFactor times the duration of that round.
 	duplicateCheckTimeout   = 10 * time.Second
@@ -77,6 +80,8 @@ type duplicate struct {
 type observedEpoch struct {
 	epoch ids.Epoch
 	since time.Time
+	// isChecked is true once a round has checked the group in this epoch.
+	isChecked bool
 }
 
 // RunChecks checks the groups for duplicates until ctx is done. On a nil receiver it returns immediately.
@@ -146,8 +151,8 @@ func mayStartHereNext(s *state.State, self ids.Node, gc *state.GroupConfig) bool
 		slices.Contains(gc.Nodes, self)
 }
 
-// groupsToCheck returns the groups to check in this round: those with a known or suspected duplicate, and the next batch of
-// the others. It also forgets the duplicates that are no longer relevant.
+// groupsToCheck returns the groups to check in this round: those with a known or suspected duplicate, the next batch of
+// the others, and some that have not been checked yet. It also forgets the duplicates that are no longer relevant.
 func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.GroupConfig {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -168,7 +173,7 @@ func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.
 		}
 		t := previous[gc.Name]
 		if t.epoch != g.Epoch {
-			t = observedEpoch{g.Epoch, now}
+			t = observedEpoch{epoch: g.Epoch, since: now}
 		}
 		d.epochs[gc.Name] = t
 		switch {
@@ -182,10 +187,19 @@ func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.
 		}
 	}
 	batchSize := (len(all) + duplicateScanBatches - 1) / duplicateScanBatches
+	early := 0
 	for i, gc := range all {
-		if d.takeSuspicion(gc.Name) || batchSize > 0 && i/batchSize == d.nextBatch {
-			out = append(out, gc)
+		t := d.epochs[gc.Name]
+		switch {
+		case d.takeSuspicion(gc.Name) || i/batchSize == d.nextBatch:
+		case !t.isChecked && early < duplicateFirstChecks:
+			early++
+		default:
+			continue
 		}
+		t.isChecked = true
+		d.epochs[gc.Name] = t
+		out = append(out, gc)
 	}
 	d.nextBatch = (d.nextBatch + 1) % duplicateScanBatches
 	return out

@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -93,6 +94,31 @@ func TestDuplicateIsReported(t *testing.T) {
 		}
 		if len(w.events) != 2 || w.events[0] != want || !strings.Contains(w.events[1], "no longer running on node2") {
 			t.Errorf("events: %q", w.events)
+		}
+	})
+}
+
+// TestDuplicateIsReportedAfterReload checks that a new daemon does not wait for a group's batch before it first checks the
+// group, and that it still spreads the checks of many groups over several rounds.
+func TestDuplicateIsReportedAfterReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newDuplicatesTest()
+		w.inspector.running["script:foo"] = true
+		if got := w.scanFor(t, ownerSettleTime+duplicateRoundsToReport*duplicateScanInterval-time.Second); got == "" {
+			t.Error("the duplicate was not reported in the first two rounds that could find it")
+		}
+
+		const groups = 160
+		w = newDuplicatesTest()
+		for i := 1; i < groups; i++ {
+			gc, g := w.state.Config.Groups[0], w.state.Groups[0]
+			gc.Name = ids.Group(fmt.Sprintf("web%03d", i))
+			g.Name = gc.Name
+			w.state.Config.Groups, w.state.Groups = append(w.state.Config.Groups, gc), append(w.state.Groups, g)
+		}
+		w.scanFor(t, ownerSettleTime+time.Second)
+		if got, want := len(w.inspector.queried), groups/duplicateScanBatches+duplicateFirstChecks; got != want {
+			t.Errorf("the first round checked %d of %d groups, want %d", got, groups, want)
 		}
 	})
 }

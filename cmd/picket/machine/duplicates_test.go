@@ -123,6 +123,36 @@ func TestDuplicateIsReportedAfterReload(t *testing.T) {
 	})
 }
 
+// TestDuplicateIsReportedAfterPause checks that nothing is checked during maintenance or a stop that hangs, and that the
+// group does not wait for its batch afterwards, whichever batch is next.
+func TestDuplicateIsReportedAfterPause(t *testing.T) {
+	for name, pause := range map[string]func(s *state.State, isPaused bool){
+		"maintenance": func(s *state.State, isPaused bool) { s.Nodes[1].Maintenance = isPaused },
+		"a stop that hangs": func(s *state.State, isPaused bool) {
+			if s.Groups[0].Phase = state.PhaseRevoked; !isPaused {
+				s.Groups[0].Phase, s.Groups[0].Epoch = state.PhaseStarted, 6
+			}
+		},
+	} {
+		for rounds := range time.Duration(duplicateScanBatches) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newDuplicatesTest()
+				w.scanFor(t, time.Minute)
+				pause(&w.state, true)
+				w.inspector.running["script:foo"], w.inspector.queried = true, nil
+				length := time.Second + rounds*duplicateScanInterval
+				if got := w.scanFor(t, length); got != "" || len(w.inspector.queried) > 0 {
+					t.Errorf("during %s: got report %q, queried resources %v; want neither", name, got, w.inspector.queried)
+				}
+				pause(&w.state, false)
+				if w.scanFor(t, ownerSettleTime+duplicateRoundsToReport*duplicateScanInterval-time.Second) == "" {
+					t.Errorf("after %s of %v, the duplicate was not reported in the first two rounds that could find it", name, length)
+				}
+			})
+		}
+	}
+}
+
 // TestSuspectedDuplicate checks that a hint from the client check is followed up at once, but only once.
 func TestSuspectedDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

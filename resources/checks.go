@@ -128,6 +128,6 @@ func (e *entry) supportsDoubt(now time.Duration) bool {
 // check that can end in a failure.
 func (r *Runner) MayBeFailing(counts func(ids.Resource) bool) bool {
 	return slices.ContainsFunc(r.entries, func(e *entry) bool {
-		return (e.isStarted() || e.observed) && (e.state == StateFailed || (e.streak > 0 || e.isCheckInconclusive(r.now)) && !e.notQueried) && counts(e.spec.ID)
+		return (e.isStarted() || e.observed || e.inherited) && (e.state == StateFailed || (e.streak > 0 || e.isCheckInconclusive(r.now)) && !e.notQueried) && counts(e.spec.ID)
 	})
 }

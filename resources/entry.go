@@ -45,6 +45,9 @@ type entry struct {
 	advisedTimeout           time.Duration
 	unsureCount, unsureDepth int
 	notQueried               bool // the latest check did not reach the service
+	// inherited is set while unsureCount stems from an earlier process, or from an observation that has ended.
+	// failedUnanswered is set if the latest failure was a series of inconclusive checks.
+	inherited, failedUnanswered bool
 	// streak counts the consecutive probes of a built-in check that contradict its state. The first of them began at
 	// streakBeganAt.
 	streak        int

@@ -184,7 +184,7 @@ func (r *Runner) tolerateInconclusiveCheck(e *entry, depth int, err string, c ce
 // handleMonitorResult processes the result of a health check. It ignores the result unless the group is
 // starting, running or observed, because a resource that is being stopped may well look broken.
 func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certainty) {
-	e.nextCheckAt, e.suspected = r.now+e.spec.Monitor, false
+	e.nextCheckAt, e.suspected, e.inherited = r.now+e.spec.Monitor, false, false
 	for i, c := range e.spec.Deep {
 		if c.Depth == depth {
 			e.nextDeepCheckAt[i] = r.now + c.Interval
@@ -228,7 +228,7 @@ func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certaint
 		return
 	}
 	first := e.state != StateFailed
-	e.state, e.err, e.failedDepth = StateFailed, err, depth
+	e.state, e.err, e.failedDepth, e.failedUnanswered = StateFailed, err, depth, c != certaintySure
 	if depth > 0 {
 		err = fmt.Sprintf("%s (health check of depth %d)", err, depth)
 		e.err = err

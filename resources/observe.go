@@ -27,6 +27,8 @@ func (r *Runner) Observe(now time.Duration, epoch ids.Epoch, selected map[ids.Re
 	for _, e := range r.entries {
 		if selected[e.spec.ID] || e.adoptedAlone {
 			e.observe(r.now)
+		} else if e.inherited { // No check would ever clear the doubt.
+			e.inherited, e.unsureCount = false, 0
 		}
 	}
 	return r.step()
@@ -40,8 +42,8 @@ func (e *entry) observe(now time.Duration) {
 // IsObserving reports whether a call of Observe is in effect.
 func (r *Runner) IsObserving() bool { return r.observing }
 
-// EndObservation ends the health checks that Observe has begun, and forgets their results. The next start or stop of a resource cancels a
-// check that is still in progress.
+// EndObservation ends the health checks that Observe has begun, and forgets their results, except that an adoption continues the count of
+// inconclusive checks. The next start or stop of a resource cancels a check that is still in progress.
 func (r *Runner) EndObservation() {
 	if !r.observing {
 		return
@@ -54,6 +56,7 @@ func (r *Runner) EndObservation() {
 		if e.hasPending(OpMonitor) {
 			r.opsToCancel[e.spec.ID], e.op = e.op.seq, nil
 		}
+		e.inherit(r.now, e.countInconclusiveChecks())
 		e.observed, e.state, e.err, e.pendingReport = false, StateStopped, "", nil
 	}
 }

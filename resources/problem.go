@@ -24,6 +24,8 @@ type Problem struct {
 	FailedProbes int
 	// Doubted is set with FailedProbes if the check has not succeeded since VerifyHealth.
 	Doubted bool
+	// Inherited is set if the problem is known only from health checks before the adoption. See Runner.InheritInconclusiveChecks.
+	Inherited bool
 	// Left is the time until the resource's start or stop times out, or until a check with FailedProbes has reached Fall
 	// at the latest. Otherwise it is 0.
 	Left time.Duration
@@ -77,6 +79,9 @@ const (
 
 // findProblem returns the current problem, without regard to earlier ones.
 func (r *Runner) findProblem() (out Problem, ok bool) {
+	if p, ok := r.findInheritedProblem(); ok {
+		return p, true
+	}
 	for _, e := range r.entries {
 		p := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
 		if e.hasPending(OpStart) || e.hasPending(OpStop) {
@@ -109,6 +114,9 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 			return p, true
 		case r.isMonitored(e) && e.isCheckInconclusive(r.now):
 			p.Op, p.Since, p.Unasked = OpMonitor, e.checkBeganAt, e.notQueried
+			if e.inherited {
+				p.Err, p.Inherited = msgInheritedDoubt, true
+			}
 			out, ok = p, true
 		case r.isMonitored(e) && e.streak > out.FailedProbes && (!ok || out.Unasked || out.FailedProbes > 0):
 			p.Op, p.Since, p.FailedProbes = OpMonitor, e.streakBeganAt, e.streak

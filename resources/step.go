@@ -226,8 +226,13 @@ func (r *Runner) applyResult(e *entry, f *pendingOp, res Result) {
 			return
 		}
 		e.run, e.trial, e.state, e.err = runStarted, trialNone, StateRunning, ""
-		e.advisedTimeout, e.unsureCount, e.unsureDepth, e.streak = res.Patience, 0, 0, 0
+		e.advisedTimeout, e.unsureDepth, e.streak = res.Patience, 0, 0
 		e.resetCheckSchedule(r.now)
+		if e.inherited = e.inherited && e.adopt && res.Settles == 0 && e.spec.Monitor > 0; e.inherited {
+			e.nextCheckAt = r.now
+		} else {
+			e.unsureCount = 0
+		}
 		if res.Settles > 0 {
 			e.nextCheckAt = r.now + res.Settles
 			if r.phase == PhaseStarting {
@@ -263,7 +268,7 @@ func (r *Runner) handleStopResult(e *entry, err string) {
 		e.proof = proofAwaitsStart
 		e.state = StateUnknown
 	default:
-		e.run, e.adopt, e.restart = runStopped, false, false
+		e.run, e.adopt, e.restart, e.inherited = runStopped, false, false, false
 		e.state, e.stopFailures, e.stopRetryAt = StateStopped, 0, 0
 		if r.phase == PhaseRunning {
 			r.stopBy = nil

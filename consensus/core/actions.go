@@ -45,8 +45,12 @@ type Membership struct {
 
 // Record writes the list of groups that may be running on this boot to a location that a reboot clears (rule
 // 5). The list must be safe from a crash of the process before any later action is performed. If the write
-// fails, the process must exit.
-type Record struct{ Entries []RunEntry }
+// fails, the process must exit, unless IsOptional is set.
+type Record struct {
+	Entries []RunEntry
+	// IsOptional is set if the list differs from the previous one only in RunEntry.Inconclusive, on which no safety rule depends.
+	IsOptional bool
+}
 
 // RunEntry describes one group that may be running on this boot. Held lists its resources, and Start and Stop
 // are its start and stop timeouts.
@@ -76,6 +80,8 @@ type RunEntry struct {
 	// Disks and Added are copied from the log if Keep is true, because the next process may be unable to read them there.
 	Disks []state.Disk          `json:"disks,omitempty"`
 	Added []state.AddedResource `json:"added,omitempty"`
+	// Inconclusive holds the number of consecutive inconclusive health checks of each resource that has some.
+	Inconclusive map[ids.Resource]int `json:"inconclusive,omitempty"`
 }
 
 // Run requests one resource operation. Exactly one RunDone with the same Serial answers it.

@@ -33,6 +33,10 @@ type owner struct {
 	declined map[ids.Group]ids.Epoch
 	// streakLeader is the leader and term at the previous step of the current streak of renewals.
 	streakLeader Leadership
+	// lastRecord holds the entries of the newest Record that was not optional. inconclusiveChanged is set if the current step has
+	// changed a group's inconclusive health checks.
+	lastRecord          []RunEntry
+	inconclusiveChanged bool
 }
 
 // grantScan identifies the state and the incarnation for which the owner last looked for new grants.
@@ -43,7 +47,7 @@ type grantScan struct {
 
 func newOwner(s *shared, r *reportQueue) *owner {
 	o := &owner{shared: s, reports: r, groupSet: groupSet{byName: map[ids.Group]*localGroup{}}, timedOutStarts: map[ids.Group]int{}}
-	o.declined = map[ids.Group]ids.Epoch{}
+	o.declined, o.lastRecord = map[ids.Group]ids.Epoch{}, s.opt.Record
 	o.watchdog, o.disks = newWatchdog(s, o), diskClaims{shared: s, reports: r, activeGroup: o.activeGroup, groupInLog: o.groupInLog, record: o.reserveRecordAction}
 	o.disks.history.releasedAt = map[groupClaim]uint64{}
 	for _, e := range s.opt.Record {
@@ -69,6 +73,7 @@ func (o *owner) applyTiming() {
 // fast its newest renewal was, so the delay counts as renewal latency.
 func (o *owner) beginStep(late time.Duration) {
 	o.recordPos, o.pacing.startsLeft, o.pacing.monitorsLeft = 0, nil, -1
+	o.inconclusiveChanged = false
 	o.pacing.renewalLatency = max(o.pacing.renewalLatency, late)
 }
 
@@ -94,6 +99,7 @@ func (o *owner) step() {
 			continue
 		}
 		o.stopIfDrained(l)
+		o.noteInconclusiveChecks(l)
 		throttled := l.isMonitorDue(o.now) && !o.admitMonitor(l)
 		if throttled && !o.hasPendingRestartOrChange(l) {
 			o.updateServing(l)
@@ -108,6 +114,7 @@ func (o *owner) step() {
 			return
 		}
 		o.updateServing(l)
+		o.noteInconclusiveChecks(l) // The tick may have ended a health check that is overdue.
 		advanced := l.progress() != before
 		if advanced {
 			o.wakeNow()
@@ -359,6 +366,7 @@ func (o *owner) reserveRecordAction() {
 // grant and is not verified to be stopped.
 func (o *owner) fillRecordAction() {
 	if o.recordPos == 0 {
+		o.recordInconclusiveChecks()
 		return
 	}
 	var out []RunEntry
@@ -384,10 +392,12 @@ func (o *owner) fillRecordAction() {
 				Unmanaged: l.keep.unmanaged,
 				Disks:     l.keep.disks,
 				Added:     l.keep.added,
+
+				Inconclusive: l.inconclusive,
 			})
 		}
 	}
-	o.actions[o.recordPos-1] = Record{out}
+	o.actions[o.recordPos-1], o.lastRecord = Record{Entries: out}, out
 }
 
 // emitRuns converts the requests of a group's runner to Run actions.

@@ -49,7 +49,7 @@ func (o *owner) activities() []plan.GroupActivity {
 		if isAdopting && l.runner.Phase() == resources.PhaseStopped {
 			d.Op = string(resources.OpMonitor) // In an unmanaged group, a failed adoption of an address counts as a failed health check.
 		} else if isAdopting && x.Op != resources.OpStop {
-			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.SlowOperationThreshold {
+			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.SlowOperationThreshold && !x.Inherited {
 				continue
 			}
 		}

@@ -64,6 +64,8 @@ type localGroup struct {
 	// lastRestart is the log index of the last restart order that was carried out.
 	pendingFailures []resources.ResourceState
 	lastRestart     uint64
+	// inconclusive is the group's RunEntry.Inconclusive. It is never modified in place, because a Record shares it.
+	inconclusive map[ids.Resource]int
 	// heldAt identifies the newest configuration that changed held and has been applied to this group.
 	heldAt    uint64
 	startedAt time.Duration // when the group was last started, restarted or reconfigured
@@ -107,6 +109,10 @@ func newLocalGroup(e RunEntry, now time.Duration, leftover bool) *localGroup {
 		l.runner.MarkUnknown(now)
 		l.runner.Update(now, runnerSpecs(e.Held))
 		l.runner.MarkUnknown(now)
+	}
+	if len(e.Inconclusive) > 0 {
+		l.inconclusive = e.Inconclusive
+		l.runner.InheritInconclusiveChecks(now, e.Inconclusive)
 	}
 	return l
 }

@@ -43,7 +43,7 @@ func (d *Driver) execute(a core.Action) bool {
 	case core.Send:
 		d.enqueueMessage(a)
 	case core.Record:
-		if err := d.machine.Record(a.Entries); err != nil {
+		if err := d.machine.Record(a.Entries); err != nil && !a.IsOptional {
 			d.machine.Fatal(err)
 			return false
 		}

@@ -559,6 +559,15 @@ func TestRecordFails(t *testing.T) {
 	}
 }
 
+// TestOptionalRecordFails checks that the daemon continues if it cannot record an inconclusive health check.
+func TestOptionalRecordFails(t *testing.T) {
+	w := newFakeEnv(t)
+	w.recordErr = errors.New("no space left on device")
+	if !w.d.execute(core.Record{IsOptional: true}) || len(w.fatal) > 0 {
+		t.Errorf("the driver has stopped: %v", w.fatal)
+	}
+}
+
 // TestLatenessIsReportedFirst checks that a loop that was paused reports the delay before it handles the next
 // event.
 func TestLatenessIsReportedFirst(t *testing.T) {

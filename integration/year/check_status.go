@@ -41,7 +41,6 @@ func (f *weekFacts) checkServiceStatus(report reportFunc) {
 			switch claim := sample.worstState(g.name); {
 			case claim == "down" && f.wasClearlyUp(g.name, s) && !f.wasBrieflyInterrupted(g.name, s):
 				report(s.to, "%s answered all the time, and %s said: %s", g.name, sample.node, sample.summary())
-			case f.awaitsFirstCheck(g.name, s):
 			case (claim == "" && sample.isCurrent() || claim == "danger") && f.wasClearlyDown(g.name, s):
 				report(s.to, "%s had not answered for %s, and %s said: %s", g.name, statusLag, sample.node, sample.summary())
 			case sample.State == "ok" && f.wasClearlyDown(g.name, recent):
@@ -256,33 +255,6 @@ func (f *weekFacts) wasClearlyDown(group string, s span) bool {
 	})
 	// Status may know of a start before the client has sent its next request.
 	return len(f.responsesIn(group, span{s.from, s.to + requestInterval})) == 0 && !hidden && !cutOff
-}
-
-// awaitsFirstCheck reports whether no daemon can know at the end of s that a group's service hangs. The daemon of its node has
-// returned less than okLag ago, and no other node has remained the leader, which would remember the earlier checks.
-func (f *weekFacts) awaitsFirstCheck(group string, s span) bool {
-	responses := f.responsesIn(group, span{-never, s.to})
-	if len(responses) == 0 {
-		return false
-	}
-	last := responses[len(responses)-1]
-	return f.hadImpact(groupHangs, last.Node, group, span{f.sinceStart(last.T) - requestInterval, s.to}) &&
-		slices.ContainsFunc(f.faults, func(flt fault) bool {
-			hasReturned := flt.impact&(nodeUnreachable|nodeDaemonRestarts) != 0 && flt.to <= s.to && flt.to > s.to-okLag
-			return hasReturned && (flt.node == last.Node || flt.impact&allNodes != 0)
-		}) && !f.keptLeaderBesides(last.Node, s)
-}
-
-// keptLeaderBesides reports whether the other nodes named one leader throughout s, which was not node.
-func (f *weekFacts) keptLeaderBesides(node string, s span) bool {
-	var leaders []string
-	for _, sample := range f.statusSamples {
-		if sample.node != node && sample.State != "" && s.overlaps(f.sinceStart(sample.from), f.sinceStart(sample.to)) {
-			leaders = append(leaders, sample.Leader)
-		}
-	}
-	leaders = slices.Compact(leaders)
-	return len(leaders) == 1 && leaders[0] != "" && leaders[0] != node
 }
 
 // obviousProblem describes a problem that lasted throughout s and rules out the state ok. It returns "" if

@@ -92,13 +92,6 @@ func TestCheckers(t *testing.T) {
 		s.addEntry(at, "web.node1.1", entryKilled)
 		s.addInstance("web.node2.2", at+sec, s.end)
 	}
-	// overlooked lets web fail at 30 s, and adds a status at 46 s that does not mention it. node1 has no daemon from 33 s until back.
-	overlooked := func(s *factsBuilder, serviceFault, daemonFault string, back time.Duration) {
-		s.moveWeb(48 * sec)
-		s.addFault(serviceFault, "web", "node1", 30*sec, 30*sec)
-		s.addFault(daemonFault, "web", "node1", 33*sec, back)
-		s.addStatus(46*sec, "ok", "")
-	}
 	for name, c := range map[string]struct {
 		play func(*factsBuilder)
 		want string
@@ -201,16 +194,6 @@ func TestCheckers(t *testing.T) {
 			s.addFault("move", "web", "node1", 29*sec, 29*sec)
 			s.addStatus(46*sec, "degraded", "danger", "web")
 		}, ""},
-		"hung, and its daemon has just returned":    {func(s *factsBuilder) { overlooked(s, "freeze", "picket-fails", 44*sec) }, ""},
-		"hung, and its daemon has long returned":    {func(s *factsBuilder) { overlooked(s, "freeze", "picket-fails", 38*sec) }, ruleServiceStatus},
-		"hung, and its daemon has not returned":     {func(s *factsBuilder) { overlooked(s, "freeze", "picket-fails", 47*sec) }, ruleServiceStatus},
-		"hung, and its daemon has been reloaded":    {func(s *factsBuilder) { overlooked(s, "freeze", "picket-reload", 44*sec) }, ruleServiceStatus},
-		"crashed, and its daemon has just returned": {func(s *factsBuilder) { overlooked(s, "crash", "picket-fails", 44*sec) }, ruleServiceStatus},
-		"hung, and another node has remained the leader": {func(s *factsBuilder) {
-			overlooked(s, "freeze", "picket-fails", 44*sec)
-			sample := s.addStatus(40*sec, "degraded", "unknown", "web")
-			sample.node, sample.Leader = "node2", "node3"
-		}, ruleServiceStatus},
 		"called down": {func(s *factsBuilder) {
 			s.moveWeb(48 * sec)
 			s.addFault("move", "web", "node1", 29*sec, 29*sec)

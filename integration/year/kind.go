@@ -22,7 +22,6 @@ const (
 	groupSlow                              // starts and stops may use up their timeouts
 	groupUnmanaged                         // the group is neither restarted nor failed over
 	groupUnmonitored                       // the health check cannot determine the state
-	groupHangs                             // the service stops responding, which only the timeout of a health check reveals
 	groupDuplicateVIP                      // the virtual IP was added manually on another node
 	groupCommitsStalled                    // commits may wait for a standby
 

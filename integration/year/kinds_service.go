@@ -33,7 +33,7 @@ var serviceKinds = []eventKind{
 	{name: "crash", impact: groupInterrupted, target: roleOwner, inject: signalService("KILL")},
 	{name: "exit", impact: groupInterrupted, target: roleOwner, inject: signalService("TERM")},
 	{name: "crashes-often", impact: groupInterrupted | groupCannotStart, target: roleOwner, maxDuration: longDuration, inject: knobAction("GROUP.crashes")},
-	{name: "freeze", impact: groupInterrupted | groupSlow | groupHangs, target: roleOwner, onlyGroup: "web", inject: signalService("STOP")},
+	{name: "freeze", impact: groupInterrupted | groupSlow, target: roleOwner, onlyGroup: "web", inject: signalService("STOP")},
 	{name: "slow-start", impact: groupSlow | allNodes, maxDuration: longDuration, followUps: startTriggers, inject: onAllNodes(knobAction("GROUP.slow-start"))},
 	{name: "slow-stop", impact: groupSlow | allNodes, maxDuration: longDuration, followUps: stopTriggers, inject: onAllNodes(knobAction("GROUP.slow-stop"))},
 	{name: "deaf-to-stop", impact: groupSlow, target: roleOwner, maxDuration: longDuration, followUps: stopTriggers, inject: knobAction("GROUP.deaf")},

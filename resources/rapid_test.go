@@ -283,6 +283,11 @@ func TestRunnerAnyOrder(t *testing.T) {
 		w := &executorModel{t: t, histories: map[ids.Resource]*resourceHistory{}}
 		w.r = NewRunner("web", w.drawSpecs(t), 5*time.Second, 4*time.Second)
 		w.r.SetParallel(rapid.Bool().Draw(t, "parallel"))
+		inherited := map[ids.Resource]int{}
+		for _, id := range w.lists[0] {
+			inherited[id] = rapid.IntRange(0, maxUnsureChecks).Draw(t, "inconclusive checks")
+		}
+		w.r.InheritInconclusiveChecks(0, inherited)
 		pick := func() int { return rapid.IntRange(0, len(w.pending)-1).Draw(t, "which") }
 		t.Repeat(map[string]func(*rapid.T){
 			"": func(*rapid.T) { w.checkInvariants() },

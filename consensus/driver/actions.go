@@ -43,7 +43,10 @@ func (d *Driver) execute(a core.Action) bool {
 	case core.Send:
 		d.enqueueMessage(a)
 	case core.Record:
-		if err := d.machine.Record(a.Entries); err != nil && !a.IsOptional {
+		if err := d.machine.Record(a.Entries); err != nil && a.IsOptional {
+			d.opts.Logger.Warn("failed to save the number of inconclusive health checks; a restarted daemon would count them again",
+				"code", reason.StateFileNotSaved, "err", err)
+		} else if err != nil {
 			d.machine.Fatal(err)
 			return false
 		}

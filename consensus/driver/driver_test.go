@@ -559,12 +559,17 @@ func TestRecordFails(t *testing.T) {
 	}
 }
 
-// TestOptionalRecordFails checks that the daemon continues if it cannot record an inconclusive health check.
+// TestOptionalRecordFails checks that the daemon warns and continues if it cannot record an inconclusive health check.
 func TestOptionalRecordFails(t *testing.T) {
 	w := newFakeEnv(t)
 	w.recordErr = errors.New("no space left on device")
+	var log strings.Builder
+	w.d.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	if !w.d.execute(core.Record{IsOptional: true}) || len(w.fatal) > 0 {
 		t.Errorf("the driver has stopped: %v", w.fatal)
+	}
+	if !strings.Contains(log.String(), string(reason.StateFileNotSaved)) {
+		t.Errorf("the log does not report the failure: %q", &log)
 	}
 }
 

@@ -7,6 +7,8 @@ var serviceMutants = []mutant{
 		{"../resources/step.go", "if r.phase != PhaseStopping && (r.phase != PhaseStarting || e.isOnTrial()) {", "if true {"}}, 64, ""},
 	{"a single unanswered health check counts as a failure", []sourceEdit{
 		{"../resources/monitor.go", "if c != certaintySure && r.tolerateInconclusiveCheck(e, depth, err, c) {", "if false {"}}, 64, ""},
+	{"a new process forgets the inconclusive health checks", []sourceEdit{
+		{"core/owner_local.go", "if len(e.Inconclusive) > 0 {", "if false {"}}, 1, ""},
 	{"a stop is not expedited when the lease is about to end", []sourceEdit{
 		{"core/owner_stop.go", "if end := o.resetDeadline(l); end != l.expeditedTo {", "if end := o.resetDeadline(l); false && end != l.expeditedTo {"}}, 0, caughtByCore},
 }

@@ -94,7 +94,9 @@ var editKinds = []eventKind{
 	}},
 	{name: "edit-slip", inject: applyInvalidConfig},
 	{name: "two-colleagues", impact: allNodes, inject: onAllNodes(func(t *eventTask) error {
-		return t.runShell("picket config show >/tmp/$$.yaml && echo '# NODE was here' >>/tmp/$$.yaml && picket apply /tmp/$$.yaml")
+		// Without --revision, a colleague could bring back an edit that another event has just reverted.
+		return t.runShell(`revision=$(picket config show 2>&1 >/tmp/$$.yaml | sed -n 's/^# revision \([0-9]*\).*/\1/p') && ` +
+			`echo '# NODE was here' >>/tmp/$$.yaml && picket apply --revision "$revision" /tmp/$$.yaml`)
 	})},
 	{name: "node-file-slip", uses: "daemon", inject: shellAction("cp -p /etc/picket/node.yaml /tmp/node.yaml && echo 'log-level: debug' >>/etc/picket/node.yaml; "+
 		"picket reload; cp -p /tmp/node.yaml /etc/picket/node.yaml", "")},

@@ -16,6 +16,9 @@ import (
 func TestMain(m *testing.M) {
 	netlab.Reexec()
 	runLabProgram()
+	if filepath.Base(os.Args[0]) == "picket" { // upgrade-broken installs this program as picket, where it must not run the tests.
+		os.Exit(1)
+	}
 	os.Exit(m.Run())
 }
 

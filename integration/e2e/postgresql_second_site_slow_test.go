@@ -98,7 +98,13 @@ func TestPostgreSQLSecondSite(t *testing.T) {
 		s.assertDataKept(func() {
 			heal := s.blockReplication(distantNode, netlab.LinkPublic, netlab.LinkHeartbeat)
 			s.Logf("the client waited %s", s.measureOutage(s.movePrimary))
-			s.awaitInSync()
+			// awaitInSync could succeed only until picket reports the distant replica.
+			s.awaitStatus("only the distant replica is unhealthy", func(st cluster.Status) bool {
+				return s.HealthProblems(st) == "state degraded" && hasCondition(st, "DATABASE_ASYNC_STALLED") &&
+					!hasCondition(st, "COPY_BEHIND") && !hasCondition(st, "COPY_FIRST")
+			})
+			s.awaitOutput("node3", "postgresql status", s.standby+" standby ready yes")
+			s.awaitWrites()
 			s.removeUnneededWAL()
 			s.movePrimary()
 			s.awaitOutput("node3", "status", "is not receiving WAL")

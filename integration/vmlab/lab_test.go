@@ -53,7 +53,7 @@ func runTests(m *testing.M) int {
 	fixtures.cache = cache
 	if os.Getenv(insideEnv) == "" {
 		// Fill the cache now, because the host's network is unreachable from the lab's namespaces.
-		_ = exec.Command("go", "list", "-deps", "./guest", "../../cmd/picket").Run() // This downloads the modules for buildBinaries.
+		_ = exec.Command("go", "mod", "download").Run() // buildBinaries and buildGuestTests need the modules.
 		_, _ = FindOrFetchKernel(context.Background(), cache)
 		for _, suite := range []string{suiteWithTCX, suiteWithoutTCX} {
 			_, _ = FindOrFetchSuiteKernel(context.Background(), cache, suite)

@@ -138,7 +138,7 @@ sim: go ## the simulator with more seeds (SEEDS=2000)
 ## Long-running tests, benchmarks and maintenance
 .PHONY: year
 year: go namespaces ## a year of random failures and maintenance, compressed into an hour (SEED=1, WEEKS=52; parallel runs: YEARS=1; two nodes: PAIR=bmc or machine; without PostgreSQL: POSTGRES=false; with proof: expiry: EXPIRY=true)
-	$(WITH) test go run ./integration/year -pair "$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1} -postgres=$${POSTGRES:-true} -expiry=$${EXPIRY:-false}
+	$(WITH) test go run ./integration/year -pair="$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1} -postgres=$${POSTGRES:-true} -expiry=$${EXPIRY:-false}
 
 .PHONY: sim-long
 sim-long: go ## the simulator, for hours (SEEDS=100000)

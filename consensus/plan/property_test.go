@@ -129,7 +129,7 @@ func checkUntilCovered(t *testing.T, check func(*rapid.T), seen map[string]int, 
 func randomState(t *rapid.T) state.State {
 	s := scenario.NewState()
 	if rapid.IntRange(0, 3).Draw(t, "older") == 3 {
-		s = scenario.NewStateInFormat(rapid.SampledFrom([]int{1, 7, 8, state.ReleasedFormat}).Draw(t, "format"))
+		s = scenario.NewStateInFormat(rapid.SampledFrom([]int{1, 7, 8, 9, state.ReleasedFormat}).Draw(t, "format"))
 	}
 	try := func(line string) {
 		if n, ok := strings.CutPrefix(line, "config "); ok {

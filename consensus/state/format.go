@@ -18,18 +18,18 @@ import (
 // operator enables it with [Raise]. Until then, every node can be downgraded. A log begins in format 1, and the
 // founding node of a new cluster raises the format first. Formats 2 to 6 were never released.
 // The constants of type [Rule] describe what each format has changed.
-const Format = 10
+const Format = 11
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the
 // release supports. If Format exceeds ReleasedFormat, new commands and fields belong to Format. If the two are
 // equal, raise Format first.
 //
-// The released commits are ad1f0a1 (format 1), c1918b1 (format 7), 31651f6 (format 8) and d52cf06a (format 9).
-// Their formats are frozen.
-const ReleasedFormat, ReleasedKind = 9, 59
+// The released commits are ad1f0a1 (format 1), c1918b1 (format 7), 31651f6 (format 8), d52cf06a (format 9) and
+// aec86c6e (format 10). Their formats are frozen.
+const ReleasedFormat, ReleasedKind = 10, 62
 
 // firstVersionByFormat maps each format to the first version of picket that supports it.
-var firstVersionByFormat = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0", 10: "0.4.0"}
+var firstVersionByFormat = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0", 10: "0.4.0", 11: "0.5.0"}
 
 // OldestCompatibleVersion returns the oldest version of picket that can read the log in its current format.
 func (s *State) OldestCompatibleVersion() string {

@@ -8,7 +8,7 @@ func TestFormatsOfCommands(t *testing.T) {
 	if Format < ReleasedFormat {
 		t.Errorf("format %d is older than that of the newest release", Format)
 	}
-	for format, want := range map[int]int{8: 49, 9: 61} {
+	for format, want := range map[int]int{8: 49, 9: 61, 10: 65} {
 		if got := RequiredLogKinds(format); got != want {
 			t.Errorf("RequiredLogKinds(%d) = %d, but it was released as %d; raise Format for a new command", format, got, want)
 		}

@@ -232,3 +232,11 @@ const (
 	// RuleReplacedResources records that an added resource takes the place of another, so that its failure counts as an outage.
 	RuleReplacedResources Rule = 10
 )
+
+// The rules of format 11.
+const (
+	// RuleRollbackKeepsModes makes an automatic rollback wait while it would end a mode or a ban that an operator has set.
+	RuleRollbackKeepsModes Rule = 11
+	// RuleFormerOwnersBindConfig refuses a configuration that promises a single instance of what a former owner may still run.
+	RuleFormerOwnersBindConfig Rule = 11
+)

@@ -206,4 +206,7 @@ type Obstacle struct {
 	// Invalid is set if the node rejects a value of the resource's configuration. A configuration that introduces the
 	// value is refused, even if other nodes accept it.
 	Invalid bool
+	// Unsafe is set if the condition can lose data or run the resource twice. A configuration that gives this node
+	// the resource is refused, and the node reports the condition while such a configuration is active.
+	Unsafe bool
 }

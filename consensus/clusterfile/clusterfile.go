@@ -37,6 +37,9 @@ type File interface {
 	// if the message is sufficient. Warn reports a problem that leaves the configuration valid.
 	Fail(at Position, fix, format string, args ...any)
 	Warn(at Position, fix, format string, args ...any)
+	// Unsafe reports a problem that can lose data, run a service twice or leak a secret. It makes a new file
+	// invalid, but not a stored one, so the caller must go on reading.
+	Unsafe(at Position, fix, format string, args ...any)
 	// Text reads a single line of text, and Bool reads true or false. Duration reads a duration between lo and
 	// hi. Interface reads the name of a network interface.
 	Text(f Field, what, example string) (string, bool)

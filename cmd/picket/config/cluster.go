@@ -41,6 +41,8 @@ type Cluster struct {
 	Secrets []Secret
 	// Warnings are the findings that do not make the file invalid, each in the form "FILE:LINE:COLUMN: text".
 	Warnings []string
+	// Unsafe holds the findings for which a stored configuration would be refused as a new file.
+	Unsafe []Diag
 	// GroupsOmitted is true if "groups" is missing or has no value, which also happens if a file is cut off. It is
 	// false for "groups: {}".
 	GroupsOmitted bool
@@ -104,8 +106,8 @@ func ParseClusterUpdate(name string, data []byte, revisions ...string) (Cluster,
 }
 
 // ParseStoredCluster is like [ParseCluster], but for a configuration that is or was active in the cluster. It also
-// accepts what older versions allowed: more resources, more group names in constraints, a secret webhook
-// header sent over plain HTTP, and values that look like part of a template.
+// accepts what older versions allowed: unsafe settings, more resources, more group names in constraints, a secret
+// webhook header sent over plain HTTP, and values that look like part of a template.
 func ParseStoredCluster(name string, data []byte) (Cluster, error) {
 	return parseCluster(name, data, true, nil)
 }
@@ -118,7 +120,11 @@ func parseCluster(name string, data []byte, stored bool, storedLines map[string]
 		r.withdrawInvalidCorrections(read)
 		return Cluster{}, r.err()
 	}
-	out := Cluster{Config: r.cfg, Secrets: r.secrets, fileName: name, positions: r.collectPositions(), unsetTimeouts: r.unsetTimeouts}
+	sortByPosition(r.unsafes)
+	if len(r.unsafes) > 0 && !stored {
+		return Cluster{}, &Errors{Diags: r.unsafes}
+	}
+	out := Cluster{Config: r.cfg, Secrets: r.secrets, Unsafe: r.unsafes, fileName: name, positions: r.collectPositions(), unsetTimeouts: r.unsetTimeouts}
 	out.GroupsOmitted = !r.hasGroupsValue
 	sortByPosition(r.warns)
 	for _, w := range r.warns {

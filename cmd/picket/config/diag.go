@@ -210,6 +210,19 @@ func (d *document) warnAt(line, col int, fix, format string, args ...any) {
 	}
 }
 
+// unsafe records a finding that can lose data, run a service twice or leak a secret. fix must give the line that
+// corrects it. The finding becomes an error only after the whole file has been read, and never in a stored file.
+func (d *document) unsafe(n ast.Node, fix, format string, args ...any) {
+	line, col := positionOf(n)
+	d.unsafeAt(line, col, fix, format, args...)
+}
+
+func (d *document) unsafeAt(line, col int, fix, format string, args ...any) {
+	if len(d.unsafes) < maxErrors {
+		d.unsafes = append(d.unsafes, d.newDiag(line, col, fmt.Sprintf(format, args...), fix))
+	}
+}
+
 // err returns the recorded errors as an *Errors sorted by position, or nil if there are none.
 func (d *document) err() error {
 	if len(d.errs) == 0 {

@@ -47,6 +47,10 @@ func (v fileAdapter) Warn(at clusterfile.Position, fix, format string, args ...a
 	v.warn(toNode(at), fix, format, args...)
 }
 
+func (v fileAdapter) Unsafe(at clusterfile.Position, fix, format string, args ...any) {
+	v.unsafe(toNode(at), fix, format, args...)
+}
+
 func (v fileAdapter) Text(f clusterfile.Field, subject, example string) (string, bool) {
 	return v.readText(fromField(f), subject, example)
 }

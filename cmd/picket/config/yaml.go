@@ -21,6 +21,8 @@ type document struct {
 	lines []string
 	errs  []Diag
 	warns []Diag
+	// unsafes holds the findings that make a new file invalid, but not a stored one.
+	unsafes []Diag
 	// number of errors beyond maxErrors
 	omittedErrs int
 	// parseFailed is set if errors prevented the text from being parsed into a syntax tree.

@@ -65,6 +65,7 @@ var checks = []struct {
 	{"quorum", (*checker).checkQuorum},
 	{"services", (*checker).checkServices},
 	{"client-checks", (*checker).checkClientChecks},
+	{"safe-setup", (*checker).checkSafeSetup},
 }
 
 // EvaluateFacts runs all checks on f and returns their findings. It is a pure function: the same facts always give the

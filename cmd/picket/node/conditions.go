@@ -32,6 +32,7 @@ func (n *Node) registerConditionSources() {
 		n.trust.Votes.Conditions,
 		n.replicaConditions,
 		n.poolConditions,
+		n.examiner.Conditions,
 		func() []plan.Condition {
 			return machine.InaccessibleFilters(n.replica.State(), n.self, n.deadlines, n.serviceDeadlines)
 		},

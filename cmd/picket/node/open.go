@@ -267,6 +267,7 @@ func (n *Node) createStatusComponents() error {
 		Ring:       n.trust.Keys.Ring,
 		NICs:       n.links.NICs(),
 		Drilled:    n.watchdogGuard.LastDrillTime,
+		Monitored:  func() bool { return n.conf.Metrics.IsValid() || n.meters.HasReader() },
 		Ways:       n.mesh.Ways,
 		Skewed:     members.ClockSkewConditions,
 		Now:        n.opt.Now,

@@ -97,7 +97,8 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		return a, err
 	}
 	isActive := func(s state.State) bool {
-		return isAtOrJustAfter(&s, base) && s.Config.Source == c.Config.Source && (s.Confirmation != nil || sameTimeouts(s.Config, c.Config))
+		return isAtOrJustAfter(&s, base) && s.Config.Source == c.Config.Source &&
+			(s.Confirmation != nil || sameTimeouts(s.Config, c.Config) && len(config.OutdatedGroups(&s.Config, &c.Config)) == 0)
 	}
 	if isActive(s) {
 		a.Text = alreadyActiveText

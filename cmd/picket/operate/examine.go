@@ -67,11 +67,12 @@ type ExaminerOptions struct {
 // configuration is applied and periodically afterward.
 type Examiner struct {
 	ExaminerOptions
+	dangers localDangers
 }
 
 // NewExaminer returns an Examiner and registers its RPC handlers with calls.
 func NewExaminer(opts ExaminerOptions, calls cluster.CallMux) *Examiner {
-	r := &Examiner{ExaminerOptions: opts}
+	r := &Examiner{ExaminerOptions: opts, dangers: localDangers{found: map[ids.Resource]danger{}}}
 	calls.Handle(callExamine, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var q examineRequest
 		if err := json.Unmarshal(c.Body, &q); err != nil {
@@ -278,6 +279,9 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	a.Examined = true
 	a.Warnings, a.Notes = append(a.Warnings, v.warnings...), append(a.Notes, v.notes...)
 	a.Findings = append(a.Findings, v.findings...)
+	if len(v.dangers) > 0 {
+		return Examination{}, control.Refused(string(reason.RefusedConfig), strings.Join(v.dangers, "; "), "correct that, and apply the file again")
+	}
 	if len(v.refusals) > 0 && !op.Force {
 		return Examination{}, control.Refused(string(reason.RefusedConfig), strings.Join(v.refusals, "; "),
 			"fix the problem first, or add --force to apply the file anyway")

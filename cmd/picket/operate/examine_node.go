@@ -129,7 +129,11 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	})
 	wg.Go(func() {
 		forEachResource(q.Resources, func(x state.ResourceConfig) {
-			if o := r.Resources.Examine(ctx, x); o != nil {
+			o := r.Resources.Examine(ctx, x)
+			if ctx.Err() == nil { // An examination that was cut short does not show that a danger is gone.
+				r.recordDanger(x, o)
+			}
+			if o != nil {
 				mu.Lock()
 				defer mu.Unlock()
 				out.Resources[x.ID] = *o

@@ -21,6 +21,8 @@ type examineReport struct {
 	findings        []control.Finding
 	// refusals lists the reasons to refuse the configuration, such as a group that none of its nodes can run.
 	refusals []string
+	// dangers lists the reasons for a refusal that --force does not override.
+	dangers []string
 	// blockers lists the resources that each node certainly cannot start, for the forecast.
 	blockers []plan.StartBlocker
 }
@@ -36,6 +38,11 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 		for i, r := range g.Resources {
 			for _, f := range e.resourceFindings(&c.Config, g, i) {
 				line := f.summary(c.DiagAtResource(r.ID), g.Name)
+				isNew := func(n ids.Node) bool { return !hadResource(oldGroup, n, r) }
+				if f.obstacle.Unsafe && enabledGroup(c.Config, g.Name) != nil && slices.ContainsFunc(f.nodes, isNew) {
+					v.dangers = append(v.dangers, fmt.Sprintf("group %s is not safe: %s", g.Name, f.diagnostic(c.DiagAtResource(r.ID)).OneLine()))
+					continue
+				}
 				if f.obstacle.Invalid && slices.ContainsFunc(f.nodes, func(n ids.Node) bool { return !hadResource(old.Group(g.Name), n, r) }) {
 					v.refusals = append(v.refusals, line)
 				}
@@ -44,7 +51,7 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 					continue
 				}
 				v.addFinding(line, f, control.Finding{Group: string(g.Name), Resource: string(r.ID), Line: c.DiagAtResource(r.ID).Line})
-				if f.sameIdentity && slices.ContainsFunc(f.nodes, func(n ids.Node) bool { return !hadResource(oldGroup, n, r) }) {
+				if f.sameIdentity && slices.ContainsFunc(f.nodes, isNew) {
 					v.refusals = append(v.refusals, fmt.Sprintf("group %s is not safe: %s", g.Name, f.diagnostic(c.DiagAtResource(r.ID)).OneLine()))
 				}
 				if !f.obstacle.Sure {
@@ -175,7 +182,7 @@ func (f finding) diagnostic(diag config.Diag) config.Diag {
 func (f finding) summary(diag config.Diag, g ids.Group) string {
 	diag = f.diagnostic(diag)
 	switch {
-	case f.obstacle.Works:
+	case f.obstacle.Works, f.obstacle.Unsafe:
 	case f.providedBy != "":
 		diag.Fix = fmt.Sprintf("group %s can start there only if %s provides it", g, f.providedBy)
 	case f.presentElsewhere:
@@ -192,7 +199,7 @@ func (f finding) summary(diag config.Diag, g ids.Group) string {
 
 // addFinding adds line as a warning or a note, and records a copy of about for each node of f.
 func (v *examineReport) addFinding(line string, f finding, about control.Finding) {
-	if f.obstacle.Works {
+	if f.obstacle.Works || f.obstacle.Unsafe {
 		v.warnings = append(v.warnings, line) // only a warning, because nothing is missing
 		return
 	}

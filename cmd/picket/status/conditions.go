@@ -318,7 +318,8 @@ func (r *Status) reportedConditions(s state.State, leading bool) []plan.Conditio
 		return dropOutdatedDenials(&s, out)
 	}
 	isReachable := func(n ids.Node) bool { return !slices.Contains(r.Silent(), n) }
-	return dropOutdatedDenials(&s, slices.Concat(out, r.Keys(s), r.Reports.FailedStarts.Conditions(isReachable), r.Reports.Conditions()))
+	return dropOutdatedDenials(&s, slices.Concat(out, r.Keys(s), r.Reports.FailedStarts.Conditions(isReachable), r.Reports.Conditions(),
+		r.unsafeSetupConditions(&s)))
 }
 
 // conditionPollInterval is how often the conditions are evaluated, even if nobody requests the status. Polling

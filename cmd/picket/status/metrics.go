@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -35,7 +36,8 @@ var (
 // Every label has a bounded set of values: peers and links are limited by the existing paths, causes and
 // outcomes by fixed sets, and fence devices by maxDeviceSeries.
 type Meters struct {
-	reg *prometheus.Registry
+	lastRead atomic.Pointer[time.Time]
+	reg      *prometheus.Registry
 
 	delay, jitter              *prometheus.HistogramVec
 	loopLateness               *prometheus.HistogramVec
@@ -267,8 +269,18 @@ func (l MeteredLog) Leader() (ids.Node, uint64) {
 	return n, term
 }
 
+// readerPatience is the longest interval at which a collector is assumed to read the metrics.
+const readerPatience = 15 * time.Minute
+
+// HasReader reports whether something has read the metrics recently.
+func (m *Meters) HasReader() bool {
+	at := m.lastRead.Load()
+	return at != nil && time.Since(*at) < readerPatience
+}
+
 // Metrics returns all metrics in the Prometheus text format, version 0.0.4.
 func (m *Meters) Metrics(ctx context.Context) ([]byte, error) {
+	m.lastRead.Store(new(time.Now()))
 	fams, err := m.reg.Gather()
 	if err != nil {
 		return nil, fmt.Errorf("failed to gather metrics: %w", err)

@@ -52,6 +52,8 @@ type Report struct {
 	DrilledMS int64 `json:"drilled_ms,omitempty"`
 	// Shut lists the nodes to which TCP is blocked on every link.
 	Shut []ids.Node `json:"shut,omitempty"`
+	// Monitored is set if something may be reading the node's metrics.
+	Monitored bool `json:"monitored,omitempty"`
 
 	// Sent and Got are the times of the request and of the response, on the requesting node's clock.
 	Sent time.Time `json:"-"`
@@ -72,6 +74,8 @@ type ReportsOptions struct {
 	NICs       []string
 	// Drilled returns the time of this node's last watchdog drill, in Unix milliseconds, or 0 if it is unknown.
 	Drilled func() int64
+	// Monitored reports whether something may be reading this node's metrics. It may be nil.
+	Monitored func() bool
 	// Ways returns the state of TCP on each path to a peer.
 	Ways func() []mesh.PathStatus
 	// Skewed returns a condition if the given offset of a node's clock from this node's clock is excessive.
@@ -119,6 +123,7 @@ func (r *Reports) localReport() Report {
 		Passwords:  UnusableFencePasswords(r.Self(), r.State(), r.Log),
 		DrilledMS:  r.Drilled(),
 		Shut:       TCPBlockedPeers(r.Ways()),
+		Monitored:  r.Monitored != nil && r.Monitored(),
 	}
 	if ip.NetlinkStall() < ip.NetlinkStallLimit { // While netlink is stalled, reading the MTUs would block the report.
 		out.MTU = MTUs(r.NICs)
@@ -185,6 +190,14 @@ func (r *Reports) Latest(name ids.Node) Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.latest[name]
+}
+
+// isMonitored reports whether something may be reading the metrics of the named node.
+func (r *Reports) isMonitored(name ids.Node) bool {
+	if name == r.Self() {
+		return r.Monitored != nil && r.Monitored()
+	}
+	return r.Latest(name).Monitored
 }
 
 // Conditions returns the conditions that the other nodes have reported, and a condition for each node with

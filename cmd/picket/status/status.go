@@ -73,6 +73,7 @@ type Status struct {
 	Options
 	*Files
 	removals removalCache
+	review   configReview
 	survival survivalCache
 	recorder *outageRecorder
 }

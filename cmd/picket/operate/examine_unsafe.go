@@ -1,0 +1,59 @@
+package operate
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// localDangers remembers what examinations have found unsafe about the active resources on this node. Each node keeps its
+// own findings, so that they outlast a change of the leader.
+type localDangers struct {
+	mu    sync.Mutex
+	found map[ids.Resource]danger
+}
+
+type danger struct {
+	resource state.ResourceConfig
+	text     string
+}
+
+// recordDanger notes the result of examining x, unless x belongs only to a configuration that is about to be applied.
+func (r *Examiner) recordDanger(x state.ResourceConfig, o *resources.Obstacle) {
+	if s := r.State(); !hadResource(s.Config.Group(s.GroupOf(x.ID)), r.Self(), x) {
+		return
+	}
+	r.dangers.mu.Lock()
+	defer r.dangers.mu.Unlock()
+	if o != nil && o.Unsafe {
+		r.dangers.found[x.ID] = danger{x, o.Text}
+	} else {
+		delete(r.dangers.found, x.ID)
+	}
+}
+
+// Conditions reports the active resources that are unsafe on this node, one for each group.
+func (r *Examiner) Conditions() (out []plan.Condition) {
+	s := r.State()
+	r.dangers.mu.Lock()
+	defer r.dangers.mu.Unlock()
+	for id, d := range r.dangers.found {
+		if !hadResource(enabledGroup(s.Config, s.GroupOf(id)), r.Self(), d.resource) {
+			delete(r.dangers.found, id)
+		}
+	}
+	for _, g := range s.Config.Groups {
+		if i := slices.IndexFunc(g.Resources, func(x state.ResourceConfig) bool { return r.dangers.found[x.ID].text != "" }); i >= 0 {
+			id := g.Resources[i].ID
+			why := reason.New(reason.ResourceUnsafe, "resource", string(id), "group", string(g.Name), "node", string(r.Self()),
+				"why", reason.NameNode(r.dangers.found[id].text, ""))
+			out = append(out, plan.Condition{Subject: string(r.Self()) + ":" + string(g.Name), Reason: why})
+		}
+	}
+	return out
+}

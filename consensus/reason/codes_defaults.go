@@ -1,0 +1,24 @@
+package reason
+
+// The codes that concern a setup that works, but is not safe.
+const (
+	ConfigOutdated Code = "CONFIG_OUTDATED"
+	ConfigUnsafe   Code = "CONFIG_UNSAFE"
+	NobodyAlerted  Code = "NOBODY_ALERTED"
+	ResourceUnsafe Code = "RESOURCE_UNSAFE"
+)
+
+var unsafeSetupCatalogue = []definition{
+	{ConfigOutdated, Warning, NeedsRepair | Standing,
+		"an older version applied the cluster configuration, so {groups} cannot use the safer defaults of this version",
+		Remedy{Run("save the configuration", "picket config show >cluster.yaml"), Run("then apply it again", "picket apply cluster.yaml")}},
+	{ConfigUnsafe, Warning, NeedsRepair | Standing,
+		"line {line} of the cluster configuration is unsafe: {why}",
+		Remedy{Run("save the configuration", "picket config show >cluster.yaml"), Run("correct it, then run", "picket apply cluster.yaml")}},
+	{NobodyAlerted, Info, Informs | Standing,
+		"the cluster holds data, but no failure would reach anybody, because it has no alert target and nothing reads its metrics",
+		Remedy{Do("add an 'alerts' section to the cluster configuration; see docs/how-to/monitoring.md")}},
+	{ResourceUnsafe, Critical, Urgent,
+		"{resource} of group {group} is unsafe on {node}: {why}",
+		Remedy{Do("correct that on {node}")}},
+}

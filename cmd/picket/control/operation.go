@@ -56,6 +56,9 @@ type Operation struct {
 	// appears to lack something that the group needs. It also lets picket demote a primary that was promoted
 	// manually.
 	Force bool `json:"force,omitempty"`
+	// AcceptLoss lets the operation move a primary although that loses data, such as a replication slot. Force does not
+	// imply it.
+	AcceptLoss bool `json:"accept_loss,omitempty"`
 	// Target is the revision to roll back to, or to confirm.
 	Target uint64 `json:"target,omitempty"`
 	// Loss is the number that identifies the data loss that the operator accepts.

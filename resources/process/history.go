@@ -145,6 +145,9 @@ func (sv *Supervisor) IsTracked(r ids.Resource) bool {
 // possibly running. If RecordStarting fails, the caller must not run the action. statusErr is the error of the
 // preceding status action, if that gave no answer.
 func (sv *Supervisor) RecordStarting(r ids.Resource, statusErr error) error {
+	if err := sv.checkNoLookalike(r); err != nil { // The new history forgets the service's command.
+		return err
+	}
 	hist := history{Up: true, Unanswered: true}
 	_ = errors.As(statusErr, &hist.statusFailure) // For any other error, the field stays nil.
 	return sv.saveHistory(r, hist)
@@ -269,27 +272,27 @@ func (sv *Supervisor) recordNotRunning(r ids.Resource, hist history) {
 	}
 }
 
-// refreshHistory checks which of r's recorded processes are alive, updates SeenAlive and
-// resourceState.lastAllAlive, and returns the history.
+// refreshHistory checks which of r's recorded processes are alive, updates their commands, SeenAlive and
+// the times in resourceState, and returns the history.
 func (sv *Supervisor) refreshHistory(r ids.Resource) history {
 	hist := sv.loadHistory(r)
 	if hist.mainProcsAlive() {
+		pidFilesIntact := !hist.havePIDFilesChanged()
 		sv.mu.Lock()
 		sv.stateLocked(r).lastAllAlive = time.Now()
+		if pidFilesIntact {
+			sv.stateLocked(r).lastUndisturbed = time.Now()
+		}
 		sv.mu.Unlock()
 	}
-	if hist.SeenAlive || len(hist.Procs) == 0 {
+	procs := withCurrentCommands(hist.Procs)
+	seenAlive := hist.SeenAlive || slices.ContainsFunc(procs, func(x knownProc) bool { return isAlive(x.PID, x.Start) })
+	if seenAlive == hist.SeenAlive && slices.Equal(procs, hist.Procs) {
 		return hist
 	}
-	for _, x := range hist.Procs {
-		if isAlive(x.PID, x.Start) {
-			hist.SeenAlive = true
-			if err := sv.saveHistory(r, hist); err != nil {
-				sv.log.Warn("failed to record the processes of a service",
-					"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
-			}
-			return hist
-		}
+	hist.SeenAlive, hist.Procs = seenAlive, procs
+	if err := sv.saveHistory(r, hist); err != nil {
+		sv.log.Warn("failed to record the processes of a service", "code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
 	return hist
 }

@@ -21,6 +21,8 @@ type resourceState struct {
 	searched bool
 	// lastAllAlive is when all main processes of the service were last seen alive.
 	lastAllAlive time.Time
+	// lastUndisturbed is like lastAllAlive, but also requires that no pid file had changed.
+	lastUndisturbed time.Time
 	// otherInstances are instances of the same program that ran alongside the service and outlived it.
 	otherInstances []knownProc
 	// slowestAnswer is the longest time that a probe has taken to answer. longestTimeout is the longest time

@@ -67,7 +67,11 @@ const (
 // and SIGKILL, after which it runs the stop action once more to clean up.
 func (sv *Supervisor) StopService(ctx context.Context, s Stopping) error {
 	defer sv.unconfine(s.Resource)
+	before := sv.loadHistory(s.Resource)
 	failed, staleErr := sv.inspectBeforeStop(ctx, s)
+	if err := sv.recordLookalikes(s.Resource, before); err != nil {
+		return err
+	}
 	if staleErr != nil {
 		s.Stop = func(context.Context) error { return NotRunError{staleErr} }
 	}

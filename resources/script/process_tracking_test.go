@@ -134,6 +134,8 @@ func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
 	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
 	checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
 	others := []*exec.Cmd{other("1000"), other("1001")}
+	time.Sleep(100 * time.Millisecond) // The start time of a process has a resolution of 10 ms.
+	checkError(t, "monitor beside the others", sc.Monitor(wait.Context(t, time.Minute)), "")
 	s.killProcess("pid")
 	for s.isProcessAlive("pid") {
 		time.Sleep(time.Millisecond)

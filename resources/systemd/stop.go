@@ -71,6 +71,9 @@ func (u *Unit) Stop(ctx context.Context) error {
 		if err := u.killLeftovers(ctx, append(groups, sessions...)...); err != nil {
 			return err
 		}
+		if err := u.checkContainersStopped(ctx, m, f); err != nil {
+			return err
+		}
 		u.clearRunState(f)
 		u.stopSlice(ctx, m, f)
 		return nil

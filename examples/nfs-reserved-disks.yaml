@@ -1,7 +1,7 @@
 # An NFSv4 server on two nodes with shared disks and no fence device. Clients mount 192.168.60.200:/srv/nfs/export.
 # On each node, run:
 #   apt install lvm2 nfs-kernel-server resource-agents
-# Then follow "Prepare an NFS server" in docs/how-to/shared-storage.md. Otherwise clients lose their locks in a failover.
+# Then follow "Prepare an NFS server" in docs/how-to/shared-storage.md.
 # On one node, create the volumes. These commands ERASE both disks:
 #   vgcreate shared /dev/disk/by-id/wwn-0x5000c500a0b1c2d5 /dev/disk/by-id/wwn-0x5000c500a0b1c2d6
 #   lvcreate -n data -l 100%FREE shared && mkfs.ext4 /dev/shared/data

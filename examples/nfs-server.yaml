@@ -1,6 +1,6 @@
 # A highly available NFSv4 server, whose files and locks are on a shared disk. On each node, run:
 #   apt install nfs-kernel-server resource-agents xfsprogs
-# Then follow "Prepare an NFS server" in docs/how-to/shared-storage.md. Otherwise clients lose their locks in a failover.
+# Then follow "Prepare an NFS server" in docs/how-to/shared-storage.md.
 # On one node, create the file system. These commands ERASE the disk:
 #   mkfs.xfs /dev/disk/by-id/wwn-0x5000c500a0b1c2d4
 #   mount /dev/disk/by-id/wwn-0x5000c500a0b1c2d4 /mnt && mkdir /mnt/export && umount /mnt

@@ -209,4 +209,7 @@ type Obstacle struct {
 	// Unsafe is set if the condition can lose data or run the resource twice. A configuration that gives this node
 	// the resource is refused, and the node reports the condition while such a configuration is active.
 	Unsafe bool
+	// TwoNodes is set if the condition does harm only when another node runs the resource, so that it does not concern a
+	// group with a single node.
+	TwoNodes bool
 }

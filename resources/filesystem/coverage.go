@@ -1,7 +1,6 @@
 package filesystem
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -118,19 +117,11 @@ func (f *Filesystem) checkReserveSuffices(d device, head deviceHead) error {
 		return fmt.Errorf("the file system on %s also uses another device, which 'reserve' does not protect: "+
 			"move everything to one device, or remove 'proof' from the group and configure fencing", f.opt.Device)
 	}
-	if layout := remappingLayout(d.dev); layout != "" {
+	if layout := f.sys.Layout(d.dev).remapping; layout != "" {
 		return fmt.Errorf("%s has the layout %s, so this node would not see what another node has written to it: "+
 			"replace 'reserve' with 'disk' and 'lvm' entries, as in docs/how-to/shared-storage.md", f.opt.Device, layout)
 	}
 	return nil
-}
-
-func remappingLayout(dev devno) string {
-	d, err := blockdev.ByNumber(dev.String())
-	if err != nil {
-		return ""
-	}
-	return d.RemappingLayout()
 }
 
 // reserveProofObstacle is checkReserveSuffices for an examination.
@@ -142,61 +133,7 @@ func (f *Filesystem) reserveProofObstacle(d device) *resources.Obstacle {
 	return blockdev.Obstacle(f.checkReserveSuffices(d, head))
 }
 
-func logicalVolume(dev devno) blockdev.Device {
-	d, err := blockdev.ByNumber(dev.String())
-	if err != nil {
-		return ""
-	}
-	return d.Volume()
-}
-
-// refreshVolume must precede a new mount. If a failover relies on Options.Reserve, the group cannot have an 'lvm' entry, so a logical
-// volume stays active on every node. After a pvmove on another node, it would still lead to the old copy of the file system.
-func (f *Filesystem) refreshVolume(ctx context.Context, d device) error {
-	volume := logicalVolume(d.dev)
-	if volume == "" || !f.reserveIsProof || remappingLayout(d.dev) != "" { // A pool would write its outdated metadata, and is refused anyway.
-		return nil
-	}
-	f.ops.SetStep("running lvm")
-	if err := volume.Refresh(ctx); err != nil {
-		return fmt.Errorf("%s was not mounted, because another node may have changed its layout: %w", f.opt.Device, err)
-	}
-	return nil
-}
-
-// refreshReservedVolume repeats refreshVolume, because the former owner could change the layout until the disks were reserved. It
-// fails if the volume has moved to another disk meanwhile.
-func (f *Filesystem) refreshReservedVolume(ctx context.Context, d device) error {
-	if logicalVolume(d.dev) == "" || !f.reserveIsProof {
-		return nil
-	}
-	if err := f.refreshVolume(ctx, d); err != nil {
-		return err
-	}
-	return f.checkReservation(ctx, d)
-}
-
-// idleVolumeObstacle warns about a volume that is active on a node that does not use it, and could be outdated after a failover. The
-// warning does not apply if an earlier resource activates the volume, so it has Obstacle.Absent.
-func (f *Filesystem) idleVolumeObstacle(table []mount, dev devno) *resources.Obstacle {
-	if f.coveringDisks != nil || topMount(table, f.opt.Mount) != nil {
-		return nil
-	}
-	var risk string
-	switch layout := remappingLayout(dev); {
-	case layout != "":
-		risk = "has the layout " + layout + " and is active on this node, which corrupts it if another node uses it meanwhile"
-	case logicalVolume(dev) != "" && !f.reserveIsProof:
-		risk = "is active on this node, which would mount old data if another node moved the volume with pvmove"
-	default:
-		return nil
-	}
-	return &resources.Obstacle{Works: true, Absent: true, Text: fmt.Sprintf("%s %s: "+
-		"deactivate it with 'vgchange -an', and let an 'lvm' entry of the group activate it", f.opt.Device, risk)}
-}
-
-// layoutObstacle warns if a failover relies on the reservation of a volume that could continue without one of its disks. It is not an error,
-// because earlier versions accept such a volume.
+// layoutObstacle refuses a volume that could continue without one of its disks, if a failover relies on their reservation.
 func (f *Filesystem) layoutObstacle(dev devno) *resources.Obstacle {
 	if !f.reserveIsProof {
 		return nil
@@ -211,7 +148,7 @@ func (f *Filesystem) layoutObstacle(dev devno) *resources.Obstacle {
 		paths = append(paths, "/dev/"+disk.Name)
 	}
 	if err := blockdev.CheckCovered(paths, false, d); err != nil && !errors.Is(err, resources.ErrUnsure) {
-		return &resources.Obstacle{Text: err.Error(), Works: true}
+		return &resources.Obstacle{Text: err.Error(), Works: true, Unsafe: true}
 	}
 	return nil
 }

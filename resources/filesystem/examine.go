@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -34,6 +33,11 @@ func (f *Filesystem) Examine(ctx context.Context) *resources.Obstacle {
 
 // findObstacle performs the checks of Examine. It may block on a dead disk.
 func (f *Filesystem) findObstacle() *resources.Obstacle {
+	if !f.isRemote() {
+		if o := (Storage{Device: f.opt.Device, Mount: f.opt.Mount}).bootMountObstacle(f.sys, readBootMounts("")); o != nil {
+			return o
+		}
+	}
 	if st, err := os.Stat(f.opt.Mount); err == nil {
 		if resolved, err := filepath.EvalSymlinks(f.opt.Mount); err == nil && resolved != f.opt.Mount {
 			return &resources.Obstacle{Text: f.symlinkMessage(resolved), Sure: true}
@@ -73,11 +77,7 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 		if o := f.reservationObstacle(dev); o != nil {
 			return o
 		}
-		fstab, _ := os.ReadFile("/etc/fstab")
-		if o := f.fstabObstacle(string(fstab)); o != nil {
-			return o
-		}
-		return cmp.Or(f.layoutObstacle(dev), f.idleVolumeObstacle(table, dev))
+		return cmp.Or(f.layoutObstacle(dev), f.statefulVolumeObstacle(dev))
 	case errors.Is(err, os.ErrNotExist):
 		return &resources.Obstacle{
 			Text: fmt.Sprintf(
@@ -90,23 +90,6 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 		}
 	}
 	return &resources.Obstacle{Text: fmt.Sprintf("cannot use device %s: %v", f.opt.Device, err), Sure: true}
-}
-
-// fstabObstacle returns a warning if a line of fstab, the contents of fstab(5), mounts the device, or anything
-// else on the mount point, at boot. That mount would happen even while the group is active on another node.
-func (f *Filesystem) fstabObstacle(fstab string) *resources.Obstacle {
-	for line := range strings.Lines(fstab) {
-		w := strings.Fields(line)
-		if len(w) < 4 || strings.HasPrefix(w[0], "#") || slices.Contains(strings.Split(w[3], ","), "noauto") {
-			continue
-		}
-		source, point := unescape(strings.ReplaceAll(w[0], `"`, "")), unescape(w[1])
-		if point == f.opt.Mount || devicePath(source) == devicePath(f.opt.Device) {
-			return &resources.Obstacle{Works: true, Text: fmt.Sprintf("/etc/fstab mounts %s on %s at every boot, "+
-				"even if the group is active on another node: remove that line, or add the option noauto", source, point)}
-		}
-	}
-	return nil
 }
 
 func (f *Filesystem) symlinkMessage(resolved string) string {

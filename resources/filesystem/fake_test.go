@@ -63,6 +63,8 @@ type fakeSystem struct {
 	claims           []state.Claim
 	bytesWritten     func() uint64 // bytes written to the disk so far
 	identityWarning  string
+	layout           volumeLayout
+	refreshErr       error
 	reservations     *fakeReservations // nil if the disk does not support reservations
 }
 
@@ -373,4 +375,13 @@ const testTimeout = 30 * time.Second
 func checkStopBlocked(t *testing.T, r *Filesystem, d time.Duration, want string) {
 	t.Helper()
 	checkError(t, r.Stop(timeoutContext(t, d)), want)
+}
+
+func (f *fakeSystem) Overlap(a, b devno) bool { return a == b }
+
+func (f *fakeSystem) Layout(devno) volumeLayout { return f.layout }
+
+func (f *fakeSystem) RefreshVolume(context.Context, devno) error {
+	defer f.enter("refresh")()
+	return f.refreshErr
 }

@@ -124,26 +124,6 @@ func TestStopLeavesForeignMounts(t *testing.T) {
 	}
 }
 
-// TestFstabObstacle checks which lines of fstab(5) are reported as mounting the group's disk, or another disk
-// on its mount point.
-func TestFstabObstacle(t *testing.T) {
-	r := newTestFilesystem(t, newFakeSystem(), func(o *Options) { o.Device = "UUID=1-2" })
-	for line, found := range map[string]bool{
-		"UUID=1-2 /webdata ext4 defaults 0 2":               true,
-		"/dev/vdc /webdata ext4 nofail":                     true,
-		"/dev/disk/by-uuid/1-2 /mnt ext4 defaults 0 0":      true,
-		"UUID=\"1-2\" /mnt ext4 rw":                         true,
-		"UUID=1-2 /webdata ext4 noauto,x-systemd.automount": false,
-		"# UUID=1-2 /webdata ext4 defaults 0 2":             false,
-		"UUID=1-3 /webdata2 ext4 defaults 0 2":              false,
-		"UUID=1-2 /webdata":                                 false,
-	} {
-		if o := r.fstabObstacle("/dev/vda / ext4 defaults 0 1\n" + line + "\n"); (o != nil) != found || found && !o.Works {
-			t.Errorf("%q: %+v", line, o)
-		}
-	}
-}
-
 // TestWithOptionsKeepsRefusal checks that a replacement leaves a foreign mount alone, and that a mount which was
 // refused because of a wrong type is adopted once the type has been corrected.
 func TestWithOptionsKeepsRefusal(t *testing.T) {

@@ -102,8 +102,8 @@ func (f *Filesystem) replaceReservation(h *reservation.Hold) {
 	}
 }
 
-// reservationObstacle returns an obstacle if Options.Reserve is set and the disk either cannot be reserved or
-// loses its reservations in a power failure.
+// reservationObstacle returns an obstacle if Options.Reserve is set and the disk cannot be reserved, or if a
+// failover relies on a reservation that a power failure would erase.
 func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 	if !f.opt.Reserve {
 		return nil
@@ -111,12 +111,8 @@ func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 	switch persistent, err := f.sys.CheckReservable(dev); {
 	case err != nil:
 		return &resources.Obstacle{Text: fmt.Sprintf("cannot reserve device %s: %v", f.opt.Device, err), Sure: true}
-	case !persistent:
-		return &resources.Obstacle{
-			Text: fmt.Sprintf("device %s does not keep reservations across a power failure, "+
-				"after which a former active node that is still running could write to it", f.opt.Device),
-			Works: true,
-		}
+	case !persistent && f.reserveIsProof:
+		return blockdev.VolatileReservationObstacle(f.opt.Device)
 	}
 	return nil
 }

@@ -157,8 +157,12 @@ func TestReserveRefused(t *testing.T) {
 		t.Errorf("Start succeeded or mounted the disk without a reservation: %v", err)
 	}
 	f.reservations = &fakeReservations{f: f, volatile: true}
-	if o := newTestFilesystem(t, f, enableReserve).reservationObstacle(vdb); o == nil || o.Sure || !o.Works {
-		t.Errorf("obstacle for a disk with volatile reservations = %+v, want one with Works set and Sure unset", o)
+	for _, isProof := range []bool{false, true} {
+		r := newTestFilesystem(t, f, enableReserve)
+		r.reserveIsProof = isProof
+		if o := r.reservationObstacle(vdb); (o != nil) != isProof || isProof && (o.Sure || !o.Unsafe) {
+			t.Errorf("obstacle for a disk with volatile reservations = %+v, want a refusal: %t", o, isProof)
+		}
 	}
 	if _, err := New(Options{Mount: "/webdata", Device: "nas:/export", Type: "nfs", Reserve: true}); err == nil {
 		t.Error("New accepted Reserve for an NFS file system, want an error")

@@ -32,6 +32,12 @@ type system interface {
 	// DeviceClaimsAndUUID returns the hardware and volume claims for a device, and the UUID of its file system as recorded by
 	// udev.
 	DeviceClaimsAndUUID(dev devno) ([]state.Claim, string)
+	// Overlap reports whether two devices share blocks, because one is stored on the other or both lead to the same disk.
+	Overlap(a, b devno) bool
+	// Layout describes a device of the device mapper. It returns the zero value for any other device.
+	Layout(dev devno) volumeLayout
+	// RefreshVolume reloads the layout of the logical volume that a device is, or on which it is built.
+	RefreshVolume(ctx context.Context, dev devno) error
 	// ReadHead reads the first bytes of a device, even if it is in use.
 	ReadHead(node string) (deviceHead, error)
 	// PrepareMountPoint creates the mount point directory if it does not exist, and describes it.

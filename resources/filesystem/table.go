@@ -146,10 +146,11 @@ func (m mount) deviceNumber() devno {
 // isSystemDevice reports whether dev is mounted on a system directory. A configuration that names such a device
 // is mistaken.
 func isSystemDevice(table []mount, dev devno) bool {
-	return slices.ContainsFunc(table, func(m mount) bool {
-		return m.isOfDevice(dev) &&
-			(slices.Contains(systemDirs, m.point) || slices.ContainsFunc(systemTrees, func(d string) bool { return isWithin(m.point, d) }))
-	})
+	return slices.ContainsFunc(table, func(m mount) bool { return m.isOfDevice(dev) && isSystemDir(m.point) })
+}
+
+func isSystemDir(dir string) bool {
+	return slices.Contains(systemDirs, dir) || slices.ContainsFunc(systemTrees, func(d string) bool { return isWithin(dir, d) })
 }
 
 // unmountPlan classifies the mounts that are relevant to a stop.

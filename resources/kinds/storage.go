@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/storage"
 	"github.com/picket-ha/picket/resources/reservation"
 )
@@ -19,6 +20,14 @@ type AgentCoverage = storage.AgentCoverage
 
 // NewAgentCoverage returns the AgentCoverage of c. It is nil, and does nothing, if there is nothing to verify.
 func NewAgentCoverage(c state.ResourceConfig) *AgentCoverage { return storage.NewAgentCoverage(c) }
+
+// ExamineAgentStorage returns an obstacle that concerns the disks of an OCF resource, or nil.
+func ExamineAgentStorage(ctx context.Context, c state.ResourceConfig) *resources.Obstacle {
+	if o := storage.ExamineAgentBootMounts(ctx, c); o != nil {
+		return o
+	}
+	return storage.NewAgentCoverage(c).Examine(ctx)
+}
 
 // TryDisk takes one step of the test of whether the disk with the given path enforces reservations. own lists the keys that
 // this machine has registered.

@@ -135,7 +135,7 @@ func (insp *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *res
 		return &resources.Obstacle{Text: err.Error()}
 	}
 	defer done()
-	if obstacle := kinds.NewAgentCoverage(c).Examine(ctx); obstacle != nil {
+	if obstacle := kinds.ExamineAgentStorage(ctx, c); obstacle != nil {
 		return obstacle
 	}
 	if insp, ok := x.(resources.Examiner); ok {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/internal/nfsserver"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/device"
@@ -96,6 +97,8 @@ type examineResponse struct {
 	// Neighbors holds the MAC address that replied to each probe, or "" if none did, keyed by neighborProbe.key. A
 	// probe that could not be sent is omitted.
 	Neighbors map[string]string `json:"neighbors,omitempty"`
+	// NFS is nil unless the node has examined an NFS server and could read its settings.
+	NFS *nfsserver.Settings `json:"nfs,omitempty"`
 	// Disk is nil if the node has tested no disk.
 	Disk *diskResponse `json:"disk,omitempty"`
 }
@@ -128,15 +131,18 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 		})
 	})
 	wg.Go(func() {
+		if slices.ContainsFunc(q.Resources, nfsserver.IsUnit) {
+			out.NFS = nfsserver.ReadSettings(ctx, "")
+		}
 		forEachResource(q.Resources, func(x state.ResourceConfig) {
 			o := r.Resources.Examine(ctx, x)
-			if ctx.Err() == nil { // An examination that was cut short does not show that a danger is gone.
-				r.recordDanger(x, o)
-			}
+			mu.Lock()
+			defer mu.Unlock()
 			if o != nil {
-				mu.Lock()
-				defer mu.Unlock()
 				out.Resources[x.ID] = *o
+			}
+			if ctx.Err() == nil { // An examination that was cut short does not show that a danger is gone.
+				r.recordDanger(x, examineResponse{Resources: out.Resources, NFS: out.NFS})
 			}
 		})
 	})

@@ -79,7 +79,7 @@ func FuzzFindings(f *testing.F) {
 	f.Add([]byte(`[{"group":"g0000","resource":"r0","node":"node2","why":"no file"},{"group":"g0000","resource":"r0","node":"node1"}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v := statustest.LeaderView(2)
-		r := &Examiner{ExaminerOptions{Post: func(e core.Event) { v.Facts.Cannot = e.(core.StartBlockers) }}}
+		r := &Examiner{ExaminerOptions: ExaminerOptions{Post: func(e core.Event) { v.Facts.Cannot = e.(core.StartBlockers) }}}
 		if _, err := r.handleShareBlockers(t.Context(), cluster.Call{Body: b}); err != nil {
 			return
 		}

@@ -109,27 +109,23 @@ func (e examineResults) resourceFindings(c *state.Config, g state.GroupConfig, i
 	r, numOK := g.Resources[i], 0
 	for _, n := range g.NodesFor(&r) {
 		a, ok := e.responses[n]
-		o, bad := a.Resources[r.ID]
-		if ok && !bad {
+		if _, bad := a.Resources[r.ID]; ok && !bad {
 			numOK++
 		}
-		if !bad {
+		o := a.obstacleInGroup(c, g, i)
+		if o == nil {
 			continue
 		}
-		provider := findProvider(c, g, i, o)
-		if provider != "" && !o.Sure {
-			continue // a program may fail its check just because an earlier resource is not running yet
-		}
-		at := slices.IndexFunc(out, func(f finding) bool { return f.obstacle == o })
+		at := slices.IndexFunc(out, func(f finding) bool { return f.obstacle == *o })
 		if at < 0 {
-			at, out = len(out), append(out, finding{obstacle: o, providedBy: provider})
+			at, out = len(out), append(out, finding{obstacle: *o, providedBy: findProvider(c, g, i, *o)})
 		}
 		out[at].nodes = append(out[at].nodes, n)
 	}
 	for j := range out {
 		out[j].presentElsewhere = out[j].obstacle.Shared && numOK > 0
 	}
-	return append(out, e.identityConflicts(g, r.ID)...)
+	return slices.Concat(out, e.identityConflicts(g, r.ID), e.nfsDisagreements(g, r))
 }
 
 // findProvider returns a resource that starts before resource i of group g and may provide what o reports as

@@ -8,7 +8,6 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/resources"
 )
 
 // localDangers remembers what examinations have found unsafe about the active resources on this node. Each node keeps its
@@ -24,10 +23,13 @@ type danger struct {
 }
 
 // recordDanger notes the result of examining x, unless x belongs only to a configuration that is about to be applied.
-func (r *Examiner) recordDanger(x state.ResourceConfig, o *resources.Obstacle) {
-	if s := r.State(); !hadResource(s.Config.Group(s.GroupOf(x.ID)), r.Self(), x) {
+func (r *Examiner) recordDanger(x state.ResourceConfig, a examineResponse) {
+	s := r.State()
+	g := s.Config.Group(s.GroupOf(x.ID))
+	if !hadResource(g, r.Self(), x) {
 		return
 	}
+	o := a.obstacleInGroup(&s.Config, *g, slices.IndexFunc(g.Resources, func(y state.ResourceConfig) bool { return y.ID == x.ID }))
 	r.dangers.mu.Lock()
 	defer r.dangers.mu.Unlock()
 	if o != nil && o.Unsafe {

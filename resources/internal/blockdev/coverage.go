@@ -186,3 +186,10 @@ func Obstacle(err error) *resources.Obstacle {
 	}
 	return &resources.Obstacle{Text: err.Error(), Sure: true, Invalid: true}
 }
+
+// VolatileReservationObstacle refuses a failover that relies on the reservation of a disk without persistent registrations.
+func VolatileReservationObstacle(path string) *resources.Obstacle {
+	return &resources.Obstacle{Unsafe: true, Works: true, TwoNodes: true, Text: fmt.Sprintf("%s does not keep reservations across a power failure, "+
+		"after which a former active node that is still running could write to it: "+
+		"enable APTPL on the storage system, or remove 'proof' from the group and configure fencing", path)}
+}

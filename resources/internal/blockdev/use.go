@@ -25,6 +25,12 @@ func (d Device) stack() ([]Device, error) {
 	return append(out, d), nil
 }
 
+// Holds reports whether o is d, or is stored on it.
+func (d Device) Holds(o Device) bool {
+	stack, _ := d.stack() // A device that has just been removed holds nothing.
+	return slices.Contains(stack, o)
+}
+
 // CheckUnused returns an error if anything on this machine may be using d. Partitions and logical volumes do not count
 // unless they are in use themselves.
 func (d Device) CheckUnused() error {
@@ -96,17 +102,24 @@ var remappingLayouts = []string{"thin", "snapshot", "snapshot-merge", "cache", "
 
 // RemappingLayout returns a layout of d, or of a mapped device below it, that would miss another node's writes until it is activated
 // again. It returns "" if there is none.
-func (d Device) RemappingLayout() string {
+func (d Device) RemappingLayout() string { return d.findLayout(remappingLayouts) }
+
+// StatefulLayout is like RemappingLayout, but also finds the layouts that would only update their own metadata wrongly.
+func (d Device) StatefulLayout() string {
+	return d.findLayout(append([]string{"snapshot-origin", "mirror", "raid"}, remappingLayouts...))
+}
+
+func (d Device) findLayout(layouts []string) string {
 	if !d.isMapped() {
 		return ""
 	}
 	m, _ := readMapping(d) // A device that has just been removed cannot be mounted either.
-	if i := slices.IndexFunc(m.targets, func(layout string) bool { return slices.Contains(remappingLayouts, layout) }); i >= 0 {
+	if i := slices.IndexFunc(m.targets, func(layout string) bool { return slices.Contains(layouts, layout) }); i >= 0 {
 		return m.targets[i]
 	}
 	below, _ := list(string(d) + "/slaves")
 	for _, b := range below {
-		if layout := b.RemappingLayout(); layout != "" {
+		if layout := b.findLayout(layouts); layout != "" {
 			return layout
 		}
 	}

@@ -9,12 +9,16 @@ import (
 	"os"
 
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/internal/blockdev"
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
 // Examine implements resources.Examiner.
 func (d *disk) Examine(ctx context.Context) *resources.Obstacle {
+	if o := (filesystem.Storage{Device: d.path}).ExamineBootMounts(ctx); o != nil {
+		return o
+	}
 	persistent, err := blockdev.Await(ctx, func() (bool, error) {
 		dev, paths, err := findDisk(d.path)
 		if err == nil {
@@ -36,12 +40,11 @@ func (d *disk) Examine(ctx context.Context) *resources.Obstacle {
 			Text: fmt.Sprintf("disk %s does not exist on this node: attach it, or correct 'disk' in the cluster configuration", d.path)}
 	case err != nil:
 		return &resources.Obstacle{Text: fmt.Sprintf("cannot reserve %s: %v", d.path, err), Sure: true}
+	case !persistent && d.isProof:
+		return blockdev.VolatileReservationObstacle(d.path)
 	case d.hasGrownUnnoticed(ctx):
 		return &resources.Obstacle{Works: true, Text: fmt.Sprintf("disk %s is larger than this node's kernel assumes, so volumes in the new space "+
 			"cannot start here: see 'Enlarge a disk' in docs/how-to/shared-storage.md", d.path)}
-	case !persistent:
-		return &resources.Obstacle{Works: true, Text: fmt.Sprintf("disk %s does not keep reservations across a power failure, "+
-			"after which a former active node that is still running could write to it", d.path)}
 	}
 	return nil
 }

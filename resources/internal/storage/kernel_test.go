@@ -269,7 +269,7 @@ lvm lvcreate -T -L 16M -V 12M -n thin one/pool; /bin/mke2fs -qt ext4 /dev/one/th
 	g.sh("grep kept /data/file; cat /sys/block/dm-*/diskseq > /tmp/before")
 	g.stop(fs)
 	g.checkReserveRefused("/dev/one/thin", "would not see what another node has written")
-	g.want(g.examine(g.mount("/dev/one/thin")), "is active on this node")
+	g.want(g.examine(g.mount("/dev/one/thin")), "is corrupted if it is active on several nodes")
 	g.want(g.start(g.volumeGroup("one")), "") // Without reserved disks, the volume group itself must discard the old pool.
 	g.sh("! cat /sys/block/dm-*/diskseq | grep -xf /tmp/before")
 }
@@ -278,13 +278,13 @@ func logicalUnit(path string) *AgentCoverage {
 	return NewAgentCoverage(state.ResourceConfig{OCF: &state.OCFResource{Agent: logicalUnitAgent, Params: []state.Param{{Name: "path", Value: path}}}})
 }
 
-// checkLayoutWarning examines a mirror with 'reserve: true'. Its layout matters only to a proof, and less than /etc/fstab.
+// checkLayoutWarning examines a mirror with 'reserve: true'. Its layout matters more to a proof, and less than /etc/fstab.
 func (g *guest) checkLayoutWarning() {
 	examine := func(life time.Duration) error {
 		fs := &state.FilesystemResource{Mount: "/data", Device: "/dev/my-vg/extra", Type: "ext4", Reserve: true, ReserveLife: life}
 		return g.examine(g.create(filesystem.Kind, state.ResourceConfig{Filesystem: fs}))
 	}
-	g.want(examine(0), "would mount old data")
+	g.want(examine(0), "is corrupted if it is active on several nodes")
 	g.want(examine(time.Second), "layout raid")
 	g.sh("echo /dev/my-vg/extra /data ext4 defaults > /etc/fstab")
 	g.want(examine(time.Second), "at every boot")

@@ -341,6 +341,9 @@ func (g *volumeGroup) Examine(ctx context.Context) *resources.Obstacle {
 	if errors.Is(err, errSystemGroup) {
 		return &resources.Obstacle{Text: err.Error(), Sure: true, Invalid: true}
 	}
+	if o := (filesystem.Storage{VolumeGroup: g.name}).ExamineBootMounts(ctx); o != nil {
+		return o
+	}
 	meta, err := readMetadata(ctx, g.name)
 	switch {
 	case errors.Is(err, blockdev.ErrNoLVM):

@@ -70,6 +70,9 @@ type ReplicaStatus struct {
 	Position state.Position
 	// Async is as in state.Copy.
 	Async state.AsyncProgress
+	// Unreplicated describes the data that a switchover away from this replica would lose, as in "would lose the rows of ...". Such a
+	// switchover needs an operator's consent, and the group does not fail back. Like Why, it must not keep changing.
+	Unreplicated string
 	// Detached is the response to View.Deposed. It is set if the replica confirms no further write of that primary, even
 	// after a restart of the service, the daemon or the machine.
 	Detached bool
@@ -109,6 +112,8 @@ type View struct {
 	Owner   ids.Node
 	Epoch   ids.Epoch
 	Leaving bool
+	// LastEpoch is the epoch of the group's latest grant, which may have ended.
+	LastEpoch ids.Epoch
 	// Deposed is set once the cluster has begun to end the ownership without the owner's cooperation. A standby must
 	// then stop replicating from the owner, and report ReplicaStatus.Detached.
 	Deposed bool
@@ -117,6 +122,8 @@ type View struct {
 	// Founded is set once the log has an in-sync set for the resource. Until then, no replica may be
 	// overwritten or demoted.
 	Founded bool
+	// OtherResources lists the other promotable resources of the cluster configuration, until Founded is set.
+	OtherResources []ids.Resource
 	// Version is the version of the in-sync set. Accepted is the log index at which an operator last accepted
 	// data loss, or 0 if that has never happened.
 	Version, Accepted uint64

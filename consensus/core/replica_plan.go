@@ -176,6 +176,13 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 	if s.Has(state.RuleReplicaCauses) {
 		w.Cause = c.Cause
 	}
+	if s.Has(state.RuleUnreplicatedData) {
+		w.Unreplicated = c.Unreplicated
+		// A replica that is stopped or has failed still has that data, but may not have looked.
+		if was := s.LatestReplicaReport(p.id, self); was != nil && w.Unreplicated == "" && (c.Is == state.CopyStopped || c.Is == state.CopyFailed) {
+			w.Unreplicated = was.Unreplicated
+		}
+	}
 	w = w.Clipped()
 	was, x := now.LatestReplicaReport(p.id, self), now.Replica(p.id)
 	// A node may have been added to the in-sync set after it reported that its data is lost.

@@ -88,6 +88,10 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 			v.FormerPrimary = f.Owner.Node
 		}
 	}
+	if x.Version == 0 {
+		v.OtherResources = otherPromotableResources(&s.Config, id)
+	}
+	v.LastEpoch = g.LastEpoch
 	v.Founded, v.Version, v.Accepted = x.Version != 0, x.Version, x.Accepted
 	v.Stop, v.Revision = x.Stop, s.Revision
 	// A group that was added in the stopped state may still be run by another cluster manager.
@@ -126,6 +130,17 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 		}
 	}
 	return v
+}
+
+func otherPromotableResources(c *state.Config, id ids.Resource) (out []ids.Resource) {
+	for i := range c.Groups {
+		for _, r := range c.Groups[i].Resources {
+			if r.Copies == state.Promoted && r.ID != id {
+				out = append(out, r.ID)
+			}
+		}
+	}
+	return out
 }
 
 func replicaPeer(s *state.State, x *state.Replica, n *state.Node, async *state.AsyncNode, silent []ids.Node) resources.Peer {

@@ -162,7 +162,7 @@ func (c *situation) chooseNode() {
 		return
 	}
 	c.bestReason = c.choiceReason(&c.s, c.v, eligible)
-	c.failbackPending = cmp.Or(c.unmetPreferenceCondition(), c.missingFailbackEvidence(&c.s, c.f.Inspection), c.unmetCapacityCondition())
+	c.failbackPending = cmp.Or(c.unmetLossCondition(), c.unmetPreferenceCondition(), c.missingFailbackEvidence(&c.s, c.f.Inspection), c.unmetCapacityCondition())
 	c.waitReason = c.findWaitReason(order)
 	for i := range c.verdicts {
 		switch verdict := &c.verdicts[i]; verdict.Is {

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -124,10 +125,14 @@ func (p *placement) usesScores() bool {
 func (p *placement) replicaScore(s *state.State, n ids.Node) int64 {
 	for i := range p.conf.Resources {
 		if r := &p.conf.Resources[i]; r.Copies == state.Promoted {
-			if c := s.LatestReplicaReport(r.ID, n); c != nil && p.usesScores() && c.After == p.group.LastEpoch {
-				return c.Score
+			c := s.LatestReplicaReport(r.ID, n)
+			if c == nil || !p.usesScores() || c.After != p.group.LastEpoch {
+				break
 			}
-			break
+			if c.Unreplicated != "" { // The latest primary has all replicated data too.
+				return math.MaxInt64
+			}
+			return c.Score
 		}
 	}
 	return 0
@@ -153,6 +158,9 @@ func (p *placement) countDegradedReplicas(s *state.State, n ids.Node) (count int
 // nodes that it prefers, because all clones are started at the same time.
 func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 	if why := p.readWaitReason(); !why.IsZero() {
+		return why
+	}
+	if why := p.unreplicatedDataWaitReason(s); !why.IsZero() {
 		return why
 	}
 	for _, verdict := range p.verdicts {

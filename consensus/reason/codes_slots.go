@@ -12,9 +12,12 @@ const (
 	DatabaseSlotRemoved       Code = "DATABASE_SLOT_REMOVED"
 	DatabaseSlotStale         Code = "DATABASE_SLOT_STALE"
 	DatabaseSubscriptionAsync Code = "DATABASE_SUBSCRIPTION_ASYNC"
+	RefusedSwitchoverLoss     Code = "REFUSED_SWITCHOVER_LOSS"
 )
 
 var slotCatalogue = []definition{
+	{RefusedSwitchoverLoss, Info, Informs, "{why}",
+		Remedy{Do("see 'Switch over' in docs/how-to/postgresql.md"), Do("to accept that loss, repeat the command with --accept-loss").Risky()}},
 	{DatabaseSlotAbandoned, Warning, NeedsRepair | Standing,
 		"the standby of {resource} on {node} retains WAL for the unused replication slots {slots}",
 		Remedy{Run("unless a consumer still needs a slot, drop it on {node}", "select pg_drop_replication_slot('NAME')")}},

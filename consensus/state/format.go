@@ -274,6 +274,7 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 func (s *State) hasNewerReplicaFields(x *Replica) bool {
 	return !s.Has(RuleRejoinedReplicas) && slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
 		!s.Has(RuleAsyncNodes) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Async != AsyncProgress{} }) ||
+		!s.Has(RuleUnreplicatedData) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Unreplicated != "" }) ||
 		!s.Has(RuleStopPosition) && x.Stop.Known() ||
 		!s.Has(RuleReplicaCauses) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Cause != "" }) ||
 		!s.Has(RuleReplicaPosition) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() }) ||

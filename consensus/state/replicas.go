@@ -113,6 +113,8 @@ type Copy struct {
 	Detached ids.Epoch `json:"detached,omitempty"`
 	// Async is set, while the group has no owner, if the replica was last updated asynchronously (format 10).
 	Async AsyncProgress `json:"async,omitzero"`
+	// Unreplicated describes the data that only this replica has, because it is or was the latest primary (format 11).
+	Unreplicated string `json:"unreplicated,omitempty"`
 }
 
 // Position is the end of a replica's data. Unlike a score, it can be compared between replicas outside the in-sync set.

@@ -239,4 +239,6 @@ const (
 	RuleRollbackKeepsModes Rule = 11
 	// RuleFormerOwnersBindConfig refuses a configuration that promises a single instance of what a former owner may still run.
 	RuleFormerOwnersBindConfig Rule = 11
+	// RuleUnreplicatedData lets a primary report the data that a switchover would lose.
+	RuleUnreplicatedData Rule = 11
 )

@@ -131,7 +131,7 @@ func TestScenariosCoverEveryRefusal(t *testing.T) {
 		all.Write(b)
 	}
 	// The daemon returns these before it proposes an entry.
-	own := []reason.Code{reason.RefusedAlive, reason.RefusedShadow, reason.RefusedInvariant}
+	own := []reason.Code{reason.RefusedAlive, reason.RefusedShadow, reason.RefusedInvariant, reason.RefusedSwitchoverLoss}
 	for _, e := range reason.All() {
 		refusal := strings.HasPrefix(string(e.Code), "REFUSED_") && !slices.Contains(own, e.Code)
 		if (refusal || e.Code == reason.ResourceKept || e.Code == reason.NodeNotAdmitted) && !strings.Contains(all.String(), " "+string(e.Code)+" ") {

@@ -29,6 +29,7 @@ type Database struct {
 	recovery recoveryRunner
 	monitors monitors
 	warnings warnings
+	unlogged unloggedScan
 	// snapshot is a copy of the diskState at the last Tend or Halt, for use by Answer.
 	snapshot atomic.Pointer[diskState]
 
@@ -157,6 +158,7 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 		c = d.inSync.tendPrimary(ctx, v)
 	}
 	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
+	c.Unreplicated = d.unreplicatedData(v, st)
 	c.Conditions = slices.Concat(d.pollConditions(v, st), d.slots.tendSlots(ctx, v, st, slotsObserved), d.subscriptionConditions(ctx, v, st))
 	d.warnings = d.warnings.update(st, d.volumes())
 	d.warnings.replayBacklog = d.warnings.replayBacklog && v.Node(v.Self).Delay == 0

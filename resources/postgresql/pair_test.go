@@ -287,7 +287,7 @@ func (m *testNode) promote() {
 	if !m.p.view.Founded {
 		m.p.view.Version = uint64(m.p.view.Epoch)
 	}
-	m.p.view.Owner, m.p.view.Founded = m.name, true
+	m.p.view.Owner, m.p.view.Founded, m.p.view.LastEpoch = m.name, true, m.p.view.Epoch
 	m.p.mu.Unlock()
 	began := time.Now()
 	m.p.must(m.db.Start(m.p.ctx(), m.View().Epoch, false))

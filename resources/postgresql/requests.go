@@ -48,6 +48,8 @@ var requestHandlers = map[string]requestHandler{
 		return r.disk.wantedLimits(), nil
 	}},
 	RequestAcknowledgeSlot: {operatorOnly: true, args: 1, handle: (*Database).acknowledgeSlot},
+	RequestSwitchoverLoss:  {operatorOnly: true, args: 1, handle: (*Database).answerSwitchoverLoss},
+	requestSlotCopies:      {handle: (*Database).answerSlotCopies},
 	RequestCheckpoint: {operatorOnly: true, handle: func(_ *Database, ctx context.Context, r request) (any, error) {
 		return r.disk.checkpointAndSelect(ctx, "0")
 	}},

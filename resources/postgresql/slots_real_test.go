@@ -87,6 +87,11 @@ func (m *testNode) awaitCopy() {
 		return m.sql("select synced and not temporary from pg_replication_slots where slot_name = 'feed'") == "t" &&
 			m.condition(reason.DatabaseSlotNotSynced) == ""
 	})
+	for _, primary := range []*testNode{m.p.a, m.p.b} {
+		if primary != m && m.View().Owner == primary.name {
+			primary.assertSwitchoverLoss("")
+		}
+	}
 	m.p.Logf("%s has a copy after %s", m.name, time.Since(began))
 }
 
@@ -314,6 +319,9 @@ func TestTemporaryCopy(t *testing.T) {
 	p.b.awaitSlotCondition(reason.DatabaseSlotNotSynced, "feed (hot_standby_feedback is set to off)")
 	p.b.appendToConf("hot_standby_feedback = on")
 	p.b.awaitSlotCondition(reason.DatabaseSlotNotSynced, "feed (its consumer must advance first)")
+	if out, _, err := p.a.db.Answer(p.ctx(), "", []string{RequestSwitchoverLoss, "b"}); !strings.Contains(out, "feed (not known to be copied to b") {
+		p.Errorf("a switchover loses %s: %v", out, err)
+	}
 	if why := p.b.tend().Why; !strings.Contains(why, warnLacksSlots) {
 		t.Errorf("a failover would not prefer another standby: %q", why)
 	}

@@ -23,7 +23,7 @@ import (
 )
 
 func (r *runner) applyCommand() *cobra.Command {
-	var dryRun, asJSON, force bool
+	var dryRun, asJSON, force, acceptLoss bool
 	var revision uint64
 	var confirm time.Duration
 	c := &cobra.Command{
@@ -60,7 +60,7 @@ configuration can be applied only with --rollback-after.`,
 		Example: "  picket apply --dry-run cluster.yaml && picket apply cluster.yaml\n  picket apply cluster.yaml --rollback-after 5m",
 		Args:    exactArgs("FILE"),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
-			op := withRollbackAfterFlag(cmd, control.Operation{DryRun: dryRun, Force: force, Revision: revision}, confirm)
+			op := withRollbackAfterFlag(cmd, control.Operation{DryRun: dryRun, Force: force, AcceptLoss: acceptLoss, Revision: revision}, confirm)
 			err := r.applyFile(cmd, args[0], op, asJSON)
 			if err == nil && !asJSON && r.stdoutIsTerminal() {
 				r.printText("\n" + hintAfterApply(dryRun))
@@ -70,6 +70,7 @@ configuration can be applied only with --rollback-after.`,
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file against the running cluster without applying it")
 	addForceFlag(c, &force)
+	operate.AddAcceptLossFlag(c.Flags(), &acceptLoss)
 	addRollbackAfterFlag(c, &confirm)
 	c.Flags().Uint64Var(&revision, "revision", 0, "apply only if `N` is the current revision (see picket config show)")
 	addJSONFlag(c, &asJSON)

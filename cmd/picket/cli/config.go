@@ -107,7 +107,7 @@ func renderHistory(list []control.ConfigRevision) string {
 }
 
 func (r *runner) configRollbackCommand() *cobra.Command {
-	var asJSON, dryRun, force bool
+	var asJSON, dryRun, force, acceptLoss bool
 	var base uint64
 	var confirm time.Duration
 	c := &cobra.Command{
@@ -135,7 +135,7 @@ The rollback is refused if someone else applies a configuration at the same time
 				base = t.Revision
 			}
 			a, err := r.sendOperation(cmd,
-				withRollbackAfterFlag(cmd, control.Operation{Kind: operate.Rollback, Target: rev, Revision: base, DryRun: dryRun, Force: force}, confirm))
+				withRollbackAfterFlag(cmd, control.Operation{Kind: operate.Rollback, Target: rev, Revision: base, DryRun: dryRun, Force: force, AcceptLoss: acceptLoss}, confirm))
 			if err != nil {
 				return err
 			}
@@ -144,6 +144,7 @@ The rollback is refused if someone else applies a configuration at the same time
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change without applying it")
 	addForceFlag(c, &force)
+	operate.AddAcceptLossFlag(c.Flags(), &acceptLoss)
 	addRollbackAfterFlag(c, &confirm)
 	c.Flags().Uint64Var(&base, "revision", 0, "roll back only if `N` is the current revision (default: the revision when the command starts)")
 	addJSONFlag(c, &asJSON)

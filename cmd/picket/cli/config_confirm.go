@@ -44,7 +44,7 @@ Exit codes: 0 the configuration stays active, 4 it has already been rolled back 
 }
 
 func (r *runner) configCancelCommand() *cobra.Command {
-	var asJSON, dryRun, force bool
+	var asJSON, dryRun, force, acceptLoss bool
 	c := &cobra.Command{
 		Use:   "cancel [--dry-run]",
 		Short: "Roll back an unconfirmed configuration now",
@@ -52,7 +52,7 @@ func (r *runner) configCancelCommand() *cobra.Command {
 to run out. The command does nothing if no configuration is waiting for a confirmation.`,
 		Args: exactArgs(),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
-			a, err := r.sendOperation(cmd, control.Operation{Kind: operate.ConfigCancel, DryRun: dryRun, Force: force})
+			a, err := r.sendOperation(cmd, control.Operation{Kind: operate.ConfigCancel, DryRun: dryRun, Force: force, AcceptLoss: acceptLoss})
 			if err != nil {
 				return err
 			}
@@ -61,6 +61,7 @@ to run out. The command does nothing if no configuration is waiting for a confir
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change without applying it")
 	addForceFlag(c, &force)
+	operate.AddAcceptLossFlag(c.Flags(), &acceptLoss)
 	addJSONFlag(c, &asJSON)
 	return c
 }

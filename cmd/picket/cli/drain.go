@@ -58,9 +58,7 @@ because a group could not run elsewhere or somebody undrained the node.`,
 				return err
 			}
 			d.status, d.operate = r.client().Status, r.client().Operate
-			slotWarnings := r.warnOfSlotLoss(cmd.Context(), d.op)
 			a, code, err := d.run(cmd.Context())
-			a.Warnings = append(a.Warnings, slotWarnings...)
 			r.changed = a.Changed
 			if code != 0 {
 				r.printedError = err
@@ -77,6 +75,7 @@ because a group could not run elsewhere or somebody undrained the node.`,
 	f.BoolVar(&d.noWait, "no-wait", false, "fail with exit code 4 if the lock cannot be granted now")
 	f.BoolVar(&d.op.Keep, "keep", false, "keep the node drained after its return, until \"picket node undrain\"")
 	f.StringSliceVar(&d.op.AllowDown, "allow-down", nil, "accept that this `GROUP` is down if no other node can run it (repeatable)")
+	operate.AddAcceptLossFlag(f, &d.op.AcceptLoss)
 	addJSONFlag(c, &asJSON)
 	return c
 }

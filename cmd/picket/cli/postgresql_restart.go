@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/postgresql"
@@ -29,6 +30,7 @@ type rollingRestart struct {
 	*runner
 	cmd                             *cobra.Command
 	pendingOnly, switchover, dryRun bool
+	acceptLoss                      bool
 	node                            string
 	timeout                         time.Duration
 
@@ -70,6 +72,7 @@ Exit codes: 0 all servers were restarted, 4 the request was refused, 7 the timeo
 	f.BoolVar(&x.pendingOnly, "pending", false, "restart only the servers that have pending changes")
 	f.StringVar(&x.node, "node", "", "restart only the server on this `NODE`")
 	f.BoolVar(&x.switchover, "switchover", false, "switch over to a restarted standby instead of restarting the primary in place")
+	operate.AddAcceptLossFlag(f, &x.acceptLoss)
 	f.BoolVar(&x.dryRun, "dry-run", false, "print the order of the restarts and change nothing")
 	f.Var((*timeoutFlag)(&x.timeout), "timeout", "give up if one server takes longer than this `TIME`")
 	addJSONFlag(c, &asJSON)
@@ -188,7 +191,7 @@ func (x *rollingRestart) restart(ctx context.Context, node ids.Node) (err error)
 	switch {
 	case moves:
 		x.notef("switching over from the primary on %s", node)
-		_, err = x.sendOperation(x.cmd, control.Operation{Kind: "group-move", Group: x.db.group.Name})
+		_, err = x.sendOperation(x.cmd, control.Operation{Kind: "group-move", Group: x.db.group.Name, AcceptLoss: x.acceptLoss})
 	case before.Primary:
 		x.notef("restarting the primary on %s", node)
 		_, err = x.sendOperation(x.cmd, control.Operation{Kind: "group-restart", Group: x.db.group.Name, Resource: x.db.resource})

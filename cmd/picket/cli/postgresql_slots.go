@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
@@ -49,44 +48,12 @@ docs/how-to/postgresql-logical-replication.md.`,
 	return c
 }
 
-// warnOfSlotLoss prints and returns a warning for the replication slots that op puts at risk by moving a database.
-func (r *runner) warnOfSlotLoss(ctx context.Context, op control.Operation) []string {
-	var moves func(s control.Status, g control.GroupStatus) bool
-	switch op.Kind {
-	case "group-move":
-		moves = func(_ control.Status, g control.GroupStatus) bool { return g.Name == op.Group && g.Owner != op.To }
-	case "group-ban":
-		moves = func(_ control.Status, g control.GroupStatus) bool { return g.Name == op.Group && g.Owner == op.Node }
-	case "node-standby", operate.NodeDrain:
-		moves = func(s control.Status, g control.GroupStatus) bool { return g.Owner == cmp.Or(op.Node, s.Node) }
-	default:
-		return nil
-	}
-	return r.warnOfSlotsIn(ctx, moves)
-}
-
-// warnOfForecastSlotLoss is like warnOfSlotLoss for the databases that move in a forecast.
+// warnOfForecastSlotLoss warns of the replication slots that the databases which move in a forecast would lose.
 func (r *runner) warnOfForecastSlotLoss(ctx context.Context, f control.Forecast) {
-	r.warnOfSlotsIn(ctx, func(_ control.Status, g control.GroupStatus) bool {
-		return slices.ContainsFunc(f.Groups, func(then control.ForecastGroup) bool { return then.Name == g.Name && then.Owner != then.Before })
-	})
-}
-
-func (r *runner) warnOfSlotsIn(ctx context.Context, moves func(control.Status, control.GroupStatus) bool) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, quickQueryTimeout)
-	defer cancel()
-	// The status includes forecasts, which would delay the switchover of a large cluster that has no database.
-	if c, _ := r.client().Config(ctx, 0); c.Source != "" && !strings.Contains(c.Source, "postgresql") {
-		return nil
-	}
-	s := r.statusOrEmpty(ctx)
-	for _, c := range s.Conditions {
-		if (c.Code == string(reason.DatabaseSlotAtRisk) || c.Code == string(reason.DatabaseSlotNotSynced)) &&
-			slices.ContainsFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == c.Subject && moves(s, g) }) {
-			w := sanitizeLine(c.Text) + " [" + c.Code + "]"
-			r.warnOnce(w)
-			warnings = append(warnings, w)
+	for _, c := range r.statusOrEmpty(ctx).Conditions {
+		moves := func(g control.ForecastGroup) bool { return g.Name == c.Subject && g.Owner != g.Before }
+		if (c.Code == string(reason.DatabaseSlotAtRisk) || c.Code == string(reason.DatabaseSlotNotSynced)) && slices.ContainsFunc(f.Groups, moves) {
+			r.warnOnce(sanitizeLine(c.Text) + " [" + c.Code + "]")
 		}
 	}
-	return warnings
 }

@@ -72,12 +72,10 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 			if err := r.refuseStartAfterRestore(cmd.Context(), op); err != nil {
 				return err
 			}
-			slotWarnings := r.warnOfSlotLoss(cmd.Context(), op)
 			a, err := r.sendOperation(cmd, op)
 			if err != nil {
 				return r.explainMoveOfNode(cmd.Context(), op, err)
 			}
-			a.Warnings = append(a.Warnings, slotWarnings...)
 			text, note := a.Text, ""
 			if l.Show != nil {
 				text, note = l.Show(a)

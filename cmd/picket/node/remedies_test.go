@@ -127,7 +127,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.PingLost, reason.PingRefused, reason.PlaceTaken, reason.PowerSupplyOff, reason.ReachesLess,
 		reason.ReadOnPrimary, reason.ReadUnfit,
 		reason.DatabaseSlotAbandoned, reason.DatabaseSlotAtRisk, reason.DatabaseSlotInvalid, reason.DatabaseSlotLags,
-		reason.DatabaseSettingRaised, reason.DatabaseStatementTimeout,
+		reason.RefusedSwitchoverLoss, reason.DatabaseSettingRaised, reason.DatabaseStatementTimeout,
 		reason.DatabaseSlotNotSynced, reason.DatabaseSubscriptionAsync, reason.DatabaseArchiveFailing, reason.WaitsForDetach,
 		reason.DatabaseFileOverwritten, reason.DatabaseCommitsBlocked, reason.PoolHasMinimum,
 		reason.DatabaseConfigInvalid, reason.DatabaseSettingOverridden, reason.DatabaseSettingRemoved, reason.DatabaseSettingsRejected,

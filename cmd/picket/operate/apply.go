@@ -114,6 +114,9 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	if err := r.forecastApply(ctx, s, set, exam, op.Force, &a); err != nil {
 		return a, err
 	}
+	if err := r.refuseLossySwitchover(ctx, op, set); err != nil {
+		return a, err
+	}
 	if op.Kind == ApplyCheck || op.DryRun {
 		a.Changed, a.Text = true, "the file is valid; nothing was changed"
 		if lostDowngrade != "" {

@@ -21,6 +21,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/resources/ocf"
 )
 
@@ -48,6 +49,8 @@ type simCluster struct {
 	restarts int
 	// concurrent, if set, is another operator's command, which is committed just before the next operation's entry.
 	concurrent state.Command
+	// peers is the leader's view of the heartbeats.
+	peers []heartbeat.PeerView
 	// setupErr describes the first command that the state machine refused while a scenario was being set up.
 	setupErr error
 }
@@ -295,7 +298,7 @@ func (w *simCluster) operate(ctx context.Context, op control.Operation) (control
 		Founded: func(context.Context) bool { return true },
 		View: func(context.Context) (core.View, error) {
 			w.state = c.State()
-			v := core.View{State: w.state, Leading: c.Leads(), Facts: w.facts(), Plan: w.plan()}
+			v := core.View{State: w.state, Leading: c.Leads(), Facts: w.facts(), Plan: w.plan(), Peers: w.peers}
 			for _, n := range w.state.Nodes {
 				v.Servers = append(v.Servers, core.Server{Name: n.Name, Voter: true})
 			}

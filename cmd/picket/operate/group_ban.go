@@ -32,7 +32,7 @@ confirm by typing the node's name.`,
 		Example: "  picket group ban web --node node2 --for 2h",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.Node, "node", "", "the `NODE` to ban the group from")
-			return addExpiryFlag(f, op)
+			return addMoveFlags(f, op)
 		},
 		Consequences: banConsequences,
 	},
@@ -40,6 +40,7 @@ confirm by typing the node's name.`,
 		return fmt.Sprintf("group %s is already banned from %s", op.Group, op.Node)
 	},
 	excludesNode: true,
+	movesGroups:  true,
 	waits: func(o *prediction, op control.Operation) []wait {
 		return o.moveOffWaits(ids.Group(op.Group), ids.Node(op.Node))
 	},

@@ -23,7 +23,7 @@ var groupMove = Verb{
 	MayExpire: true,
 	Line: &Line{
 		Parent: "group",
-		Use:    "move GROUP [--to NODE] [--for TIME] [--force]",
+		Use:    "move GROUP [--to NODE] [--for TIME] [--force] [--accept-loss]",
 		Short:  "Move a group to another node (switchover)",
 		Long: `Stops GROUP gracefully and starts it on another node. Without --to, picket chooses the next
 best node. The group stays there as long as that node can run it. If the group has
@@ -34,16 +34,20 @@ The move is refused if the node lacks a script, an agent or a systemd unit that 
 needs, or if its network interface passes no heartbeats although it has a carrier. If the
 node's replica is catching up, the command waits up to five seconds and is then refused. If
 the move cannot happen yet, for example because the group is stopped or the interface is
-down, the command says what it is waiting for, and the move happens once that has ended.`,
+down, the command says what it is waiting for, and the move happens once that has ended.
+
+A move that would lose data, such as a replication slot, is refused unless you use
+--accept-loss.`,
 		Example: "  picket group move web --to node2",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best node)")
 			f.BoolVar(&op.Force, "force", false, "request the move even if the group is held, or the node appears to lack something")
-			return addExpiryFlag(f, op)
+			return addMoveFlags(f, op)
 		},
 	},
-	already: describeExistingMove,
-	waits:   moveWaits,
+	already:     describeExistingMove,
+	waits:       moveWaits,
+	movesGroups: true,
 	pending: func(op control.Operation) string {
 		return fmt.Sprintf("group %s is set to run on %s%s", op.Group, op.To, durationSuffix(op))
 	},

@@ -21,10 +21,12 @@ var groupStart = Verb{
 "start: false" for the group, remove that line and run "picket apply FILE" instead.`,
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.BoolVar(&op.Force, "force", false, "start a PostgreSQL database without the backup that was restored on one of its nodes")
+			AddAcceptLossFlag(f, &op.AcceptLoss)
 			return nil
 		},
 	},
-	already: func(op control.Operation) string { return "group " + op.Group + " is already set to run" },
+	movesGroups: true,
+	already:     func(op control.Operation) string { return "group " + op.Group + " is already set to run" },
 	waits: func(o *prediction, op control.Operation) []wait {
 		g := ids.Group(op.Group)
 		if findGroupView(o.forecast.Groups, g).Reason.Code == reason.FailedIgnored {

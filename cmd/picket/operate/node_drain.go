@@ -63,6 +63,11 @@ func runDrain(ctx context.Context, r *Operations, op control.Operation) (control
 		return control.Answer{}, cluster.RefusalError(d.Refused)
 	}
 	var a control.Answer
+	if d.Cmd != nil && d.Cmd.Step == state.DrainAcquire {
+		if err := r.refuseLossySwitchover(ctx, op, *d.Cmd); err != nil {
+			return a, err
+		}
+	}
 	if d.Cmd != nil {
 		if a.Index, err = r.Propose(ctx, *d.Cmd); err != nil {
 			return control.Answer{}, err

@@ -21,7 +21,7 @@ var nodeStandby = Verb{
 	Line: &Line{
 		Parent: "node",
 		Use:    "standby NODE [--for TIME]",
-		Flags:  addExpiryFlag,
+		Flags:  addMoveFlags,
 		Short:  "Move all groups off a node and keep them off",
 		Long: `Moves every group off NODE gracefully, and places no group on it until you run
 "picket node online NODE" or the time given with --for has passed. The node still votes. Use
@@ -33,6 +33,7 @@ code 0. In a terminal, it first asks you to confirm by typing the node's name.`,
 	},
 	already:      func(op control.Operation) string { return op.Node + " is already on standby" },
 	excludesNode: true,
+	movesGroups:  true,
 	waits:        evacuationWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeMode{Node: ids.Node(op.Node), Standby: true, Operator: operatorNameWithReason(op), For: op.For},

@@ -50,6 +50,11 @@ func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state
 			return control.Answer{}, err
 		}
 	}
+	if verb.movesGroups {
+		if err := r.refuseLossySwitchover(ctx, op, cmd); err != nil {
+			return control.Answer{}, err
+		}
+	}
 	var i uint64
 	var err error
 	if verb.already == nil {

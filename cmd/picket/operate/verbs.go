@@ -52,6 +52,8 @@ type Verb struct {
 	// excludesNode is true if the verb keeps groups off the operation's node, so that it can leave a group with
 	// nowhere to run.
 	excludesNode bool
+	// movesGroups is true if the verb can move a primary, and is then refused if that would lose data.
+	movesGroups bool
 	// checkEffective returns a refusal if the command would have no effect, now or later. It may be nil.
 	checkEffective func(*prediction, control.Operation) error
 	// already describes a cluster in which the operation has nothing left to change. If it is set,
@@ -188,6 +190,12 @@ func durationSuffix(op control.Operation) string {
 func addExpiryFlag(f Flags, op *control.Operation) func() error {
 	f.DurationVar(&op.For, "for", 0, "undo the change automatically after this `TIME`, such as 30m or 2h (default: never)")
 	return nil
+}
+
+// addMoveFlags registers the flags of an operation that moves groups, and that can expire.
+func addMoveFlags(f Flags, op *control.Operation) func() error {
+	AddAcceptLossFlag(f, &op.AcceptLoss)
+	return addExpiryFlag(f, op)
 }
 
 // verbs lists all verbs. The order determines how Check lists the verbs that may expire.

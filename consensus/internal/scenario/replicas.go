@@ -16,6 +16,7 @@ var replicationModes = map[string]state.ReplicationMode{"data": state.Promoted, 
 // resource such as data1. An attribute command without a value deletes the attribute.
 //
 //	copy R N STATE [primary] [origin=X] [score=NUMBER] [offset=NUMBER] [after=EPOCH] [cause=TEXT] [kind=CAUSE] [boot=B] [complete=MS] [lacks=BYTES]
+//	    [unreplicated=TEXT]
 //	stopped-at R offset=NUMBER [e=EPOCH]
 //	include R N [v=VERSION] [by=INC] [e=EPOCH]
 //	exclude R N [bytes=NUMBER] [cause=TEXT] [by=INC] [e=EPOCH]
@@ -40,6 +41,8 @@ func parseReplicaCommand(s state.State, l *Line) state.Command {
 			Async:    state.AsyncProgress{CompleteAt: int64(l.Uint("complete", 0)), Lacks: int64(l.Uint("lacks", 0))},
 			Score:    int64(l.Uint("score", 0)),
 			Position: state.Position{Epoch: ids.Epoch(l.Uint("written", 0)), Offset: int64(l.Uint("offset", 0))},
+
+			Unreplicated: l.Args["unreplicated"],
 		}}
 	case "include", "exclude":
 		c := state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: ids.Epoch(l.Uint("e", uint64(g.Epoch))), Node: n,

@@ -33,3 +33,4 @@ picket_reboot_timeout: 900
 picket_reboot_only_if_required: false
 picket_drained_tasks: ""
 picket_allow_down: []
+picket_accept_loss: false

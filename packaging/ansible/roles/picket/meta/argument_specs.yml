@@ -135,3 +135,7 @@ argument_specs:
         type: list
         elements: str
         description: The groups that may be down while their only node reboots.
+      picket_accept_loss:
+        type: bool
+        default: false
+        description: Whether a drain may move a database that loses replication slots or the rows of unlogged tables.

@@ -1,0 +1,126 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/postgresql"
+)
+
+// lossQueryTimeout limits how long the primaries may take to say what their switchovers would lose.
+const lossQueryTimeout = 3 * time.Second
+
+// AddAcceptLossFlag registers the flag of every command that can move a primary.
+func AddAcceptLossFlag(f Flags, accept *bool) {
+	f.BoolVar(accept, "accept-loss", false, "move a database even if that loses replication slots or the rows of unlogged tables")
+}
+
+// switchover is a move of the primary of a resource. to is "" if the target is not known yet.
+type switchover struct {
+	resource *state.ResourceConfig
+	from, to ids.Node
+}
+
+// refuseLossySwitchover refuses cmd if it would move a primary and thereby lose data, unless the operator accepts that.
+func (r *Operations) refuseLossySwitchover(ctx context.Context, op control.Operation, cmd state.Command) error {
+	s := r.State()
+	if op.AcceptLoss || len(promotableResourceNodes(&s.Config)) == 0 {
+		return nil
+	}
+	after, res := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
+	if !res.OK() {
+		return nil // The proposal reports the refusal.
+	}
+	before := r.takeSnapshot(ctx)
+	o := predictFrom(ctx, before, cmd)
+	if o != nil {
+		after = o.forecast.State
+	}
+	ctx, cancel := context.WithTimeout(ctx, lossQueryTimeout)
+	defer cancel()
+	var losses []string
+	for _, x := range findSwitchovers(&s, &after, before.view.Plan, o != nil) {
+		if loss := r.switchoverLoss(ctx, &s, x); loss != "" {
+			losses = append(losses, "a switchover of "+string(x.resource.ID)+" from "+string(x.from)+" would lose "+loss)
+		}
+	}
+	if len(losses) == 0 {
+		return nil
+	}
+	return cluster.RefusalError(reason.New(reason.RefusedSwitchoverLoss, "why", strings.Join(losses, "; ")))
+}
+
+// findSwitchovers returns the primaries that move between the states before and after a command. It omits those that are leaving
+// their nodes anyway according to p. Unless isForecast is set, after is only the state that the command itself produces.
+func findSwitchovers(before, after *state.State, p plan.Plan, isForecast bool) (out []switchover) {
+	for _, conf := range before.Config.Groups {
+		for i := range conf.Resources {
+			x, old := switchover{resource: &conf.Resources[i]}, before.Group(conf.Name)
+			if x.resource.Copies != state.Promoted {
+				continue
+			}
+			x.from = settledPrimary(before, p, old, x.resource.ID)
+			next := after.Config.Group(after.GroupOf(x.resource.ID))
+			if x.from == "" || next == nil || next.Resource(x.resource.ID) == nil {
+				continue
+			}
+			g := after.Group(next.Name)
+			switch {
+			case g.MoveTo != "" && g.MoveTo != old.MoveTo: // The move may have to wait.
+				x.to = g.MoveTo
+			case isForecast && g.Epoch != 0 && g.Owner.Node != x.from:
+				x.to = g.Owner.Node
+			case !isEvicted(before, old, x.from) && isEvicted(after, g, x.from) && !g.Stopped && len(before.Replica(x.resource.ID).Complete) > 1:
+			default:
+				continue
+			}
+			if x.to != x.from {
+				out = append(out, x)
+			}
+		}
+	}
+	return out
+}
+
+// settledPrimary returns the online node on which the primary of resource r is and stays, or "". For a stopped group, that is
+// the node that has data which the others lack.
+func settledPrimary(s *state.State, p plan.Plan, g *state.Group, r ids.Resource) ids.Node {
+	revokes := func(op plan.Op) bool { x, ok := op.Cmd.(state.Revoke); return ok && x.Group == g.Name }
+	n := g.Owner.Node
+	if g.Stopped {
+		n = cmp.Or(n, s.UnreplicatedDataNode(r))
+	} else if g.Phase == state.PhaseRevoked || slices.ContainsFunc(p.Ops, revokes) {
+		return ""
+	}
+	if v := findNodeView(p.Nodes, n); v.Name != "" && !v.Is(state.NodeOnline) {
+		return ""
+	}
+	return n
+}
+
+// isEvicted reports whether the configuration or a restriction keeps group g from staying on node n.
+func isEvicted(s *state.State, g *state.Group, n ids.Node) bool {
+	return !slices.Contains(s.Config.Group(g.Name).Nodes, n) || s.Restrictions(s.Node(n), g).Forbids(state.ActKeepMovable)
+}
+
+// switchoverLoss describes what x loses, or returns "". It asks the primary, because its report in the Raft log may lack a slot
+// that was created a moment ago.
+func (r *Operations) switchoverLoss(ctx context.Context, s *state.State, x switchover) (loss string) {
+	if x.resource.Kind() == postgresql.Kind.Name {
+		out, err := r.AskReplicaOn(ctx, x.from, x.resource.ID, []string{postgresql.RequestSwitchoverLoss, string(x.to)})
+		if err == nil && json.Unmarshal([]byte(out), &loss) == nil {
+			return loss
+		}
+	}
+	return s.SwitchoverLoss(x.resource.ID, x.from, x.to)
+}

@@ -101,8 +101,8 @@ var ErrNotAsked = fmt.Errorf("%w because it could not be queried", ErrUnsure)
 // the operator has configured take precedence.
 type TimeoutAdvisor interface {
 	// Least returns the minimum start and stop timeouts, normally as declared by the author of the service.
-	// Zero means unknown.
-	Least(ctx context.Context) (start, stop time.Duration)
+	// Zero means that none is declared, and an error means that the declaration cannot be read.
+	Least(ctx context.Context) (start, stop time.Duration, err error)
 }
 
 // MonitorAdvisor is implemented by a Resource whose author recommends an interval or a timeout for health

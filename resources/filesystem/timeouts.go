@@ -16,10 +16,10 @@ const (
 
 // Least implements resources.TimeoutAdvisor. It returns the minimum timeouts for mounting and unmounting. A
 // stop that needs longer to flush data is given more time (see resources.ErrAdvancing).
-func (f *Filesystem) Least(context.Context) (start, stop time.Duration) {
+func (f *Filesystem) Least(context.Context) (start, stop time.Duration, err error) {
 	start = max(mountTimeout, 2*f.opt.DeviceWait) // The wait for the device may use only half of the start timeout.
 	if f.opt.Fsck == FsckPreen {
 		start = max(start, fsckTimeout)
 	}
-	return start, mountTimeout
+	return start, mountTimeout, nil
 }

@@ -397,7 +397,7 @@ func (p agentScenario) run(t *testing.T, name string) string {
 // that no rows were lost.
 func (p agentScenario) checkStopPreservesRows(t *testing.T, s *debianFixture, a *Agent) {
 	was := p.countRows(t, s)
-	_, stop := a.Least(wait.Context(s.t, time.Minute))
+	_, stop, _ := a.Least(wait.Context(s.t, time.Minute))
 	checkError(t, "planned stop", a.Stop(wait.Context(s.t, stop*4/3)), "")
 	checkError(t, "start after it", a.Start(wait.Context(s.t, 2*time.Minute), 9, false), "")
 	if is := p.countRows(t, s); is != was || was != "1" {

@@ -8,17 +8,16 @@ import (
 )
 
 // Least implements [resources.TimeoutAdvisor]. It returns the start and stop timeouts that the agent's metadata
-// advises; with less time, the service may not come up or stop gracefully. A timeout is 0 if the metadata gives
-// none or cannot be read.
-func (a *Agent) Least(ctx context.Context) (start, stop time.Duration) {
+// advises; with less time, the service may not come up or stop gracefully. A timeout is 0 if the metadata gives none.
+func (a *Agent) Least(ctx context.Context) (start, stop time.Duration, err error) {
 	m, err := a.Metadata(ctx)
 	if err != nil {
-		return 0, 0 // Start reports the error.
+		return 0, 0, err
 	}
 	if a.opt.Copies == state.Promoted { // A promotion may have to start the service first, and a demotion may have to stop it.
-		return m.timeout("start") + m.timeout("promote"), m.timeout("demote") + m.timeout("stop")
+		return m.timeout("start") + m.timeout("promote"), m.timeout("demote") + m.timeout("stop"), nil
 	}
-	return m.timeout("start"), m.timeout("stop")
+	return m.timeout("start"), m.timeout("stop"), nil
 }
 
 // timeout returns the longest timeout that the metadata advises for an action, or 0 if it gives none.

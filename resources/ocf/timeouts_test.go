@@ -9,26 +9,26 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestLeast checks that Least returns the timeouts from the metadata, and zero if the metadata cannot be read.
+// TestLeast checks that Least returns the timeouts from the metadata, and an error if the metadata cannot be read.
 func TestLeast(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	a := s.installAgent("meta-data) exit 1 ;;\n", portParam)
-	if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 0 || stop != 0 {
-		t.Errorf("Least() without metadata = %v, %v; want 0, 0", start, stop)
+	if start, stop, err := a.Least(wait.Context(s.t, time.Minute)); err == nil {
+		t.Errorf("Least() without metadata = %v, %v; want an error", start, stop)
 	}
 	a = s.installAgent("", portParam)
 	a.Prepare(wait.Context(s.t, time.Minute))
 	for range 2 {
-		if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 20*time.Second || stop != time.Minute {
+		if start, stop, err := a.Least(wait.Context(s.t, time.Minute)); err != nil || start != 20*time.Second || stop != time.Minute {
 			t.Errorf("%v, %v", start, stop)
 		}
 	}
 	if err := os.Remove(filepath.Join(s.providerDir(), "Fake")); err != nil {
 		t.Fatal(err)
 	}
-	if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 0 || stop != 0 {
-		t.Errorf("Least() without the agent = %v, %v; want 0, 0", start, stop)
+	if start, stop, err := a.Least(wait.Context(s.t, time.Minute)); err == nil {
+		t.Errorf("Least() without the agent = %v, %v; want an error", start, stop)
 	}
 }
 

@@ -12,6 +12,6 @@ const DefaultTimeout = 5 * time.Minute
 
 // Least implements [resources.TimeoutAdvisor]. It always returns [DefaultTimeout], because neither the header
 // of an init script (LSB 5.0, section 22.3) nor a Heartbeat script can declare a timeout.
-func (s *Script) Least(context.Context) (start, stop time.Duration) {
-	return DefaultTimeout, DefaultTimeout
+func (s *Script) Least(context.Context) (start, stop time.Duration, err error) {
+	return DefaultTimeout, DefaultTimeout, nil
 }

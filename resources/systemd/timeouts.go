@@ -3,33 +3,39 @@ package systemd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 )
 
 // Least implements [resources.TimeoutAdvisor]. It returns the unit's own start and stop timeouts
 // (TimeoutStartUSec and TimeoutStopUSec; see systemd.service(5)), capped at 15 minutes. With shorter timeouts,
 // picket would report a failure while systemd is still waiting. If the unit has other required services, Least
-// returns the longest of their timeouts. It returns zero if the unit does not exist or systemd does not
-// respond.
-func (u *Unit) Least(ctx context.Context) (start, stop time.Duration) {
+// returns the longest of their timeouts.
+func (u *Unit) Least(ctx context.Context) (start, stop time.Duration, err error) {
 	l := &reconnectingManager{dial: u.opt.Dial}
 	defer l.Close()
 	p, err := l.Unit(ctx, u.opt.Unit)
-	if err != nil || p.LoadState != "loaded" {
-		return 0, 0
+	if err != nil {
+		return 0, 0, err
+	}
+	if p.LoadState != "loaded" {
+		return 0, 0, fmt.Errorf("the load state of %s is %s", u.opt.Unit, p.LoadState)
 	}
 	f, err := u.loadFamily(ctx, l, p)
 	if err != nil {
-		return 0, 0
+		return 0, 0, err
 	}
 	for _, p := range f.requiredServices() {
-		up, down, err := l.Limits(ctx, p.ID)
-		if err != nil || p.isWrapper {
+		if p.isWrapper {
 			continue
+		}
+		up, down, err := l.Limits(ctx, p.ID)
+		if err != nil {
+			return 0, 0, err
 		}
 		start, stop = max(start, up), max(stop, down)
 	}
-	return start, stop
+	return start, stop, nil
 }
 
 // Limits returns the start and stop timeouts of a service, capped at maxUnitTimeout.

@@ -20,6 +20,8 @@ type RequiredTimes struct {
 	Interval time.Duration `json:"interval,omitempty"`
 	// Asked is true if the resource's own metadata specifies these times. Otherwise they are typical values.
 	Asked bool `json:"asked,omitempty"`
+	// Unread explains why the times could not be read, or is empty if they were.
+	Unread string `json:"unread,omitempty"`
 }
 
 // unsetTimeouts records whether the file omits a group's start and stop timeouts, and which of the group's
@@ -52,6 +54,11 @@ func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (w
 // OmitsStopTimeout reports whether a resource has no stop timeout, and the file sets none for its group either.
 func (c *Cluster) OmitsStopTimeout(group ids.Group, r state.ResourceConfig) bool {
 	return r.StopTimeout == 0 && c.unsetTimeouts[group].stop
+}
+
+// OmitsStartTimeout is like OmitsStopTimeout, for the start timeout.
+func (c *Cluster) OmitsStartTimeout(group ids.Group, r state.ResourceConfig) bool {
+	return r.StartTimeout == 0 && c.unsetTimeouts[group].start
 }
 
 // effectiveTimeout returns a resource's own timeout d if it is set, and otherwise its group's timeout.

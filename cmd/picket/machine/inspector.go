@@ -182,15 +182,14 @@ func (insp *Inspector) Twin(ctx context.Context, c state.ResourceConfig) string 
 func (insp *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l config.RequiredTimes, ok bool) {
 	x, done, err := insp.openResource(c)
 	if err != nil {
-		return l, false
+		return config.RequiredTimes{Unread: err.Error()}, true
 	}
 	defer done()
-	if ctx.Err() != nil {
-		return l, false
-	}
 	t, ok := x.(resources.TimeoutAdvisor)
 	if ok {
-		l.Start, l.Stop = t.Least(ctx)
+		if l.Start, l.Stop, err = t.Least(ctx); err != nil {
+			return config.RequiredTimes{Unread: err.Error()}, true
+		}
 		l.Asked = kinds.HasAdvisedTimeouts(c)
 	}
 	if p, advises := x.(resources.MonitorAdvisor); advises {

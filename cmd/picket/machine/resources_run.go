@@ -271,7 +271,7 @@ func (r *Resources) warnIfStopTimeoutTooShort(ctx context.Context, c state.Resou
 	if c.StopTimeout > 0 {
 		have = c.StopTimeout
 	}
-	if _, need := t.Least(ctx); have < need {
+	if _, need, err := t.Least(ctx); err == nil && have < need {
 		r.report(req, true, reason.New(reason.ResourceHurried, "what", res.Describe(), "have", have.String(), "need", need.String()))
 	}
 }

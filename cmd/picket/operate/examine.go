@@ -164,7 +164,11 @@ func hadResource(g *state.GroupConfig, n ids.Node, r state.ResourceConfig) bool 
 // time or does not support the RPC is recorded as unanswered, provided that its request has prerequisite
 // checks.
 func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[ids.Node]examineRequest) examineResults {
-	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
+	timeout := examineTimeout
+	for _, q := range requests {
+		timeout = max(timeout, examineTimeout+q.extraTime())
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	out := examineResults{map[ids.Node]examineResponse{}, map[ids.Node]string{}}
 	states := map[ids.Node]string{}
@@ -267,9 +271,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	running := results.findExternallyStartedGroups(*c, s, unstarted, &v)
 	results.reportFailedProbes(*c, s, running, &v)
 	results.reportFailedClientProbes(*c, s, !op.Force, &v)
-	required := results.requiredTimes(c.Config, s.Config)
-	v.warnings = append(v.warnings, results.unreadTimesWarnings(*c, required)...)
-	v.warnings = append(v.warnings, c.ApplyRequiredTimes(required)...)
+	r.applyRequiredTimes(ctx, c, s, results, op.Force, &v)
 	for _, name := range slices.Sorted(maps.Keys(requests)) {
 		if len(requests[name].Resources) == maxExaminedResources {
 			v.notes = append(v.notes, fmt.Sprintf("only the first %[2]d resources were checked on %[1]s", name, maxExaminedResources))

@@ -41,6 +41,8 @@ type examineRequest struct {
 	Names []string `json:"names,omitempty"`
 	// Times lists the resources whose minimum timeouts are wanted.
 	Times []state.ResourceConfig `json:"times,omitempty"`
+	// Patient asks the node to take more time.
+	Patient bool `json:"patient,omitempty"`
 	// Running lists resources that the cluster has not started, but that may be running anyway.
 	Running []state.ResourceConfig `json:"running,omitempty"`
 	// Probes lists the health checks to try once.
@@ -56,6 +58,14 @@ type examineRequest struct {
 	Neighbors  []neighborProbe `json:"neighbors,omitempty"`
 	// Disk is a step of the test of one disk.
 	Disk *diskRequest `json:"disk,omitempty"`
+}
+
+// extraTime returns the time that the request may take in addition to the usual one.
+func (q examineRequest) extraTime() time.Duration {
+	if q.Patient {
+		return 12 * time.Second
+	}
+	return 0
 }
 
 // nodeFenceDevice is a fence device together with the node that it fences.
@@ -79,7 +89,7 @@ type examineResponse struct {
 	Names   []string                              `json:"names,omitempty"`
 	Servers []netip.Addr                          `json:"servers,omitempty"`
 	Times   map[ids.Resource]config.RequiredTimes `json:"times,omitempty"`
-	// UnreadTimes lists the resources whose timeouts the node could not read in time.
+	// UnreadTimes lists the resources whose timeouts the node could not read.
 	UnreadTimes []ids.Resource `json:"unread_times,omitempty"`
 	// Running records whether each requested resource is running. A resource is omitted if that is unknown.
 	Running map[ids.Resource]bool `json:"running,omitempty"`
@@ -105,7 +115,7 @@ type examineResponse struct {
 
 // examineLocal carries out a request on this machine. It starts nothing, and changes nothing but a trial reservation.
 func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineResponse {
-	ctx, cancel := context.WithTimeout(ctx, examineLocalTimeout)
+	ctx, cancel := context.WithTimeout(ctx, examineLocalTimeout+q.extraTime())
 	defer cancel()
 	out := examineResponse{
 		Resources: map[ids.Resource]resources.Obstacle{},
@@ -116,7 +126,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	}
 	// Read the timeouts first. Otherwise an agent with a slow self-check could use up the time, and a database
 	// would be left with the default stop timeout.
-	timesCtx, cancel := context.WithTimeout(ctx, examineLocalTimeout*2/3)
+	timesCtx, cancel := context.WithTimeout(ctx, examineLocalTimeout*2/3+q.extraTime())
 	defer cancel()
 	out.Times, out.UnreadTimes = r.localRequiredTimes(timesCtx, q.Times)
 	var mu sync.Mutex

@@ -1,9 +1,11 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -11,7 +13,7 @@ import (
 )
 
 // localRequiredTimes returns the minimum timeouts that the resources need on this machine. It also lists the resources whose
-// timeouts may be missing or incomplete because ctx ended first.
+// timeouts could not be read.
 func (r *Examiner) localRequiredTimes(ctx context.Context, list []state.ResourceConfig) (times map[ids.Resource]config.RequiredTimes, unread []ids.Resource) {
 	var mu sync.Mutex
 	times = map[ids.Resource]config.RequiredTimes{}
@@ -22,28 +24,89 @@ func (r *Examiner) localRequiredTimes(ctx context.Context, list []state.Resource
 		if ok {
 			times[x.ID] = l
 		}
-		if ctx.Err() != nil {
+		if ok && l.Unread != "" {
 			unread = append(unread, x.ID)
 		}
 	})
 	return times, unread
 }
 
-// unreadTimesWarnings warns about each resource that gets the default timeouts because the nodes could not read its own in time.
-// required is the result of requiredTimes.
-func (e examineResults) unreadTimesWarnings(c config.Cluster, required map[ids.Resource]config.RequiredTimes) (warnings []string) {
+// unknownTimeout stands in for a timeout that could not be read. It is long, because a stop that exceeds its timeout gets the
+// node fenced.
+const unknownTimeout = 15 * time.Minute
+
+// applyRequiredTimes sets the timeouts that c omits to those that the nodes report in e. It asks again, with more patience, for
+// those that no node has read, and refuses the file if a stop timeout is still unknown.
+func (r *Examiner) applyRequiredTimes(ctx context.Context, c *config.Cluster, s state.State, e examineResults, force bool, v *examineReport) {
+	required := e.requiredTimes(c.Config, s.Config)
+	unread, requests := e.resourcesWithUnreadTimes(c, required), map[ids.Node]examineRequest{}
+	for _, x := range unread {
+		for _, n := range x.group.Nodes {
+			requests[n] = examineRequest{Times: append(requests[n].Times, x.ResourceConfig), Patient: true}
+		}
+	}
+	again, isRefused := r.queryNodes(ctx, s, requests), len(v.refusals) > 0
+	late := again.requiredTimes(c.Config, state.Config{})
+	for _, x := range unread {
+		why := again.whyTimesUnread(x.group, x.ID)
+		switch {
+		case why == "":
+			required[x.ID] = late[x.ID]
+			continue
+		case x.OCF == nil && x.Systemd == nil: // Its timeouts are the same on every machine.
+			required[x.ID], _ = r.Resources.LeastTimes(ctx, x.ResourceConfig)
+			continue
+		}
+		known := required[x.ID]
+		required[x.ID] = config.RequiredTimes{Start: cmp.Or(known.Start, unknownTimeout), Stop: cmp.Or(known.Stop, unknownTimeout), Interval: known.Interval}
+		d := c.DiagAtResource(x.ID)
+		d.Text = "picket cannot find out how long " + string(x.ID) + " needs to stop (" + why + ")"
+		d.Fix = "apply the file again, or add the time that it may take to the resource, such as 'stop_timeout: 5m'"
+		switch {
+		case known.Stop != 0 || !c.OmitsStopTimeout(x.group.Name, x.ResourceConfig) || enabledGroup(c.Config, x.group.Name) == nil:
+		case force:
+			d.Text += ", so it gets 15 minutes"
+			v.notes = append(v.notes, d.OneLine())
+		case !isRefused: // Another refusal, such as a missing agent, names the cause better.
+			v.refusals = append(v.refusals, d.OneLine())
+		}
+	}
+	v.warnings = append(v.warnings, c.ApplyRequiredTimes(required)...)
+}
+
+// groupResource is a resource together with its group.
+type groupResource struct {
+	state.ResourceConfig
+	group state.GroupConfig
+}
+
+// resourcesWithUnreadTimes returns the resources for which c omits a timeout that neither a node nor the active configuration provides.
+func (e examineResults) resourcesWithUnreadTimes(c *config.Cluster, required map[ids.Resource]config.RequiredTimes) (unread []groupResource) {
 	for _, g := range c.Config.Groups {
 		for _, r := range g.Resources {
-			isUnread := slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return slices.Contains(e.responses[n].UnreadTimes, r.ID) })
-			if isUnread && required[r.ID].Stop == 0 && c.OmitsStopTimeout(g.Name, r) {
-				d := c.DiagAtResource(r.ID)
-				d.Text = "the nodes could not find out in time how long " + string(r.ID) + " needs to stop, so it gets the default stop_timeout"
-				d.Fix = "apply the file again, or set stop_timeout"
-				warnings = append(warnings, d.OneLine())
+			l := required[r.ID]
+			isNeeded := l.Stop == 0 && c.OmitsStopTimeout(g.Name, r) || l.Start == 0 && c.OmitsStartTimeout(g.Name, r)
+			if r.IP == nil && isNeeded && e.whyTimesUnread(g, r.ID) != "" {
+				unread = append(unread, groupResource{r, g})
 			}
 		}
 	}
-	return warnings
+	return unread
+}
+
+// whyTimesUnread explains why no node of g has reported the timeouts of a resource. It returns "" if one has.
+func (e examineResults) whyTimesUnread(g state.GroupConfig, id ids.Resource) string {
+	why := "none of the group's nodes responded"
+	for _, n := range slices.Backward(g.Nodes) {
+		switch a, responded := e.responses[n]; {
+		case !responded:
+		case slices.Contains(a.UnreadTimes, id):
+			why = string(n) + ": " + cmp.Or(a.Times[id].Unread, "it ran out of time")
+		default:
+			return ""
+		}
+	}
+	return why
 }
 
 // requiredTimes returns, for each resource, the longest times that any node requires. If a node of a group did

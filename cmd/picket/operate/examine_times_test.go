@@ -1,10 +1,19 @@
 package operate
 
 import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -75,26 +84,70 @@ func TestUnchangedConfigRequestsOnlyTimes(t *testing.T) {
 	}
 }
 
-// TestUnreadTimesWarnings checks that apply warns only if a busy node leaves a resource with the default stop timeout.
-func TestUnreadTimesWarnings(t *testing.T) {
-	const unit = "systemd:db.service"
-	e := examineResults{responses: map[ids.Node]examineResponse{"node1": {UnreadTimes: []ids.Resource{unit}}}}
-	for _, x := range []struct {
-		name, setting string
-		required      time.Duration
-		want          int
+// timesInspector reports the given times for every resource. If it is slow, it does so only for a patient request.
+type timesInspector struct {
+	fakeInspector
+	times config.RequiredTimes
+	slow  bool
+}
+
+func (w timesInspector) LeastTimes(ctx context.Context, _ state.ResourceConfig) (config.RequiredTimes, bool) {
+	if end, ok := ctx.Deadline(); w.slow && ok && time.Until(end) < examineLocalTimeout {
+		return config.RequiredTimes{Unread: "timed out"}, true
+	}
+	return w.times, true
+}
+
+// TestUnreadTimeouts checks that a timeout which no node has read never becomes the short default.
+func TestUnreadTimeouts(t *testing.T) {
+	const agent, unit, minute = "ocf: heartbeat:apache", "systemd: db.service", 70 * time.Second
+	readable := &timesInspector{times: config.RequiredTimes{Start: time.Minute, Stop: time.Minute}}
+	slow := &timesInspector{times: readable.times, slow: true}
+	broken := &timesInspector{times: config.RequiredTimes{Unread: "no answer from systemd"}}
+	for name, x := range map[string]struct {
+		resource     string
+		node2, node3 *timesInspector // nil if the node does not respond
+		force        bool
+		refusal      string
+		stop         time.Duration
 	}{
-		{"unknown", "", 0, 1},
-		{"known from another node", "", time.Minute, 0},
-		{"set in the file", "    stop_timeout: 5m\n", 0, 0},
+		"read late":                   {resource: agent, node2: slow, node3: slow, stop: minute},
+		"read by one node":            {resource: unit, node2: broken, node3: readable, stop: minute},
+		"read by the node that is up": {resource: unit, node3: readable, stop: minute},
+		"unreadable":                  {resource: unit, node2: broken, node3: broken, refusal: "node2: no answer from systemd"},
+		"unreadable or silent":        {resource: agent, node3: broken, refusal: "'stop_timeout: 5m'"},
+		"no node responds":            {resource: agent, refusal: "none of the group's nodes responded"},
+		"set in the file":             {resource: unit + ", stop_timeout: 5m", node2: broken, stop: 5 * time.Minute},
+		"forced":                      {resource: unit, node2: broken, force: true, stop: unknownTimeout + 10*time.Second},
+		"the same everywhere":         {resource: "script: /etc/init.d/db", stop: minute},
 	} {
-		c, err := config.ParseCluster("c.yaml", []byte("cluster: prod\nnodes: [node1, node2]\ngroups:\n  db:\n    nodes: [node1, node2]\n"+
-			x.setting+"    resources:\n      - systemd: db.service\n"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := e.unreadTimesWarnings(c, map[ids.Resource]config.RequiredTimes{unit: {Stop: x.required}}); len(got) != x.want {
-			t.Errorf("%s: got %q, want %d warnings", x.name, got, x.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, err := config.ParseCluster("c.yaml", []byte("cluster: prod\nnodes: [node1, node2, node3]\ngroups:\n  db:\n    nodes: [node2, node3]\n"+
+					"    resources:\n      - {"+x.resource+"}\n"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				s, calls := state.State{Format: state.Format}, map[ids.Node]cluster.CallMux{}
+				answer := func(to ids.Node, method string, body []byte) ([]byte, error) {
+					return calls[to].Dispatch(t.Context(), "node1", method, body)
+				}
+				examiners := map[ids.Node]*Examiner{}
+				for n, inspector := range map[ids.Node]*timesInspector{"node1": readable, "node2": x.node2, "node3": x.node3} {
+					s.Nodes, calls[n] = append(s.Nodes, state.Node{Name: n, Role: state.Member}), cluster.CallMux{}
+					if inspector != nil {
+						examiners[n] = NewExaminer(ExaminerOptions{Cluster: &clustertest.Cluster{Name: n, Answer: answer}, Resources: inspector,
+							Look: func(context.Context) (core.View, error) { return core.View{}, nil }, Log: slog.New(slog.DiscardHandler)}, calls[n])
+					}
+				}
+				slices.SortFunc(s.Nodes, func(a, b state.Node) int { return cmp.Compare(a.Name, b.Name) })
+				_, err = examiners["node1"].ExamineConfig(t.Context(), &c, s, control.Operation{Force: x.force}, &control.Answer{})
+				if x.refusal != "" {
+					clustertest.RequireError(t, err, x.refusal)
+				} else if got := c.Config.Groups[0].Resources[0].StopTimeout; err != nil || got != x.stop {
+					t.Errorf("the stop timeout is %v (%v), want %v", got, err, x.stop)
+				}
+			})
+		})
 	}
 }

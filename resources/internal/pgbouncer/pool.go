@@ -94,8 +94,8 @@ func (p *Pool) Close() error {
 
 // Least implements resources.TimeoutAdvisor. It extends the group's default stop timeout, so that a pause takes no time from
 // the database.
-func (p *Pool) Least(context.Context) (start, stop time.Duration) {
-	return 0, stopTimeoutParts * p.PauseTimeout
+func (p *Pool) Least(context.Context) (start, stop time.Duration, err error) {
+	return 0, stopTimeoutParts * p.PauseTimeout, nil
 }
 
 // Pause implements resources.Pauser. It leaves most of the group's stop timeout to the database, whose late stop would get

@@ -59,7 +59,9 @@ func findDisk(path string) (blockdev.Device, reservation.Disk, error) {
 func (d *disk) Describe() string { return "disk " + d.path }
 
 // Least implements resources.TimeoutAdvisor. A start may have to wait until a dead path times out.
-func (d *disk) Least(context.Context) (start, stop time.Duration) { return time.Minute, 0 }
+func (d *disk) Least(context.Context) (start, stop time.Duration, err error) {
+	return time.Minute, 0, nil
+}
 
 func (d *disk) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	return d.ops.Run(ctx, "reservation of "+d.path, func(ctx context.Context) error { return d.start(ctx, epoch, adopt) })

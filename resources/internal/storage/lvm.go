@@ -74,8 +74,8 @@ func newVolumeGroup(c state.ResourceConfig, on kind.Node) (resources.Resource, e
 func (g *volumeGroup) Describe() string { return "volume group " + g.name }
 
 // Least implements resources.TimeoutAdvisor, with the timeouts of the agent LVM-activate.
-func (g *volumeGroup) Least(context.Context) (start, stop time.Duration) {
-	return 90 * time.Second, 90 * time.Second
+func (g *volumeGroup) Least(context.Context) (start, stop time.Duration, err error) {
+	return 90 * time.Second, 90 * time.Second, nil
 }
 
 func (g *volumeGroup) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {

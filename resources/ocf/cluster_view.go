@@ -38,6 +38,12 @@ const (
 // already running.
 func promotionID(n ids.Node, epoch ids.Epoch) string { return fmt.Sprintf("%s %d", n, epoch) }
 
+// promotedNode returns the node of a promotion ID.
+func promotedNode(promotion string) ids.Node {
+	node, _, _ := strings.Cut(promotion, " ")
+	return ids.Node(node)
+}
+
 // attribute returns the value of a node attribute and reports whether it exists. If forever is set, it looks up
 // the permanent attribute; otherwise it looks up the one that lasts until the node reboots.
 func (b clusterView) attribute(n ids.Node, name string, forever bool) (string, bool) {
@@ -82,10 +88,10 @@ func parseScore(s string) int64 {
 
 // primary returns the node whose replica is promoted and the ID of that promotion, or empty strings if there is
 // no primary. Once the in-sync set exists, only the owner's role counts, because a former primary that was cut
-// off could not reset its role attribute.
+// off could not reset its role attribute. Before that, a primary without data does not count, so that no replica copies it.
 func (b clusterView) primary() (ids.Node, string) {
 	for _, p := range b.Nodes {
-		if role := b.role(p.Name); role != "" && role != unpromotedRole && (p.Name == b.Owner || !b.Founded) {
+		if role := b.role(p.Name); role != "" && role != unpromotedRole && (p.Name == b.Owner || !b.Founded && !b.initialData(p.Name).Empty) {
 			return p.Name, role
 		}
 	}
@@ -139,32 +145,13 @@ func (b clusterView) unpromotedStatus() resources.ReplicaStatus {
 	complete := b.Node(b.Self).Complete
 	switch {
 	case score > 0:
-		return resources.ReplicaStatus{Is: state.CopyReady, Score: score, Origin: b.initialDataOrigin()}
+		return resources.ReplicaStatus{Is: state.CopyReady, Score: score}
 	case complete && b.Accepted == b.Version: // An operator has chosen this replica.
 	case complete && !has && b.Owner != "": // The agent will set a score once there is no primary.
 	default:
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: noScoreReason}
 	}
 	return resources.ReplicaStatus{Is: state.CopyReady}
-}
-
-// initialDataOrigin returns this node's name if its data should be authoritative at the first start, and "" otherwise.
-// That requires that all replicas run and that this node is the first with the highest score. No other node
-// reports the same origin, because nothing shows that its data is identical.
-func (b clusterView) initialDataOrigin() string {
-	best, bestScore := ids.Node(""), int64(0)
-	for _, p := range b.Nodes {
-		if b.role(p.Name) == "" {
-			return ""
-		}
-		if score, _ := b.score(p.Name); score > bestScore {
-			best, bestScore = p.Name, score
-		}
-	}
-	if best != b.Self {
-		return ""
-	}
-	return string(best)
 }
 
 // notifyEvent is an action on one node that all replicas are notified of. If nextAction is not empty, it is the

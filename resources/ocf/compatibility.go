@@ -14,9 +14,22 @@ var (
 		"suse:SAPHana", "heartbeat:SAPHana", "suse:SAPHanaController", "heartbeat:SAPHanaController", "ovn:ovndb-servers"}
 	// dlmAgents depend on the kernel's distributed lock manager, which gets its membership from Corosync.
 	dlmAgents = []string{"pacemaker:controld", "pacemaker:o2cb", "ocfs2:o2cb", "heartbeat:clvm", "lvm2:clvmd"}
+	// datalessAgents are promotable, but their replicas store nothing that a promotion could erase.
+	datalessAgents = []string{"pacemaker:Stateful", "heartbeat:Stateful", "heartbeat:conntrackd", "heartbeat:sg_persist", "heartbeat:mpathpersist"}
 	// pacemakerOnlyAgents are components of Pacemaker itself.
 	pacemakerOnlyAgents = []string{"pacemaker:remote", "pacemaker:ClusterMon", "heartbeat:ClusterMon"}
 )
+
+// storesData reports whether the replicas of a promotable agent may have data of their own.
+func (a *Agent) storesData() bool {
+	return !slices.Contains(datalessAgents, a.opt.Provider+":"+a.opt.Agent)
+}
+
+// CopiesData reports whether a new replica of a promotable agent is known to receive all data automatically.
+func CopiesData(o state.OCFResource) bool {
+	name := o.Provider + ":" + o.Agent
+	return name == "heartbeat:redis" || slices.Contains(datalessAgents, name)
+}
 
 // describeIncompatibility explains why an agent cannot work as configured and how to fix the configuration. It returns
 // empty strings if no problem is known.
@@ -57,7 +70,7 @@ func untestedWarning(o state.OCFResource) string {
 	case "SAPHana", "SAPHanaController":
 		return warning + ", and HANA's srHook cannot reach picket, so a secondary that has just lost sync may be promoted"
 	case "mysql":
-		return "has been tested with MariaDB only, and a replica that is down during a promotion may skip writes unnoticed"
+		return "has been tested with MariaDB only"
 	case "db2", "SAPInstance", "conntrackd", "rabbitmq-server-ha", "ovndb-servers", "sg_persist", "mpathpersist":
 		return warning
 	}

@@ -21,9 +21,10 @@ var Kind = kind.Kind{
 	New:     newResource,
 	Running: isRunning,
 	// A node may keep its exports all the time, because clients connect through the group's virtual IP.
-	Shared:   func(c state.ResourceConfig) bool { return c.OCF.Agent == "exportfs" },
-	Programs: true,
-	Caveat:   func(state.ResourceConfig) string { return "according to its agent, but replication may lag" },
+	Shared:     func(c state.ResourceConfig) bool { return c.OCF.Agent == "exportfs" },
+	Programs:   true,
+	Caveat:     func(state.ResourceConfig) string { return "except those that it has yet to receive" },
+	Unverified: isUnverified,
 }
 
 // parseConfigEntry parses an "ocf" entry of the cluster configuration into res.

@@ -3,177 +3,28 @@
 package ocf
 
 import (
-	"cmp"
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-const (
-	// sqlTimeout bounds every operation, and sqlRounds is the number of monitor rounds within which a condition
-	// must become true.
-	sqlTimeout = 10 * time.Minute
-	sqlRounds  = 10
-)
-
-// sqlCluster runs two MariaDB servers under one of Debian's agents. It replaces the Raft log and the planner,
-// so the test controls the order of all operations.
-type sqlCluster struct {
-	*testing.T
-	a, b *sqlNode
-	rows int // number of rows acknowledged so far
-
-	mu    sync.Mutex
-	view  resources.View
-	index uint64
-}
-
-// sqlNode is a node of an sqlCluster. It implements resources.Cluster.
-type sqlNode struct {
-	c       *sqlCluster
-	name    ids.Node
-	dir     string
-	replica *replica
-}
-
-func (c *sqlCluster) must(err error) {
-	c.Helper()
-	if err != nil {
-		c.Fatal(err)
-	}
-}
-
-func (c *sqlCluster) ctx() context.Context { return wait.Context(c, sqlTimeout) }
-
-func (c *sqlCluster) commit(change func(v *resources.View)) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.index++
-	change(&c.view)
-}
-
-func (c *sqlCluster) changePeer(name ids.Node, change func(*resources.Peer)) {
-	c.commit(func(v *resources.View) {
-		p := &v.Nodes[slices.IndexFunc(v.Nodes, func(p resources.Peer) bool { return p.Name == name })]
-		was := p.Complete
-		if change(p); p.Complete != was {
-			v.Version = c.index
-		}
-	})
-}
-
-func (n *sqlNode) View() resources.View {
-	n.c.mu.Lock()
-	defer n.c.mu.Unlock()
-	v := n.c.view
-	v.Self, v.Nodes, v.Attributes = n.name, slices.Clone(v.Nodes), slices.Clone(v.Attributes)
-	return v
-}
-
-func (n *sqlNode) Exclude(_ context.Context, name ids.Node, why string, _ int64) error {
-	n.c.Logf("%s leaves the in-sync set: %s", name, why)
-	n.c.changePeer(name, func(p *resources.Peer) { p.Complete, p.Behind.Why = false, why })
-	return nil
-}
-
-func (n *sqlNode) Include(_ context.Context, name ids.Node, _ resources.View) error {
-	n.c.Logf("%s joins the in-sync set", name)
-	n.c.changePeer(name, func(p *resources.Peer) { p.Complete, p.Behind.Why = true, "" })
-	return nil
-}
-
-func (n *sqlNode) SetAttribute(_ context.Context, node ids.Node, name string, forever bool, value *string) error {
-	n.c.commit(func(v *resources.View) {
-		a := state.Attribute{Node: node, Name: name}
-		if !forever {
-			a.Boot = "boot"
-		}
-		v.Attributes = slices.DeleteFunc(v.Attributes, func(o state.Attribute) bool { o.Value = ""; return o == a })
-		if value != nil {
-			a.Value = *value
-			v.Attributes = append(v.Attributes, a)
-		}
-	})
-	return nil
-}
-
-func (n *sqlNode) Ask(ctx context.Context, _ ids.Node, args ...string) (string, error) {
-	out, _, err := n.other().replica.Answer(ctx, n.name, args)
-	return out, err
-}
-
-func (n *sqlNode) Command() []string {
-	self, _ := os.Executable()
-	return []string{self, relayArg, n.dir + "/relay"}
-}
-
-func (*sqlNode) Wake()              {}
-func (*sqlNode) Tell(reason.Reason) {}
-
-func (n *sqlNode) other() *sqlNode {
-	if n == n.c.a {
-		return n.c.b
-	}
-	return n.c.a
-}
-
-func (n *sqlNode) peer() resources.Peer { return n.View().Node(n.name) }
-
-// serveRelay answers the calls that the agent makes to Pacemaker's tools.
-func (n *sqlNode) serveRelay(l net.Listener) {
-	for {
-		conn, err := l.Accept()
-		if err != nil {
-			return
-		}
-		var args []string
-		var reply relayReply
-		if err = json.NewDecoder(conn).Decode(&args); err == nil {
-			reply.Out, reply.Code, err = n.replica.Answer(context.Background(), "", args)
-		}
-		if err != nil {
-			reply.Err = err.Error()
-		}
-		_ = errors.Join(json.NewEncoder(conn).Encode(reply), conn.Close()) // The tool reports a missing reply.
-	}
-}
-
-// newSQLCluster reruns the test in private namespaces and sets up a cluster there. It returns nil in the outer
-// run.
-func newSQLCluster(t *testing.T, agent string) *sqlCluster {
-	proctest.SkipUnlessInstalled(t, Root+"/resource.d/heartbeat/"+agent, "/usr/sbin/mariadbd", "mariadb", "mariadb-install-db", "bc", "ip")
-	if os.Geteuid() != 0 {
-		t.Skip("needs root, because the agents call runuser")
-	}
-	if !runInNamespaces(t) {
+// newSQLCluster returns a cluster of MariaDB servers with the same tables, or nil in the outer run of the test.
+func newSQLCluster(t *testing.T, agent string) *serverCluster {
+	proctest.SkipUnlessInstalled(t, "/usr/sbin/mariadbd", "mariadb", "mariadb-install-db", "bc")
+	c := newServerCluster(t, agent)
+	if c == nil {
 		return nil
 	}
-	enableLoopback(t)
-	c := &sqlCluster{T: t}
-	c.view.Config = state.ResourceConfig{Copies: state.Promoted, StartTimeout: sqlTimeout, MonitorTimeout: sqlTimeout}
-	// The agents replicate from the primary's host name.
-	c.must(os.WriteFile("/run/hosts", []byte("127.0.0.1 localhost\n127.0.0.11 node1\n127.0.0.12 node2\n"), 0o644))
-	c.must(unix.Mount("/run/hosts", "/etc/hosts", "", unix.MS_BIND, ""))
+	c.insert = func(n *serverNode, row int) { n.sql(fmt.Sprintf("INSERT INTO app.t VALUES (%d)", row)) }
+	c.count = func(n *serverNode) string { return n.sql("SELECT COUNT(*) FROM app.t") }
+	c.isWritable = func(n *serverNode) bool { return n.sql("SELECT @@read_only") == "0" }
 	c.must(os.WriteFile("/run/password", []byte("s3cret\n"), 0o600))
 	c.must(os.WriteFile("/run/users.sql", []byte(`FLUSH PRIVILEGES;
 		CREATE USER repl@'%' IDENTIFIED BY 's3cret', repl@localhost IDENTIFIED BY 's3cret';
@@ -181,13 +32,12 @@ func newSQLCluster(t *testing.T, agent string) *sqlCluster {
 		CREATE DATABASE app;
 		CREATE TABLE app.t (id INT PRIMARY KEY);
 	`), 0o600))
-	c.a, c.b = c.addNode(agent, 1), c.addNode(agent, 2)
+	c.a, c.b = c.addNode(installMariaDB), c.addNode(installMariaDB)
 	return c
 }
 
-func (c *sqlCluster) addNode(agent string, id int) *sqlNode {
-	n := &sqlNode{c: c, name: ids.Node(fmt.Sprint("node", id)), dir: fmt.Sprint("/run/node", id)}
-	c.must(os.Mkdir(n.dir, 0o755))
+func installMariaDB(n *serverNode, id int) []state.Param {
+	c := n.c
 	c.must(os.WriteFile(n.dir+"/my.cnf", fmt.Appendf(nil, `[mysqld]
 user=root
 bind-address=127.0.0.1%d
@@ -209,31 +59,13 @@ innodb-buffer-pool-size=16M
 		newParam("config", n.dir+"/my.cnf"), newParam("datadir", n.dir+"/data"), newParam("user", "root"), newParam("group", "root"),
 		newParam("log", n.dir+"/log"), newParam("pid", n.dir+"/pid"), newParam("socket", n.dir+"/socket"),
 		newParam("replication_user", "repl"), {Name: "replication_passwd", File: "/run/password"}}
-	if agent == "mariadb" {
-		params = append(params, newParam("node_list", "node1 node2"))
+	if c.agent == "mariadb" {
+		params = append(params, newParam("node_list", "node1 node2 node3"))
 	}
-	s := newDebianFixture(c.T)
-	// Both nodes share a host name, and the agents read theirs from uname.
-	c.must(proctest.WriteExecutable(filepath.Join(s.dirs.Shims, "uname"),
-		[]byte("#!/bin/sh\nif [ \"$1\" = -n ]; then echo $PICKET_NODE; else exec /bin/uname \"$@\"; fi\n"), 0o755))
-	a, err := New(Options{ID: ID("heartbeat", agent, string(n.name)), Provider: "heartbeat", Agent: agent, Instance: "db", Params: params,
-		Node: n.name, Interval: time.Nanosecond, Places: s.dirs, Copies: state.Promoted, Cluster: n, Supervisor: s.supervisor})
-	c.must(err)
-	n.replica = newReplica(a, n)
-	l, err := net.Listen("unix", n.dir+"/relay")
-	c.must(err)
-	go n.serveRelay(l)
-	c.view.Nodes = append(c.view.Nodes, resources.Peer{Name: n.name, Up: true})
-	c.Cleanup(func() {
-		if log, _ := os.ReadFile(n.dir + "/log"); c.Failed() {
-			c.Logf("%s: %+v\n%s", n.name, n.View(), log[max(0, len(log)-2000):])
-		}
-		c.must(errors.Join(a.Stop(c.ctx()), l.Close()))
-	})
-	return n
+	return params
 }
 
-func (n *sqlNode) sql(statements string) string {
+func (n *serverNode) sql(statements string) string {
 	n.c.Helper()
 	out, err := exec.CommandContext(n.c.ctx(), "mariadb", "--no-defaults", "-S", n.dir+"/socket", "-uroot", "-Nse", statements).CombinedOutput()
 	if err != nil {
@@ -242,129 +74,19 @@ func (n *sqlNode) sql(statements string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// reconcile calls Tend once and records the resulting status, as the state machine does.
-func (n *sqlNode) reconcile() {
-	got := n.replica.Tend(n.c.ctx(), n.View())
-	if was := n.peer().Copy; was.Is != got.Is || was.Why != got.Why {
-		n.c.Logf("%s reports %s %s", n.name, got.Is, got.Why)
-	}
-	removable := n.other().peer().Complete
-	n.c.changePeer(n.name, func(p *resources.Peer) {
-		p.Copy = state.Copy{Is: got.Is, Why: got.Why, Primary: got.Primary, Origin: got.Origin, Score: got.Score}
-		if got.Is == state.CopyLost && removable {
-			p.Complete = false
-		}
-	})
-}
-
-// reconcileUntil reconciles both nodes, beginning with n, until the condition holds.
-func (n *sqlNode) reconcileUntil(what string, holds func() bool) {
-	n.c.Helper()
-	for range sqlRounds {
-		for _, m := range []*sqlNode{n, n.other()} {
-			if m.peer().Up {
-				m.replica.lastFailureAt = m.replica.lastFailureAt.Add(-m.replica.restartDelay) // Skip the restart delay.
-				m.reconcile()
-			}
-		}
-		if holds() {
-			return
-		}
-	}
-	n.c.Fatalf("not after %d rounds of monitors: %s", sqlRounds, what)
-}
-
-// isEligible reports whether the planner may assign the group to the node.
-func (n *sqlNode) isEligible() bool {
-	p := n.peer()
-	return p.Complete && p.Copy.Is == state.CopyReady
-}
-
-func (n *sqlNode) promote() {
-	n.c.Helper()
-	n.c.commit(func(v *resources.View) { v.Owner, v.Epoch, v.Founded = n.name, ids.Epoch(n.c.index), true })
-	n.c.must(n.replica.Start(n.c.ctx(), n.View().Epoch, false))
-	if own := n.sql("SELECT @@read_only"); own != "0" {
-		n.c.Fatalf("read_only is %s on the primary %s", own, n.name)
-	}
-	if o := n.other(); o.peer().Up && o.replica.clusterView().role(o.name) != "" && o.sql("SELECT @@read_only") != "1" {
-		n.c.Fatalf("%s is writable beside the primary", o.name)
-	}
-}
-
-// demote releases the group. The demoted node is monitored first, which lets the mariadb agent elect it again.
-func (n *sqlNode) demote() {
-	n.c.Helper()
-	n.c.must(n.replica.Stop(n.c.ctx()))
-	n.c.commit(func(v *resources.View) { v.Owner, v.Epoch = "", 0 })
-	n.reconcile()
-	n.other().reconcile()
-}
-
-func (n *sqlNode) write() {
-	n.c.Helper()
-	n.c.rows++
-	n.sql(fmt.Sprintf("INSERT INTO app.t VALUES (%d)", n.c.rows))
-}
-
-func (n *sqlNode) hasAllRows() bool {
-	return n.sql("SELECT COUNT(*) FROM app.t") == strconv.Itoa(n.c.rows)
-}
-
-// awaitInSync waits until the replica is in the in-sync set, and checks that it receives a new write.
-func (n *sqlNode) awaitInSync() {
-	n.c.Helper()
-	n.reconcileUntil(string(n.name)+" is in sync", n.isEligible)
-	n.other().write()
-	wait.Until(n.c, sqlTimeout, string(n.name)+" has all rows", n.hasAllRows)
-}
-
-// awaitReported waits until the replica has left the in-sync set and both nodes give the reason.
-func (n *sqlNode) awaitReported(why string) {
-	n.c.Helper()
-	n.reconcileUntil(string(n.name)+" is out of sync: "+why, func() bool {
-		p := n.peer()
-		return !p.Complete && p.Copy.Is == state.CopyFailed && strings.Contains(p.Copy.Why, why) && strings.Contains(p.Behind.Why, why)
-	})
-}
-
-// takeOver promotes the node as soon as it is eligible, and checks that no row was lost.
-func (n *sqlNode) takeOver() {
-	n.c.Helper()
-	if !n.isEligible() {
-		n.other().reconcileUntil(string(n.name)+" can be promoted", n.isEligible)
-	}
-	n.promote()
-	if !n.hasAllRows() {
-		n.c.Fatalf("%s was promoted without all rows", n.name)
-	}
-}
-
-// firstStart starts both servers and promotes node1.
-func (c *sqlCluster) firstStart() {
-	c.Helper()
-	c.a.reconcileUntil("a node offers its data", func() bool { return cmp.Or(c.a.peer().Copy.Origin, c.b.peer().Copy.Origin) != "" })
-	if a, b := c.a.peer().Copy.Origin, c.b.peer().Copy.Origin; a == "" || b != "" {
-		c.Fatalf("the origins are %q and %q, want only that of node1", a, b)
-	}
-	c.changePeer(c.a.name, func(p *resources.Peer) { p.Complete = true })
-	c.a.promote()
-	c.b.awaitInSync()
-}
-
 // breakApplier makes the replica's SQL thread fail on a duplicate key, and returns the repair.
-func (n *sqlNode) breakApplier() (repair func()) {
+func (n *serverNode) breakApplier() (repair func()) {
 	n.c.Helper()
 	id := n.c.rows + 1
 	n.sql(fmt.Sprintf("SET sql_log_bin = 0; INSERT INTO app.t VALUES (%d)", id))
 	n.other().write()
 	n.other().write()
-	wait.Until(n.c, sqlTimeout, "the SQL thread stops", func() bool { return n.sql("SHOW STATUS LIKE 'Slave_running'") == "Slave_running\tOFF" })
+	wait.Until(n.c, serverTimeout, "the SQL thread stops", func() bool { return n.sql("SHOW STATUS LIKE 'Slave_running'") == "Slave_running\tOFF" })
 	return func() { n.sql(fmt.Sprintf("SET sql_log_bin = 0; DELETE FROM app.t WHERE id = %d; START SLAVE", id)) }
 }
 
 // stopReceiver stops the replica's I/O thread before a write, and returns the repair.
-func (n *sqlNode) stopReceiver() (repair func()) {
+func (n *serverNode) stopReceiver() (repair func()) {
 	n.c.Helper()
 	n.sql("STOP SLAVE IO_THREAD")
 	n.other().write()
@@ -382,7 +104,8 @@ func testSwitchover(t *testing.T, agent string) {
 		return
 	}
 	a, b := c.a, c.b
-	c.firstStart()
+	a.firstStart("node1 node2") // Nothing shows that the two installations are the same.
+	b.awaitInSync()
 
 	t.Log("switchover to node2")
 	a.write()
@@ -408,12 +131,10 @@ func testSwitchover(t *testing.T, agent string) {
 	a.awaitInSync()
 
 	t.Log("crash of the primary, which the replica notices first")
-	pid, err := strconv.Atoi(strings.TrimSpace(readFile(t, b.dir+"/pid")))
-	c.must(err)
-	c.must(unix.Kill(pid, unix.SIGKILL))
-	wait.Until(t, sqlTimeout, "the server is gone and the replica has tried to reconnect", func() bool {
+	b.killServer()
+	wait.Until(t, serverTimeout, "the replica has tried to reconnect", func() bool {
 		out, _ := exec.Command("mariadb", "--no-defaults", "-S", a.dir+"/socket", "-uroot", "-e", `SHOW SLAVE STATUS\G`).Output()
-		return unix.Kill(pid, 0) != nil && strings.Contains(string(out), "Last_IO_Errno: 2003")
+		return strings.Contains(string(out), "Last_IO_Errno: 2003")
 	})
 	a.reconcile()
 	checkError(t, "monitor", b.replica.Monitor(c.ctx()), "(not running)")
@@ -425,22 +146,14 @@ func testSwitchover(t *testing.T, agent string) {
 	b.awaitInSync()
 }
 
-func readFile(t *testing.T, name string) string {
-	t.Helper()
-	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
-}
-
 func testBrokenReplication(t *testing.T, agent string) {
 	c := newSQLCluster(t, agent)
 	if c == nil {
 		return
 	}
 	a, b := c.a, c.b
-	c.firstStart()
+	a.firstStart("node1 node2") // Nothing shows that the two installations are the same.
+	b.awaitInSync()
 	// Without a replica, each semi-synchronous commit would wait for this timeout.
 	a.sql("SET GLOBAL rpl_semi_sync_master_timeout = 100")
 
@@ -498,4 +211,85 @@ func testBrokenReplication(t *testing.T, agent string) {
 	c.commit(func(v *resources.View) { v.Accepted = v.Version })
 	b.takeOver()
 	a.awaitInSync()
+}
+
+func TestMariaDBPromotesNewest(t *testing.T) { testPromotesNewest(t, "mariadb") }
+func TestMySQLPromotesNewest(t *testing.T)   { testPromotesNewest(t, "mysql") }
+
+// testPromotesNewest checks a failover in which only the replica whose connection the crash has broken has every write.
+func testPromotesNewest(t *testing.T, agent string) {
+	c := newSQLCluster(t, agent)
+	if c == nil {
+		return
+	}
+	primary, stale, newest := c.a, c.b, c.addNode(installMariaDB)
+	primary.firstStart("node1 node2 node3")
+	stale.awaitInSync()
+	primary.reconcileUntil("node3 is in sync", newest.isEligible)
+	stale.stopReceiver()
+	wait.Until(t, serverTimeout, "node3 has all rows", newest.hasAllRows)
+	primary.losePower()
+
+	stale.checkRefused("lacks writes that the replica on node3 has")
+	stale.reconcile()
+	newest.reconcile()
+	if stale.peer().Complete || !newest.isEligible() {
+		t.Fatalf("after the crash, node2 is %+v and node3 is %+v; want only node3 in sync", stale.peer(), newest.peer())
+	}
+	newest.takeOver()
+	if agent == "mysql" {
+		stale.awaitKeptOut("not configured")
+		return
+	}
+	newest.reconcileUntil("node2 is in sync", stale.isEligible)
+	wait.Until(t, serverTimeout, "node2 has all rows", stale.hasAllRows)
+}
+
+// awaitKeptOut waits until the replica reports a fault, and checks that the primary does not admit it to the in-sync set.
+func (n *serverNode) awaitKeptOut(why string) {
+	n.c.Helper()
+	n.reconcileUntil(string(n.name)+" reports: "+why, func() bool { return strings.Contains(n.peer().Copy.Why, why) })
+	if n.reconcileUntil("another round", func() bool { return true }); n.peer().Complete {
+		n.c.Fatalf("%s is in the in-sync set: %+v", n.name, n.peer())
+	}
+}
+
+// TestMySQLMissedPromotion checks that a replica that was down during a promotion joins the in-sync set only after a restore.
+func TestMySQLMissedPromotion(t *testing.T) {
+	c := newSQLCluster(t, "mysql")
+	if c == nil {
+		return
+	}
+	a, b, absent := c.a, c.b, c.addNode(installMariaDB)
+	a.firstStart("node1 node2 node3")
+	b.awaitInSync()
+	a.reconcileUntil("node3 is in sync", absent.isEligible)
+	wait.Until(t, serverTimeout, "node3 has all rows", absent.hasAllRows)
+	c.must(absent.replica.Halt(c.ctx()))
+	c.changePeer(absent.name, func(p *resources.Peer) { p.Up = false })
+	a.reconcile()
+	a.write()
+	a.demote()
+	b.takeOver()
+
+	c.changePeer(absent.name, func(p *resources.Peer) { p.Up = true })
+	absent.awaitKeptOut("not configured")
+
+	end := strings.Fields(b.sql("SHOW MASTER STATUS"))
+	absent.sql(fmt.Sprintf(`SET sql_log_bin = 0; INSERT INTO app.t VALUES (%d); CHANGE MASTER TO MASTER_HOST = 'node2', MASTER_USER = 'repl',
+		MASTER_PASSWORD = 's3cret', MASTER_LOG_FILE = '%s', MASTER_LOG_POS = %s; START SLAVE`, c.rows, end[0], end[1]))
+	b.reconcileUntil("node3 is in sync", absent.isEligible)
+	b.write()
+	wait.Until(t, serverTimeout, "node3 has all rows", absent.hasAllRows)
+}
+
+// TestMariaDBEmptyNode checks that a new installation is neither chosen at the first start nor counted as in sync.
+func TestMariaDBEmptyNode(t *testing.T) {
+	c := newSQLCluster(t, "mariadb")
+	if c == nil {
+		return
+	}
+	c.must(os.RemoveAll(c.a.dir + "/data/app"))
+	c.b.firstStart("node2")
+	c.a.awaitKeptOut("none of the primary's databases")
 }

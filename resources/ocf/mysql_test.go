@@ -31,7 +31,7 @@ func TestReplicationFault(t *testing.T) {
 		{"lagging", []string{"Master: 0", "Master: 3601"}, "lags by more than 3600 s", false},
 		{"row data that looks like a column", []string{"Errno: 0\n", "Errno: 0\nLast_Error: x\nSlave_SQL_Running: No\n"}, "", false},
 	} {
-		got := parseRow(strings.NewReplacer(test.change...).Replace(healthyReplica)).fault("node1")
+		got := parseRecord(strings.NewReplacer(test.change...).Replace(healthyReplica)).fault("node1")
 		if !strings.Contains(got.reason, test.want) || (got.reason == "") != (test.want == "") || got.unconfirmed != test.unconfirmed {
 			t.Errorf("%s: got %+v, want %q", test.name, got, test.want)
 		}

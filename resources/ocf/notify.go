@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -64,9 +63,13 @@ func (r *replica) notifyAll(ctx context.Context, peerTimeout time.Duration, args
 	wg.Wait()
 }
 
-// Answer implements [resources.Answerer]. It handles notifications from other nodes, and passes requests from
+// Answer implements [resources.Answerer]. It handles the requests of other nodes, and passes those of
 // the local shims on to [Agent.Answer].
 func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
+	if from != "" && r.server != nil && slices.Equal(args, []string{positionRequest}) {
+		own, err := r.readOwnPosition(ctx)
+		return encode(own), 0, err
+	}
 	if from == "" || len(args) != 3 {
 		return r.Agent.Answer(ctx, from, args)
 	}
@@ -109,13 +112,18 @@ func (r *replica) sendMissedNotifications(ctx context.Context) error {
 	// Pacemaker ignores the failure of any notification. Here a failed post-promote notification counts,
 	// because it tells the replica which primary to follow.
 	follows := b.followedPromotion(b.Self)
-	if old, _, _ := strings.Cut(follows, " "); b.Founded && follows != "" && follows != promotion {
-		if err := errors.Join(r.recordFaultIfWritesMissing(ctx, follows), r.dropStaleFault(ctx)); err != nil {
+	if b.Founded && follows != "" && follows != promotion {
+		err := errors.Join(r.recordFaultIfWritesMissing(ctx, follows), r.dropStaleFault(ctx))
+		isWithheld := r.mustWithholdNotification("demote")
+		if err == nil && !isWithheld {
+			err = r.saveSource(ctx, true)
+		}
+		if err != nil {
 			r.notifiedActive = previouslyActive
 			return err
 		}
-		if !r.mustWithholdNotifications() {
-			_ = r.notifyAgent(ctx, "post", notifyEvent{action: "demote", node: ids.Node(old)})
+		if !isWithheld {
+			_ = r.notifyAgent(ctx, "post", notifyEvent{action: "demote", node: promotedNode(follows)})
 		}
 		r.notifiedDemotion = follows
 		if err := r.setOwnAttribute(ctx, followsPrefix, ""); err != nil {
@@ -139,7 +147,7 @@ func (r *replica) sendMissedNotifications(ctx context.Context) error {
 		return nil
 	}
 	// If both this replica and the primary were found already running, the replica is left as it is.
-	if (!r.adopted || promotion != promotionID(primary, 0)) && !r.mustWithholdNotifications() {
+	if (!r.adopted || promotion != promotionID(primary, 0)) && !r.mustWithholdNotification("promote") {
 		if err := r.notifyAgent(ctx, "post", notifyEvent{action: "promote", node: primary}); err != nil {
 			return err
 		}
@@ -172,6 +180,9 @@ func (r *replica) withNotifyEnv(phase string, e notifyEvent, do func() error) er
 	b := r.clusterView()
 	if phase == "pre" && e.action == "promote" && e.node == b.Self {
 		b = r.restrictToCandidates(b)
+	}
+	if phase == "" && e.action == "start" && r.mustStartDetached() {
+		b.Owner = ""
 	}
 	setEnv(b.notifyEnv(phase, e))
 	defer setEnv(nil)

@@ -31,6 +31,7 @@ const (
 type replica struct {
 	*Agent
 	cluster   resources.Cluster
+	server    server        // nil if only the agent can read the service's data
 	agentLock chan struct{} // semaphore that serializes calls to the agent
 
 	// The following fields are guarded by agentLock.
@@ -67,7 +68,11 @@ var (
 )
 
 func newReplica(a *Agent, c resources.Cluster) *replica {
-	return &replica{Agent: a, cluster: c, agentLock: make(chan struct{}, 1), hadScore: map[ids.Node]bool{}}
+	r := &replica{Agent: a, cluster: c, agentLock: make(chan struct{}, 1), hadScore: map[ids.Node]bool{}}
+	if newServer := servers[a.opt.Provider+":"+a.opt.Agent]; newServer != nil {
+		r.server = newServer(r)
+	}
+	return r
 }
 
 // Tend implements [resources.Replica]. It starts, monitors or restarts the local replica and returns its
@@ -119,8 +124,11 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 	case errors.Is(ctx.Err(), context.Canceled):
 		return r.lastStatus
 	case err == nil && isPromotedCode(code):
+		if !v.Founded {
+			primary.Origin = r.initialOrigin(ctx, true)
+		}
 		return primary
-	case err == nil:
+	case err == nil, r.outlivesMonitor(ctx):
 		return r.reconcileUnpromoted(ctx, v)
 	case v.Passive, !v.Founded && code != codeNotRunning && !r.opt.Supervisor.IsTracked(r.opt.ID):
 		// The service may be a primary that picket does not manage.
@@ -136,7 +144,7 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 		}
 		r.cluster.Wake()
 		return startingStatus
-	case !v.Founded && slices.ContainsFunc(v.Nodes, func(p resources.Peer) bool { return p.Copy.Is == "" || p.Copy.Primary }):
+	case !v.Founded && slices.ContainsFunc(v.Nodes, r.clusterView().mayHavePrimaryWithData):
 		// A start may overwrite the local data with that of a primary, and it is not yet decided whose data is
 		// authoritative.
 		return startingStatus
@@ -187,6 +195,7 @@ func (r *replica) reconcileUnpromoted(ctx context.Context, v resources.View) res
 				return err
 			}
 		}
+		_ = r.updateLastPrimary(ctx)                  // The next call tries again.
 		return r.recordReplicationState(ctx, follows) // sendMissedNotifications has already checked any newer promotion.
 	})
 	b := r.clusterView()
@@ -202,6 +211,18 @@ func (r *replica) reconcileUnpromoted(ctx context.Context, v resources.View) res
 		c = r.gtidStatus(ctx, b)
 	default:
 		c = b.unpromotedStatus()
+	}
+	switch {
+	case !b.Founded:
+		if origin := r.initialOrigin(ctx, false); c.Is == state.CopyReady {
+			c.Origin = origin
+		}
+	case b.Owner == "" && b.Node(b.Self).Complete && c.Is == state.CopyReady:
+		if err := r.checkNewest(ctx); errors.As(err, &behindError{}) { // The node leaves the in-sync set, unless it is the last.
+			c = resources.ReplicaStatus{Is: state.CopyLost, Cause: state.CauseBehindStop, Why: err.Error()}
+		} else if err != nil {
+			c = resources.ReplicaStatus{Is: state.CopyBusy, Why: err.Error()}
+		}
 	}
 	if !b.Founded && len(b.reachableReplicaNodes()) == len(b.Nodes) || b.Owner == "" && b.Node(b.Self).Complete && c.Is != state.CopyReady {
 		time.AfterFunc(electionPollInterval, r.cluster.Wake)
@@ -256,8 +277,10 @@ func (r *replica) monitorAndRecordRole(ctx context.Context) (code int, err error
 			r.recordRunningRole(ctx, b, code)
 		case err != nil:
 		case owns && isPromotedCode(code):
+			// The next monitor repeats whatever fails here.
+			_ = errors.Join(r.recordLastPrimary(ctx, lastPrimary{Node: b.Self}), r.recordSource(ctx, b.role(b.Self), position{}, true))
 			if !b.Passive {
-				_ = r.sendMissedNotifications(ctx) // The next monitor tries again.
+				_ = r.sendMissedNotifications(ctx)
 			}
 			_ = r.recordFault(ctx, replicationFault{}) // The primary's data is authoritative, whatever it missed as a replica.
 			r.updateInSyncSet(ctx, b)
@@ -374,6 +397,11 @@ func (r *replica) startUnpromoted(ctx context.Context) error {
 		if err := errors.Join(r.setOwnAttribute(ctx, rolePrefix, ""), r.setOwnAttribute(ctx, followsPrefix, "")); err != nil {
 			return err
 		}
+		if r.mustStartDetached() {
+			if err := r.saveSource(ctx, false); err != nil {
+				return err
+			}
+		}
 		limited, cancel := context.WithTimeout(ctx, cmp.Or(b.Config.StartTimeout, r.actionTimeout(ctx, "start")))
 		defer cancel()
 		if err := r.Agent.Start(limited, b.Epoch, false); err != nil {
@@ -404,29 +432,32 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 			code, err = r.monitorAndRecordRole(ctx)
 		}
 	}
-	canTakeOver := func(p resources.Peer) bool {
-		return p.Name != b.Self && p.Up && p.Complete && p.Copy.Is == state.CopyReady
-	}
-	switch i := slices.IndexFunc(b.Nodes, canTakeOver); {
+	switch i := slices.IndexFunc(b.Nodes, b.canTakeOver); {
 	case isPromotedCode(code) && err == nil, errors.Is(err, resources.ErrUnsure) && b.role(b.Self) == promotionID(b.Self, epoch):
 		r.mayBePromoted = true
 		if err == nil { // An earlier daemon may have begun the promotion.
 			r.opt.Supervisor.RecordPromotionEnded(r.opt.ID)
 		}
 		return r.withAgentLock(ctx, func() error { return r.excludeLaggingReplicas(ctx) })
-	case r.crashedEpoch == epoch && i >= 0:
+	case i >= 0 && (r.crashedEpoch == epoch || err != nil && r.wasInterrupted(ctx)):
 		// A crashed primary may come back with less data than the other replicas have, and would make them
 		// follow it.
-		return fmt.Errorf("the primary crashed on this node and may have lost writes that the replica on %s has", b.Nodes[i].Name)
+		return crashError(b.Nodes[i].Name)
 	case err != nil:
 		if err := r.restartUnpromoted(ctx, code, err); err != nil {
 			return err
 		}
 	}
+	if err := r.checkNewest(ctx); err != nil { // The grant may rest on older reports, and a restart in place rests on none.
+		return err
+	}
 	clear(r.hadScore)
 	r.crashedEpoch = 0
 	err = r.runWithNotifications(ctx, notifyEvent{action: "promote", node: b.Self}, func(ctx context.Context) error {
 		if err := r.excludeLaggingReplicas(ctx); err != nil {
+			return err
+		}
+		if err := r.recordBase(ctx, promotionID(b.Self, epoch)); err != nil {
 			return err
 		}
 		if err := r.promote(ctx); err != nil {
@@ -549,14 +580,18 @@ func (r *replica) demote(ctx context.Context) error {
 		switch code := r.monitorExitCode(ctx); code {
 		case codeSuccess, codeDegraded:
 			if e.nextAction == "" { // After a crash, a disconnected replica must still be able to take over.
-				r.recordBinlogEnd(ctx, b.role(b.Self))
+				r.recordLogEnd(ctx, b.role(b.Self))
 				if primary, _ := b.primary(); primary == b.Self {
 					r.wasLastPrimary = true
+					_ = r.recordLastPrimary(ctx, lastPrimary{Node: b.Self, Demoted: true}) // Tend tries again.
 				}
 			}
 			return r.setOwnAttribute(ctx, rolePrefix, unpromotedRole)
 		case codeNotRunning:
 			down = true
+			if primary, _ := b.primary(); primary == b.Self && e.nextAction == "" && !r.lastMonitorFailed { // This agent demotes by stopping.
+				_ = r.recordLastPrimary(ctx, lastPrimary{Node: b.Self, Demoted: true})
+			}
 			return r.setOwnAttribute(ctx, rolePrefix, "")
 		default:
 			return fmt.Errorf("%s: demote succeeded, but monitor exited with code %d (%s)", r.name(), code, describeExitCode(code))

@@ -3,6 +3,7 @@ package ocf
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -100,5 +101,82 @@ func TestAdoptionOfCrashedPrimary(t *testing.T) {
 		p.interruptNextMonitor("9")
 		checkError(t, "start", p.Start(t.Context(), 7, true), want.start)
 		p.checkActions(want.actions)
+	}
+}
+
+// TestStoppedPrimaryCountsAsCrashed checks that a primary that had to be stopped is not promoted again while another replica can
+// take over, whatever happens before the promotion.
+func TestStoppedPrimaryCountsAsCrashed(t *testing.T) {
+	t.Parallel()
+	stop := func(p *pairFixture) {
+		p.setMonitorExitCode(codeError)
+		checkError(p.t, "monitor", p.Monitor(p.t.Context()), "generic error")
+		checkError(p.t, "stop", p.Stop(p.t.Context()), "")
+	}
+	restartService := func(p *pairFixture) { p.reconcileOnce(); p.reconcileOnce() }
+	reload := func(p *pairFixture) { p.replica = newReplica(p.Agent, p.log) }
+	reboot := func(p *pairFixture) {
+		checkError(p.t, "power", p.Agent.Stop(p.t.Context()), "")
+		p.log.withView(func(v *resources.View) {
+			v.Attributes = slices.DeleteFunc(v.Attributes, func(a state.Attribute) bool { return a.Node == "node1" && a.Boot != "" })
+		})
+		reload(p)
+	}
+	for name, test := range map[string]struct {
+		demote string
+		steps  []func(*pairFixture)
+	}{
+		"demotion fails":     {"exit 1", []func(*pairFixture){stop}},
+		"demotion stops it":  {"rm $D/code", []func(*pairFixture){stop}},
+		"restarted by Tend":  {"exit 1", []func(*pairFixture){stop, restartService}},
+		"reload after start": {"exit 1", []func(*pairFixture){stop, restartService, reload}},
+		"reload after stop":  {"exit 1", []func(*pairFixture){stop, reload}},
+		"reboot":             {"exit 1", []func(*pairFixture){reboot, restartService}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newPairFixture(t, "demote) "+test.demote+" ;;")
+			p.promoteNode1()
+			p.log.withView(func(v *resources.View) { v.Nodes[1].Copy.Is = state.CopyReady })
+			for _, step := range test.steps {
+				step(p)
+			}
+			checkError(t, "start", p.Start(t.Context(), 7, false), "lost writes that the replica on node2 has")
+
+			p.setOwner("", 0)
+			p.setTestAttribute("node1", scorePrefix, "1000")
+			restartService(p)
+			if c := p.reconcileOnce(); c.Is != state.CopyLost {
+				t.Errorf("without an owner, the replica is %+v, want lost", c)
+			}
+
+			p.log.withView(func(v *resources.View) { v.Nodes[1].Up = false })
+			p.setOwner("node1", 9)
+			checkError(t, "start without another replica", p.Start(t.Context(), 9, false), "")
+		})
+	}
+}
+
+// TestDemotedPrimaryIsPromotedAgain checks that a graceful demotion does not count as a crash after a reload.
+func TestDemotedPrimaryIsPromotedAgain(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		agent    string
+		noQuorum bool
+	}{"keeps running": {}, "stops": {agent: "demote) rm $D/code ;;"}, "without quorum": {noQuorum: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newPairFixture(t, test.agent)
+			p.promoteNode1()
+			p.log.withView(func(v *resources.View) { v.Nodes[1].Copy.Is = state.CopyReady })
+			p.log.down = test.noQuorum
+			checkError(t, "stop", p.Stop(t.Context()), "")
+			p.log.down = false
+			p.setOwner("", 0)
+			p.reconcileOnce()
+			p.replica = newReplica(p.Agent, p.log)
+			p.setOwner("node1", 9)
+			checkError(t, "start", p.Start(t.Context(), 9, false), "")
+		})
 	}
 }

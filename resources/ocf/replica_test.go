@@ -394,26 +394,21 @@ func TestUnpromotedStatus(t *testing.T) {
 	score := func(n ids.Node, s string) state.Attribute {
 		return state.Attribute{Node: n, Name: "master-one", Value: s}
 	}
-	runs := func(n ids.Node) state.Attribute {
-		return state.Attribute{Node: n, Name: rolePrefix + "one", Boot: "b", Value: unpromotedRole}
-	}
 	for name, c := range map[string]struct {
 		owner    ids.Node
 		accepted uint64
 		has      []state.Attribute
 		want     string
 	}{
-		"no score beside a primary": {owner: "a", want: "ready 0 "},
-		"no score and no primary":   {want: "busy 0 "},
-		"banned":                    {owner: "a", has: []state.Attribute{score("b", "-INFINITY")}, want: "busy 0 "},
-		"chosen by an operator":     {accepted: 5, has: []state.Attribute{score("b", "-INFINITY")}, want: "ready 0 "},
-		"best":                      {has: []state.Attribute{runs("a"), runs("b"), score("a", "5"), score("b", "INFINITY")}, want: "ready 1000000 b"},
-		"second of equals":          {has: []state.Attribute{runs("a"), runs("b"), score("a", "5"), score("b", "5")}, want: "ready 5 "},
-		"faster than the other":     {has: []state.Attribute{runs("b"), score("b", "5")}, want: "ready 5 "},
+		"no score beside a primary": {owner: "a", want: "ready 0"},
+		"no score and no primary":   {want: "busy 0"},
+		"banned":                    {owner: "a", has: []state.Attribute{score("b", "-INFINITY")}, want: "busy 0"},
+		"chosen by an operator":     {accepted: 5, has: []state.Attribute{score("b", "-INFINITY")}, want: "ready 0"},
+		"with a score":              {has: []state.Attribute{score("b", "INFINITY")}, want: "ready 1000000"},
 	} {
 		status := clusterView{resources.View{Self: "b", Owner: c.owner, Version: 5, Accepted: c.accepted, Attributes: c.has,
 			Nodes: []resources.Peer{{Name: "a"}, {Name: "b", Complete: true}}}, "one"}.unpromotedStatus()
-		if got := fmt.Sprint(status.Is, " ", status.Score, " ", status.Origin); got != c.want {
+		if got := fmt.Sprint(status.Is, " ", status.Score); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

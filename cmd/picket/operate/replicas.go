@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/ocf"
 )
 
 // otherInSyncNodes returns the other nodes that have an in-sync replica of the same resource as replica.
@@ -60,6 +61,9 @@ func describeReplicaChanges(s *state.State, c *state.Config) (out []string) {
 		for _, r := range g.Resources {
 			switch added := subtractNodes(newNodes[r.ID], oldNodes[r.ID]); {
 			case len(added) == 0:
+			case r.OCF != nil && !ocf.CopiesData(*r.OCF) && (oldNodes[r.ID] != nil || len(added) > 1):
+				out = append(out, fmt.Sprintf("%s will have a replica on %s; picket does not copy its data, so each node needs a current copy "+
+					"(see docs/how-to/replicated-agents.md)", r.ID, state.JoinNodes(added)))
 			case oldNodes[r.ID] != nil:
 				out = append(out, fmt.Sprintf("%s will be replicated to %s, which can take over once the initial copy is complete", r.ID, state.JoinNodes(added)))
 			case len(added) > 1:

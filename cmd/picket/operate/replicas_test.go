@@ -133,6 +133,13 @@ func TestDescribeReplicaChanges(t *testing.T) {
 	check(&scene.State, scene.State.Config)
 	check(&state.State{}, scene.State.Config, "script:/data will be replicated between node1, node2; nodes without its data receive a copy, "+
 		"and failover is not possible until one is complete (picket status shows the progress)")
+	for agent, want := range map[string]string{"mariadb": "each node needs a current copy", "redis": "receive a copy"} {
+		r := state.ResourceConfig{ID: "ocf:db", Copies: state.Promoted, OCF: &state.OCFResource{Provider: "heartbeat", Agent: agent}}
+		c := state.Config{Groups: []state.GroupConfig{{Name: "db", Nodes: []ids.Node{"node1", "node2"}, Resources: []state.ResourceConfig{r}}}}
+		if got := describeReplicaChanges(&state.State{}, &c); len(got) != 1 || !strings.Contains(got[0], want) {
+			t.Errorf("%s: got %q, want %q", agent, got, want)
+		}
+	}
 	check(&scene.State, withNodes(scene, "node2", "node3"),
 		"script:/data will be replicated to node3, which can take over once the initial copy is complete",
 		"script:/data will be stopped on node1; its data remains there but is no longer updated",

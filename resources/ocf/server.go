@@ -1,0 +1,141 @@
+package ocf
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// A server is a database that picket queries itself, because its agent does not reliably report the state of the data.
+type server interface {
+	// readPosition returns the end of the data that a promotion of this server would keep.
+	readPosition(ctx context.Context) (position, error)
+	// readLink returns the state of replication. primary is the expected source, or "" if that is unknown.
+	readLink(ctx context.Context, primary ids.Node) (link, error)
+	// readLogEnd returns the position that link.received must reach after this server has been demoted.
+	readLogEnd(ctx context.Context) (position, error)
+	// lacks reports whether the positions prove that an in-sync replica at own lacks writes of a replica at other.
+	lacks(own, other position, isOtherInSync bool) bool
+}
+
+// servers holds a constructor for each agent whose server picket can query.
+var servers = map[string]func(*replica) server{
+	"heartbeat:redis":   func(r *replica) server { return redisServer{r} },
+	"heartbeat:mariadb": func(r *replica) server { return mariaDBServer{sqlServer{r}} },
+	"heartbeat:mysql":   func(r *replica) server { return mySQLServer{sqlServer{r}} },
+}
+
+// isUnverified implements [kind.Kind.Unverified].
+func isUnverified(c state.ResourceConfig) bool { return servers[c.OCF.Provider+":"+c.OCF.Agent] == nil }
+
+// A position is the end of a server's data. The zero value describes data about which nothing is known.
+type position struct {
+	// History identifies the sequence of writes in which File and Offset count, or is empty if that is unknown.
+	History string `json:"history,omitempty"`
+	File    int64  `json:"file,omitempty"`
+	Offset  int64  `json:"offset,omitempty"`
+	// Empty is set if the server provably has no data.
+	Empty    bool `json:"empty,omitempty"`
+	Writable bool `json:"writable,omitempty"`
+}
+
+// compare returns a positive number if p is further along than o, provided that their offsets are comparable.
+func (p position) compare(o position) int {
+	return cmp.Or(cmp.Compare(p.File, o.File), cmp.Compare(p.Offset, o.Offset), compareBool(o.Empty, p.Empty))
+}
+
+// includes reports whether a server at p is known to have all data of a server at o.
+func (p position) includes(o position) bool {
+	return o.Empty || !p.Empty && p.History != "" && p.History == o.History && p.compare(o) >= 0
+}
+
+// compareBool orders false before true.
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// encode returns the JSON form of a value that consists of strings, numbers and booleans.
+func encode(v any) string {
+	text, _ := json.Marshal(v)
+	return string(text)
+}
+
+// decodedAttribute returns the JSON value of an attribute, and reports whether there is a valid one.
+func decodedAttribute[T any](b clusterView, n ids.Node, prefix string, forever bool) (value T, ok bool) {
+	text, _ := b.attribute(n, prefix+b.instance, forever)
+	err := json.Unmarshal([]byte(text), &value)
+	return value, err == nil
+}
+
+// A link is the state of a replica's connection to its primary.
+type link struct {
+	fault replicationFault
+	// applierFault is set if the replica does not apply what it has received. Unlike fault, it also matters without a primary.
+	applierFault replicationFault
+	// connecting is set while the first attempt to connect has neither succeeded nor failed.
+	connecting, receiving bool
+	received              position
+}
+
+// A record maps the field names of a client's output to their values.
+type record map[string]string
+
+// parseRecord parses lines of the form "name: value". If a name appears twice, the first value wins, because a
+// multi-line error message can contain text that looks like a field.
+func parseRecord(text string) record {
+	row := record{}
+	for line := range strings.Lines(text) {
+		name, value, ok := strings.Cut(line, ":")
+		name = oldColumnNames.Replace(strings.TrimSpace(name))
+		if _, seen := row[name]; ok && !seen {
+			row[name] = strings.TrimSpace(value)
+		}
+	}
+	return row
+}
+
+// number returns the value of a numeric field, or 0 if it is missing or NULL.
+func (row record) number(name string) int64 {
+	n, _ := strconv.ParseInt(row[name], 10, 64)
+	return n
+}
+
+// maxQueryOutput bounds the output of a query, in bytes.
+const maxQueryOutput = 64 << 10
+
+var clientErrorPattern = regexp.MustCompile(`ERROR \d{4}`)
+
+// runClient runs a shell script in the agent's environment, and parses its output.
+func (r *replica) runClient(ctx context.Context, script string, args ...string) (record, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.cluster.View().Config.MonitorTimeout, r.actionTimeout(ctx, "monitor")))
+	defer cancel()
+	j, err := r.newJob(ctx, invocation{action: "monitor"})
+	if err != nil {
+		return nil, err
+	}
+	j.Path, j.Args, j.Keep = "/bin/bash", append([]string{"-c", script, r.opt.Agent}, args...), maxQueryOutput
+	// Masking could corrupt a host name that contains the password. It is safe to skip, because no free text
+	// from the output is passed on.
+	j.Hide = nil
+	out, err := r.opt.Supervisor.Run(ctx, j)
+	switch {
+	case err != nil:
+		return nil, errors.New("the database client did not finish")
+	case out.Code != 0:
+		return nil, errors.New(cmp.Or(clientErrorPattern.FindString(out.Stderr), "the database client failed"))
+	}
+	return parseRecord(out.Stdout), nil
+}

@@ -37,7 +37,7 @@ func TestWaitsForNewerReplica(t *testing.T) {
 	newCluster(t).runScenario("the last complete copy is lost", func(s *scenario) {
 		s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  db:\n    nodes: [node1, node2]\n    resources:\n"+
 			"      - {ocf: pacemaker:Stateful, params: {state: /run/stateful}, promote: true, monitor: 1s}\n"))
-		s.awaitOutput("node3", "status", "state OK", "node1 primary has every acknowledged write", "node2 ready has every acknowledged write according to its agent")
+		s.awaitOutput("node3", "status", "state OK", "node1 primary has every acknowledged write", "node2 unverified can take over according to its agent")
 		s.awaitOutput("node3", "simulate --lose node2", "node1 continues without the replica on node2")
 
 		s.must(s.Lab.SetPower(s.ctx, "node2", false))

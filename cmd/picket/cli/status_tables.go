@@ -342,6 +342,8 @@ func renderReplicas(b *strings.Builder, list []control.CopyStatus) {
 			state = "not the leader"
 		case c.Cost != "" && c.State == "ready":
 			state = markAsWarning("BEHIND")
+		case c.Unverified && c.State == "ready":
+			state = "unverified"
 		}
 		rows = append(rows, []string{"  " + orDash(c.Node), state, sanitizeLine(c.Text)})
 		if i == len(list)-1 || list[i+1].Resource != c.Resource {

@@ -59,10 +59,16 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 		out.Text = "the authoritative replica has not been chosen yet"
 	case slices.Contains(x.Complete, n):
 		owns := v.State.Group(v.State.GroupOf(r.ID)).Owner.Node == n
-		if k, _ := kinds.Lookup(r.Kind()); k.Caveat != nil && !owns && len(x.Complete) > 1 {
-			out.Caveat = k.Caveat(r)
+		if k, _ := kinds.Lookup(r.Kind()); !owns && len(x.Complete) > 1 {
+			out.Unverified = k.Unverified != nil && k.Unverified(r)
+			if k.Caveat != nil {
+				out.Caveat = k.Caveat(r)
+			}
 		}
 		out.Complete, out.Text = true, strings.TrimSpace("has every acknowledged write "+out.Caveat)
+		if out.Unverified {
+			out.Text = "can take over according to its agent, but picket cannot verify its data"
+		}
 	case out.Async:
 		out.Text = "is an asynchronous replica"
 		if out.ReplayDelayS > 0 {

@@ -205,3 +205,18 @@ func TestLinkFaultLeadsAdviceForReplica(t *testing.T) {
 		t.Errorf("got %+v", h)
 	}
 }
+
+// TestUnverifiedReplica checks that a replica is said to have every write only if picket can read it.
+func TestUnverifiedReplica(t *testing.T) {
+	scene := statustest.NewReplicatedScene(t).AddNode2ToInSyncSet()
+	for agent, want := range map[string]bool{"pgsqlms": true, "SAPHana": true, "redis": false, "mariadb": false, "mysql": false} {
+		r := state.ResourceConfig{ID: statustest.DataResource, Copies: state.Promoted, OCF: &state.OCFResource{Provider: "heartbeat", Agent: agent}}
+		c := renderReplica(scene.View, r, scene.State.Replica(r.ID), "node2")
+		if !c.Complete || c.Unverified != want || strings.Contains(c.Text, "has every acknowledged write") == want {
+			t.Errorf("%s: got %+v, want unverified to be %t", agent, c, want)
+		}
+		if primary := renderReplica(scene.View, r, scene.State.Replica(r.ID), "node1"); primary.Unverified {
+			t.Errorf("%s: the primary is unverified", agent)
+		}
+	}
+}

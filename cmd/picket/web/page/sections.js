@@ -162,9 +162,10 @@ const replicaProblems = (g) => degradedReplicas(g).map((c) =>
   "the replica of " + c.resource + " on " + c.node + (c.cost ? " is out of sync" : " has failed"));
 
 function replicas(g) {
-  const level = (c) => c.state === "failed" || c.state === "lost" ? "bad" : c.cost ? "warn" : c.state === "ready" ? "good" : "off";
+  const level = (c) => c.state === "failed" || c.state === "lost" ? "bad" : c.cost ? "warn" : c.state === "ready" && !c.unverified ? "good" : "off";
+  const label = (c) => c.primary ? "primary" : c.state !== "ready" ? c.state : c.cost ? "out of sync" : c.unverified ? "unverified" : c.state;
   return table("copies", "Replicas of " + g.name, ["Replica", "State", "Node", "Details"], (g.copies || []).map((c) =>
-    row({}, c.resource, stateLabel(level(c), c.primary ? "primary" : c.cost && c.state === "ready" ? "out of sync" : c.state), c.node, c.text)));
+    row({}, c.resource, stateLabel(level(c), label(c)), c.node, c.text)));
 }
 
 function searchBox(view, actions, list, label, found, total) {

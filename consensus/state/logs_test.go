@@ -12,6 +12,7 @@ import (
 )
 
 // TestReleasedLogs replays logs that the released versions wrote. The first line of each file gives its origin.
+// A line "format N" sets the format in which the empty cluster begins.
 // It checks that each entry produces the same state as it did in that version, because old and new nodes read
 // the same log during an upgrade. The digest is the hash of the snapshot, so this also shows that the snapshots
 // of those versions can be restored.
@@ -31,7 +32,7 @@ func TestReleasedLogs(t *testing.T) {
 			lines := bufio.NewScanner(f)
 			lines.Buffer(nil, state.MaxEntry)
 			for lines.Scan() {
-				if !strings.HasPrefix(lines.Text(), "#") {
+				if _, err := fmt.Sscanf(lines.Text(), "format %d", &s.Format); err != nil && !strings.HasPrefix(lines.Text(), "#") {
 					s = replayLine(t, s, lines.Text())
 				}
 			}

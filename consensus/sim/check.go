@@ -173,9 +173,12 @@ func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 	if w.mayOutlive[ownedResource{a.Request.Resource, a.Request.Epoch}] {
 		return // Likewise for a service that may run twice. checkRunRequest has verified that a lease covered the request.
 	}
+	// The operator relies on the current configuration, whatever an earlier one allowed. Older formats do not ensure that.
+	conf := w.ledger.head.Config.Group(a.Request.Group)
+	isPromised := !w.opt.Older && conf != nil && conf.Resource(a.Request.Resource) != nil && conf.Resource(a.Request.Resource).Proof().NeedsFencing()
 	for _, o := range w.machines {
 		if run := o.running[a.Request.Resource]; o != p.m && o.isOn() && run != nil && !o.isBlocked(a.Request.Resource) &&
-			!w.mayOutlive[ownedResource{a.Request.Resource, run.epoch}] && !w.isFormerPrimary(a.Request.Resource, run.epoch) {
+			(isPromised || !w.mayOutlive[ownedResource{a.Request.Resource, run.epoch}]) && !w.isFormerPrimary(a.Request.Resource, run.epoch) {
 			w.violationf("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
 		}
 	}

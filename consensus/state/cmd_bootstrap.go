@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"encoding/hex"
 	"slices"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // MaxRevokedSecrets is the number of revoked bootstrap secrets that the state remembers.
 const MaxRevokedSecrets = 64
+
+// DefaultSecretLifetime is how long a bootstrap secret is valid after it has been installed. It is part of format 11.
+const DefaultSecretLifetime = time.Hour
 
 // Bootstrap records the pre-shared secret with which machines may join. The state holds only a public key that
 // is derived from the secret, which lets a node verify that a machine has the secret but does not let it join.
@@ -26,6 +30,17 @@ type Bootstrap struct {
 	Revoked []string `json:"revoked,omitempty"`
 	// Installed is the log index of the entry that last installed a secret, or 0 if there has been none.
 	Installed uint64 `json:"installed,omitempty"`
+	// Expires is when Secret ceases to be valid, in Unix milliseconds. It is 0 before format 11, in which a secret does not
+	// expire. Unlike a revoked secret, an expired one can be installed again.
+	Expires int64 `json:"expires,omitempty"`
+}
+
+// ValidKey returns the key of the secret that is valid at the given time in Unix milliseconds, or "" if there is none.
+func (b Bootstrap) ValidKey(now int64) string {
+	if b.Expires != 0 && now >= b.Expires {
+		return ""
+	}
+	return b.Secret.Key
 }
 
 // CurrentKey returns the key of the secret that is valid or suspended, or "" if there is none.
@@ -58,11 +73,15 @@ type BootstrapInstall struct {
 	// Founding is set by the machine that founded the cluster. The command then has no effect if the cluster has
 	// ever had a secret, so that repeating it cannot undo a later change.
 	Founding string `json:"founding,omitempty"`
+	// For is how long the secret is valid, or 0 for DefaultSecretLifetime (format 11).
+	For time.Duration `json:"for,omitempty"`
 }
 
 func (cmd BootstrapInstall) apply(c applyContext) Result {
 	b := &c.s.Bootstrap
 	switch {
+	case cmd.For != 0 && !c.has(RuleBootstrapSecretExpires):
+		return Result{Refused: c.s.MissingRuleReason("a time limit for the bootstrap secret", RuleBootstrapSecretExpires)}
 	case !isHexOfLength(cmd.Secret.Key, 32) || !isHexOfLength(cmd.Secret.Endorsement, 64) || cmd.Founding != "" && !isHexOfLength(cmd.Founding, 16):
 		return refuse(reason.RefusedConfig, "why", "the record of the bootstrap secret is malformed")
 	case cmd.Founding != "" && b.Installed != 0:
@@ -80,6 +99,9 @@ func (cmd BootstrapInstall) apply(c applyContext) Result {
 	}
 	b.Secret, b.Suspended, b.Installed = cmd.Secret, "", c.index
 	b.Secret.By = clip(b.Secret.By)
+	if c.has(RuleBootstrapSecretExpires) {
+		b.Expires = c.at + cmp.Or(max(cmd.For, 0), DefaultSecretLifetime).Milliseconds()
+	}
 	return Result{}
 }
 
@@ -133,7 +155,7 @@ type BootstrapToken struct {
 }
 
 func (cmd BootstrapToken) apply(c applyContext) Result {
-	if cmd.Key == "" || cmd.Key != c.s.Bootstrap.Secret.Key {
+	if cmd.Key == "" || cmd.Key != c.s.Bootstrap.ValidKey(c.at) {
 		return refuse(reason.RefusedToken, "why", "the bootstrap secret is not valid")
 	}
 	return TokenMint{Hash: cmd.Hash, Expires: cmd.Expires, By: BootstrapTokenAuthor(cmd.Key)}.apply(c)

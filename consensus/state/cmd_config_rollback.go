@@ -30,8 +30,11 @@ func (cmd ConfigRollback) apply(c applyContext) Result {
 	if cmd.Elapsed < p.Within {
 		return refuse(reason.RefusedOpen, "what", "the pending confirmation", "why", fmt.Sprintf("only %v of %v have elapsed", cmd.Elapsed, p.Within))
 	}
-	if why := c.s.RollbackObstacle(); why != "" {
+	if why := c.s.whyRollbackStrandsData(); why != "" {
 		return refuse(reason.RefusedOpen, "what", "the in-sync replicas", "why", why)
+	}
+	if why := c.s.whyRollbackStartsTwice(); why != "" && c.has(RuleRollbackKeepsModes) {
+		return refuse(reason.RefusedConfig, "why", clip(why))
 	}
 	c.recordRollback(true)
 	ConfigSet{Config: p.Previous, Operator: RollbackOperatorLabel(automaticOperator, p.PreviousRevision), Summary: cmd.Summary}.install(c)

@@ -44,6 +44,9 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 	if r := c.s.CheckRoles(&cmd.Config); !r.OK() {
 		return r
 	}
+	if why := c.s.WhyFormerOwnerOverlaps(&cmd.Config); why != "" && c.has(RuleFormerOwnersBindConfig) {
+		return refuse(reason.RefusedConfig, "why", clip(why))
+	}
 	if r := cmd.updateConfirmation(c); !r.OK() {
 		return r
 	}
@@ -63,6 +66,7 @@ func (cmd ConfigSet) install(c applyContext) {
 			g.reconcileClientFailures(c.s.Config.Group(g.Name), gc)
 			g.aliasHeldToConfig(gc)
 			c.noteKeepSetting(&g, gc)
+			c.notePromisedResources(&g, &cmd.Config)
 			groups = append(groups, g)
 		}
 	}

@@ -26,6 +26,9 @@ func (cmd Raise) apply(c applyContext) Result {
 	if cmd.enables(c.s, RuleTimedByEntries) {
 		c.migrateWallClockWindows()
 	}
+	if cmd.enables(c.s, RuleBootstrapSecretExpires) && c.s.Bootstrap.Secret.Key != "" {
+		c.s.Bootstrap.Expires = c.at + DefaultSecretLifetime.Milliseconds()
+	}
 	c.s.Format = cmd.To
 	return Result{}
 }

@@ -74,6 +74,7 @@ func (c applyContext) endOwnership(g *Group, why reason.Reason) {
 	g.LapseDeadline = 0
 	g.StartedAt = 0
 	g.MayBeKept = false
+	g.Promised = nil
 	g.Coverage = ServiceCoverage{}
 	g.Why, g.Since = why, c.at
 	g.MonitorSeen, g.Restart, g.RestartAt = 0, "", 0

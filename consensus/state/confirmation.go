@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -168,9 +169,19 @@ func (s *State) whyRestrictionIsLost(g *Group, previous *Config, next *GroupConf
 }
 
 // RollbackObstacle explains why the automatic rollback of the pending confirmation must wait, or returns "" if it
-// need not. It waits while only nodes that the previous configuration omits have in-sync replicas of a resource,
-// because the group would stop and could not start anywhere.
+// need not.
 func (s *State) RollbackObstacle() string {
+	return cmp.Or(s.whyRollbackStrandsData(), s.whyRollbackStartsTwice())
+}
+
+// whyRollbackStartsTwice explains how the rollback could start a second instance, or returns "".
+func (s *State) whyRollbackStartsTwice() string {
+	return cmp.Or(s.WhyRestrictionEnds(&s.Confirmation.Previous), s.WhyFormerOwnerOverlaps(&s.Confirmation.Previous))
+}
+
+// whyRollbackStrandsData explains that only nodes which the previous configuration omits have in-sync replicas of a resource,
+// so that the group would stop and could not start anywhere. It returns "" if that is not so.
+func (s *State) whyRollbackStrandsData() string {
 	for _, g := range s.Confirmation.Previous.Groups {
 		listed := func(n ids.Node) bool { return slices.Contains(g.Nodes, n) }
 		for _, r := range g.Resources {

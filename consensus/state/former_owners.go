@@ -37,7 +37,7 @@ func NewFormerOwner(group ids.Group, owner ids.Incarnation, epoch ids.Epoch, res
 				f.Claims = append(f.Claims, c.What)
 			}
 		}
-		if !r.IsExpiringAddress() && !r.needsNoProof() && !slices.Contains(f.Lasting, r.ID) {
+		if r.outlastsLapse() && !slices.Contains(f.Lasting, r.ID) {
 			f.Lasting = append(f.Lasting, r.ID)
 		}
 	}

@@ -81,9 +81,12 @@ func (r ResourceConfig) RenewalLifetime() time.Duration {
 func (g *GroupConfig) Proof() RequiredProof { return combinedProof(g.Resources) }
 
 // Proof returns the proof that all resources that the group's owner may be running need together. It is ProofFencing if
-// the group has no owner, if the owner may keep it without a lease, or if the owner has claimed a disk that would not reject
-// it after a failover.
+// the group has no owner, if the owner may keep it without a lease, if the owner has claimed a disk that would not reject
+// it after a failover, or if the configuration promises a single instance of one of the resources.
 func (g *Group) Proof() RequiredProof {
+	if g.holdsPromisedResource() {
+		return RequiredProof{Kind: ProofFencing}
+	}
 	if g.Epoch == 0 || g.MayBeKept || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.hasExpiringReservation(d) }) {
 		return RequiredProof{Kind: ProofFencing}
 	}

@@ -237,6 +237,8 @@ const (
 const (
 	// RuleRollbackKeepsModes makes an automatic rollback wait while it would end a mode or a ban that an operator has set.
 	RuleRollbackKeepsModes Rule = 11
+	// RuleBootstrapSecretExpires limits the time for which a bootstrap secret is valid.
+	RuleBootstrapSecretExpires Rule = 11
 	// RuleFormerOwnersBindConfig refuses a configuration that promises a single instance of what a former owner may still run.
 	RuleFormerOwnersBindConfig Rule = 11
 	// RuleUnreplicatedData lets a primary report the data that a switchover would lose.

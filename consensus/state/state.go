@@ -226,6 +226,9 @@ type Group struct {
 	// MayBeKept is set while the owner may keep the group running without a lease, so that no proof that depends on time is
 	// accepted (rule 32, format 10). It outlasts GroupConfig.KeepWithoutQuorum until the owner reports KeepEnded.
 	MayBeKept bool `json:"may_be_kept,omitempty"`
+	// Promised lists the owner's resources that were allowed to run twice, but that the configuration has since put into a group
+	// that relies on fencing. The ownership cannot lapse while one of them may be running (rule 31, format 11).
+	Promised []ids.Resource `json:"promised,omitempty"`
 	// Coverage is the owner's latest report on the service deadline (format 10). Read it with [Group.VerifiedCoverage].
 	Coverage ServiceCoverage `json:"coverage,omitzero"`
 	// Stopped is set if an operator or the cluster configuration requires that no node runs the group.

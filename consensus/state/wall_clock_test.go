@@ -15,8 +15,9 @@ import (
 // wallClockFields lists the JSON keys that hold wall-clock times.
 var wallClockFields = []string{"at", "done_at", "up_at", "since", "over", "back"}
 
-// withoutWallClocks returns the JSON form of s without the fields in wallClockFields.
+// withoutWallClocks returns the JSON form of s without the fields in wallClockFields and the expiry of the bootstrap secret.
 func withoutWallClocks(t *rapid.T, s state.State) any {
+	s.Bootstrap.Expires = 0
 	b, err := json.Marshal(s)
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +47,8 @@ func withoutWallClocks(t *rapid.T, s state.State) any {
 }
 
 // TestWallClockDoesNotAffectState checks that, from format 8 on, the same entries produce the same state
-// regardless of their proposers' wall clocks. It skips NodeAdmit, because join tokens do expire by date.
+// regardless of their proposers' wall clocks. It skips NodeAdmit and BootstrapToken, because join tokens and the bootstrap
+// secret do expire by date.
 func TestWallClockDoesNotAffectState(t *testing.T) {
 	const hour = int64(3600_000)
 	applied := map[string]int{}
@@ -59,7 +61,8 @@ func TestWallClockDoesNotAffectState(t *testing.T) {
 		for range rapid.IntRange(50, 90).Draw(t, "steps") {
 			g := generator{t, s}
 			cmd := g.command()
-			if _, admits := cmd.(state.NodeAdmit); admits || cmd == nil {
+			switch cmd.(type) {
+			case nil, state.NodeAdmit, state.BootstrapToken:
 				continue
 			}
 			at := int64(s.Index) * 1000

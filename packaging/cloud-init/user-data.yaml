@@ -3,7 +3,7 @@
 # any order. The example assumes Debian or Ubuntu, and the host names node1, node2 and node3.
 #
 # Replace the addresses, the interface, and the three placeholders that begin with REPLACE. The user data contains the
-# bootstrap secret, so run `picket bootstrap revoke` once the cluster has formed. See docs/how-to/automation.md.
+# bootstrap secret, which expires an hour after the cluster has formed. See docs/how-to/automation.md.
 
 write_files:
   - path: /etc/apt/keyrings/picket.asc

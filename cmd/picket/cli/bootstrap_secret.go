@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
@@ -40,12 +42,13 @@ func refuseSecretAsConfiguration(file string, text []byte) error {
 func (r *runner) bootstrapInstallCommand() *cobra.Command {
 	var file, secretFile string
 	var asJSON bool
+	var lifetime time.Duration
 	c := &cobra.Command{
 		Use:   "install [--secret-file FILE]",
 		Short: "Let machines join a running cluster with a bootstrap secret",
-		Long: `Makes a bootstrap secret valid in this node's cluster, and revokes the previous one. Use it to
-replace the secret, to give one to a cluster that picket init created, or to renew it after
-picket ca rotate. A secret that was revoked cannot be installed again.
+		Long: `Makes a bootstrap secret valid in this node's cluster for an hour, and revokes the previous
+one. Use it to replace the secret, to give one to a cluster that picket init created, or to renew
+it after it has expired or after picket ca rotate. A revoked secret cannot be installed again.
 
 The secret does not leave this process. The cluster stores only a public key.`,
 		Example: "  picket bootstrap install --secret-file /etc/picket/bootstrap.secret",
@@ -65,7 +68,7 @@ The secret does not leave this process. The cluster stores only a public key.`,
 			if warning != "" {
 				r.warnOnce(warning)
 			}
-			a, err := r.sendOperation(cmd, control.Operation{Kind: operate.BootstrapInstall, Text: record})
+			a, err := r.sendOperation(cmd, control.Operation{Kind: operate.BootstrapInstall, Text: record, For: lifetime})
 			if err != nil {
 				return err
 			}
@@ -74,6 +77,7 @@ The secret does not leave this process. The cluster stores only a public key.`,
 	}
 	c.Flags().StringVar(&secretFile, "secret-file", "", "read the secret from `FILE` (default: secret_file of the bootstrap configuration)")
 	c.Flags().StringVar(&file, "file", config.DefaultBootstrapPath, "bootstrap configuration `FILE`")
+	c.Flags().DurationVar(&lifetime, "for", 0, "keep the secret valid for this `TIME`, during which it gives root access to every node (default: 1h)")
 	addJSONFlag(c, &asJSON)
 	return c
 }

@@ -58,6 +58,7 @@ var changingCommands = []string{
 	"picket token create",
 	"picket token revoke",
 	"picket upgrade finalize",
+	"picket upgrade postpone",
 	"picket web",
 	"picket web revoke",
 	"picket witness add",

@@ -204,6 +204,8 @@ type BootstrapSecret struct {
 	ID string `json:"id"`
 	// By is the user who installed the secret.
 	By string `json:"by"`
+	// Expires is when the secret ceases to be valid. It is omitted until an upgrade from 0.4.0 or earlier has been finalized.
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // The values of [Finding.Kind].

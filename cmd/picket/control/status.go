@@ -113,6 +113,8 @@ type Upgrade struct {
 	BackTo string `json:"back_to"`
 	// Older lists the nodes that must be upgraded before the upgrade can be finalized. It is never null.
 	Older []string `json:"older"`
+	// FinalizeAt is when picket finalizes the upgrade automatically. It is omitted while a node is older or unreachable.
+	FinalizeAt time.Time `json:"finalize_at,omitzero"`
 	// Text describes the state of the upgrade.
 	Text string `json:"text"`
 	// Action suggests the next step.

@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/finalize"
 	"github.com/picket-ha/picket/cmd/picket/logins"
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/members"
@@ -146,6 +147,7 @@ type Node struct {
 	observer   *status.Observer
 	leaderless *status.Leaderless
 	examiner   *operate.Examiner
+	finalizer  *finalize.Timer
 	status     *status.Status
 	alerts     *alerts.Notifier
 	admission  *members.Admission
@@ -341,6 +343,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("service deadlines", n.serviceDeadlines.Run)
 	run("removed resources", n.realResources.RunRemovedResourceCleanup)
 	run("node prerequisite checks", n.examiner.Run)
+	runReporter("finalization of upgrades", n.finalizer.Run)
 	run("TCP link checks", func(ctx context.Context) error { n.caller.RunLinkChecks(ctx, nil); return nil })
 	run("link diagnosis", n.links.RunDiagnostics)
 	run("link MTU checks", n.links.MonitorMTU)

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/send"
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/finalize"
 	"github.com/picket-ha/picket/cmd/picket/internal/inbound"
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/members"
@@ -260,17 +261,25 @@ func (n *Node) openHeartbeats() error {
 // createStatusComponents creates the components that report the state of this node and the cluster to users.
 func (n *Node) createStatusComponents() error {
 	n.conditions = &status.Conditions{}
+	n.finalizer = &finalize.Timer{
+		Cluster: n.cluster,
+		File:    filepath.Join(n.opt.StateDir, "upgrade.json"),
+		Now:     n.opt.Now,
+		Log:     n.log,
+		DueOn:   func(name ids.Node) time.Time { return n.reports.FinalizeDueOn(name) },
+	}
 	n.reports = status.NewReports(status.ReportsOptions{
-		Cluster:    n.cluster,
-		Log:        n.log,
-		Conditions: n.conditions,
-		Ring:       n.trust.Keys.Ring,
-		NICs:       n.links.NICs(),
-		Drilled:    n.watchdogGuard.LastDrillTime,
-		Monitored:  func() bool { return n.conf.Metrics.IsValid() || n.meters.HasReader() },
-		Ways:       n.mesh.Ways,
-		Skewed:     members.ClockSkewConditions,
-		Now:        n.opt.Now,
+		FinalizeDue: n.finalizer.Due,
+		Cluster:     n.cluster,
+		Log:         n.log,
+		Conditions:  n.conditions,
+		Ring:        n.trust.Keys.Ring,
+		NICs:        n.links.NICs(),
+		Drilled:     n.watchdogGuard.LastDrillTime,
+		Monitored:   func() bool { return n.conf.Metrics.IsValid() || n.meters.HasReader() },
+		Ways:        n.mesh.Ways,
+		Skewed:      members.ClockSkewConditions,
+		Now:         n.opt.Now,
 	}, n.handlers)
 	n.observer = &status.Observer{
 		Driver:  n.driver,
@@ -320,25 +329,26 @@ func (n *Node) createStatusComponents() error {
 		Log:          n.log,
 	}, n.handlers)
 	n.status = status.New(status.Options{
-		Past:       n.lastKnown,
-		Name:       n.conf.Cluster,
-		ID:         n.conf.ClusterID,
-		Version:    Version,
-		Shadow:     n.ca.Shadow,
-		Began:      n.startedAt,
-		Observer:   n.observer,
-		Ways:       n.mesh.Ways,
-		Raft:       n.raft,
-		Timing:     n.timing,
-		Silent:     n.unreachablePeers,
-		Conditions: n.conditions,
-		Keys:       n.trust.Keys.Conditions,
-		Drilled:    n.watchdogGuard.LastDrillTime,
-		Agents:     n.inspector.Containment,
-		Reports:    n.reports,
-		Leaderless: n.leaderless,
-		Log:        n.events,
-		Looks:      n.replicaProgress,
+		Past:        n.lastKnown,
+		Name:        n.conf.Cluster,
+		ID:          n.conf.ClusterID,
+		Version:     Version,
+		Shadow:      n.ca.Shadow,
+		Began:       n.startedAt,
+		FinalizeDue: n.finalizer.DueInCluster,
+		Observer:    n.observer,
+		Ways:        n.mesh.Ways,
+		Raft:        n.raft,
+		Timing:      n.timing,
+		Silent:      n.unreachablePeers,
+		Conditions:  n.conditions,
+		Keys:        n.trust.Keys.Conditions,
+		Drilled:     n.watchdogGuard.LastDrillTime,
+		Agents:      n.inspector.Containment,
+		Reports:     n.reports,
+		Leaderless:  n.leaderless,
+		Log:         n.events,
+		Looks:       n.replicaProgress,
 
 		FailedActions: n.failedActions.List,
 		Defects:       n.defects,
@@ -472,15 +482,16 @@ func (n *Node) createOperationHandlers() {
 		JoinCommand: func(token string) string {
 			return members.JoinCommand(members.LinkAddrs(n.conf.Links), n.conf.Port, token)
 		},
-		Logins:       n.logins,
-		Drill:        drills.RequestDrill,
-		PrepareDrill: drills.PrepareDrill,
-		RotateKey:    n.trust.Keys.Rotate,
-		RotateCA:     n.trust.Authority.Rotate,
-		Reload:       n.Reload.Prepare,
-		TestAlerts:   n.alerts.SendTestAlerts,
-		TryPlace:     n.checkWitnessStore,
-		Post:         n.driver.Post,
+		Logins:               n.logins,
+		PostponeFinalization: n.finalizer.Postpone,
+		Drill:                drills.RequestDrill,
+		PrepareDrill:         drills.PrepareDrill,
+		RotateKey:            n.trust.Keys.Rotate,
+		RotateCA:             n.trust.Authority.Rotate,
+		Reload:               n.Reload.Prepare,
+		TestAlerts:           n.alerts.SendTestAlerts,
+		TryPlace:             n.checkWitnessStore,
+		Post:                 n.driver.Post,
 	}, n.handlers)
 	n.registerConditionSources()
 }

@@ -79,15 +79,14 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	if err := r.checkAgentParams(ctx, c.Config, s); err != nil {
 		return control.Answer{}, err
 	}
-	renameWarnings, err := checkRenamedGroups(&s, &c.Config, op.Force)
-	if err != nil {
+	if err := refuseSecondInstance(&s, &c.Config, op.Force); err != nil {
 		return control.Answer{}, err
 	}
 	base := op.Revision
 	if base == 0 {
 		base = s.Revision
 	}
-	a := control.Answer{Warnings: append(c.Warnings, renameWarnings...), Revision: s.Revision}
+	a := control.Answer{Warnings: c.Warnings, Revision: s.Revision}
 	exam, err := r.Examine(ctx, &c, s, op, &a)
 	a.Changes = append(s.DescribeChanges(&c.Config), describeReplicaChanges(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, minStandbysWarnings(&s, &c.Config)...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -26,7 +27,7 @@ const (
 )
 
 var (
-	bootstrapInstall  = Verb{Kind: BootstrapInstall, Object: "text", Run: runBootstrapInstall}
+	bootstrapInstall  = Verb{Kind: BootstrapInstall, Object: "text", MayExpire: true, Run: runBootstrapInstall}
 	bootstrapProgress = Verb{Kind: BootstrapProgress, Object: "node", Run: runBootstrapProgress}
 )
 
@@ -64,25 +65,49 @@ func runBootstrapInstall(ctx context.Context, r *Operations, op control.Operatio
 	if !s.Has(state.RuleBootstrapSecret) {
 		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("a bootstrap secret", state.RuleBootstrapSecret))
 	}
+	if op.For != 0 && !s.Has(state.RuleBootstrapSecretExpires) {
+		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("a time limit for the bootstrap secret", state.RuleBootstrapSecretExpires))
+	}
 	key, endorsement, ok := secret.VerifyRecord(op.Text, ca.Fingerprint())
 	isInEffect := func(s state.State) bool {
-		return ok && s.Bootstrap.Secret.Key == key || op.Founding != "" && s.Bootstrap.Installed != 0
+		// A secret that is about to expire is renewed, so that the machine for which the command is run can still join.
+		staysValid := s.Bootstrap.ValidKey(time.Now().Add(minSecretLifetime).UnixMilli()) == key
+		return ok && staysValid && op.For == 0 || op.Founding != "" && s.Bootstrap.Installed != 0
 	}
 	if !isInEffect(s) && (!ok || ca.Generation != s.CA.Generation) {
 		return control.Answer{}, control.Unavailable("", "the secret was not prepared for the cluster's current CA", "if the CA was just rotated, try again in a moment")
 	}
-	install := state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: endorsement, By: op.Operator}, CA: ca.Generation, Founding: op.Founding}
+	install := state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: endorsement, By: op.Operator}, CA: ca.Generation, Founding: op.Founding, For: op.For}
 	i, err := r.proposeUnless(ctx, op, install, isInEffect)
 	a := control.Answer{Index: i, TokenID: state.TokenID(key)}
+	validity := describeSecretValidity(secretExpiry(r.State().Bootstrap))
 	switch old := s.Bootstrap.CurrentKey(); {
 	case i == 0:
 		a.Text = unchangedText(op, "bootstrap secret "+a.TokenID+" was already installed")
 	case old != "" && old != key:
-		a.Text = fmt.Sprintf("bootstrap secret %s is valid, and %s is revoked", a.TokenID, state.TokenID(old))
+		a.Text = fmt.Sprintf("bootstrap secret %s is %s, and %s is revoked", a.TokenID, validity, state.TokenID(old))
 	default:
-		a.Text = "bootstrap secret " + a.TokenID + " is valid until you revoke it"
+		a.Text = "bootstrap secret " + a.TokenID + " is " + validity
 	}
 	return a, err
+}
+
+// minSecretLifetime is the least time for which a secret is valid after picket bootstrap install without --for.
+const minSecretLifetime = state.DefaultSecretLifetime / 2
+
+// secretExpiry returns when the bootstrap secret expires, or the zero Time if it does not.
+func secretExpiry(b state.Bootstrap) time.Time {
+	if b.Expires == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(b.Expires).UTC()
+}
+
+func describeSecretValidity(expires time.Time) string {
+	if expires.IsZero() {
+		return "valid until you revoke it"
+	}
+	return "valid until " + expires.Format(time.RFC3339)
 }
 
 func runBootstrapProgress(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {

@@ -79,6 +79,8 @@ type Options struct {
 	// sends an event to the consensus core.
 	TryPlace func(context.Context, vote.Place) error
 	Post     func(core.Event)
+	// PostponeFinalization keeps the upgrade from being finalized automatically, and returns until when.
+	PostponeFinalization func(time.Duration) (time.Time, error)
 	// TestAlerts makes every node send a test alert to every configured target.
 	TestAlerts func(context.Context) (control.Answer, error)
 }

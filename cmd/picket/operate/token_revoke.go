@@ -22,7 +22,8 @@ var tokenList = Verb{
 		Show: func(a control.Answer) (answer, note string) {
 			answer, note = formatTokenTable(a)
 			if b := a.BootstrapSecret; b != nil {
-				answer += fmt.Sprintf("bootstrap secret %s, installed by %s, is valid until you run: picket bootstrap revoke", b.ID, b.By)
+				answer += fmt.Sprintf("bootstrap secret %s, installed by %s, is %s; to revoke it now, run: picket bootstrap revoke",
+					b.ID, b.By, describeSecretValidity(b.Expires))
 			}
 			return answer, note
 		},
@@ -33,8 +34,8 @@ var tokenList = Verb{
 		for _, t := range s.UsableTokens(time.Now().UnixMilli()) {
 			a.Tokens = append(a.Tokens, control.Token{ID: state.TokenID(t.Hash), By: t.By, Expires: time.UnixMilli(t.Expires).UTC()})
 		}
-		if b := s.Bootstrap.Secret; b.Key != "" {
-			a.BootstrapSecret = &control.BootstrapSecret{ID: state.TokenID(b.Key), By: b.By}
+		if b := s.Bootstrap.Secret; s.Bootstrap.ValidKey(time.Now().UnixMilli()) != "" {
+			a.BootstrapSecret = &control.BootstrapSecret{ID: state.TokenID(b.Key), By: b.By, Expires: secretExpiry(s.Bootstrap)}
 		}
 		a.Text = fmt.Sprintf("valid join tokens: %d", len(a.Tokens))
 		return a, nil

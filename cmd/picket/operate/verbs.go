@@ -219,6 +219,7 @@ var verbs = []Verb{
 	caRotate,
 	reload,
 	upgradeFinalize,
+	upgradePostpone,
 	nodeStandby,
 	nodeMaintenance,
 	nodeOnline,

@@ -32,7 +32,7 @@ func (r *Status) Render(v core.View) control.Status {
 		AsOf:       now,
 		Source:     control.SourceLog,
 		Drain:      RenderDrain(&v.State),
-		Upgrade:    renderUpgrade(&v.State),
+		Upgrade:    renderUpgrade(&v.State, r.finalizeDue(&v.State)),
 		Conditions: []control.Condition{},
 		Nodes:      []control.NodeStatus{},
 		Groups:     []control.GroupStatus{},

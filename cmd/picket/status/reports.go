@@ -52,6 +52,8 @@ type Report struct {
 	DrilledMS int64 `json:"drilled_ms,omitempty"`
 	// Shut lists the nodes to which TCP is blocked on every link.
 	Shut []ids.Node `json:"shut,omitempty"`
+	// FinalizeDue is the time from which the node agrees to finalizing the upgrade, or zero if it does not.
+	FinalizeDue time.Time `json:"finalize_due,omitzero"`
 	// Monitored is set if something may be reading the node's metrics.
 	Monitored bool `json:"monitored,omitempty"`
 
@@ -74,6 +76,8 @@ type ReportsOptions struct {
 	NICs       []string
 	// Drilled returns the time of this node's last watchdog drill, in Unix milliseconds, or 0 if it is unknown.
 	Drilled func() int64
+	// FinalizeDue returns Report.FinalizeDue. It may be nil.
+	FinalizeDue func() time.Time
 	// Monitored reports whether something may be reading this node's metrics. It may be nil.
 	Monitored func() bool
 	// Ways returns the state of TCP on each path to a peer.
@@ -127,6 +131,9 @@ func (r *Reports) localReport() Report {
 	}
 	if ip.NetlinkStall() < ip.NetlinkStallLimit { // While netlink is stalled, reading the MTUs would block the report.
 		out.MTU = MTUs(r.NICs)
+	}
+	if r.FinalizeDue != nil {
+		out.FinalizeDue = r.FinalizeDue()
 	}
 	for _, k := range ring.Keys {
 		out.Keys = append(out.Keys, k.ID)
@@ -190,6 +197,14 @@ func (r *Reports) Latest(name ids.Node) Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.latest[name]
+}
+
+// FinalizeDueOn returns the FinalizeDue of another node, or the zero Time if its report is not recent.
+func (r *Reports) FinalizeDueOn(name ids.Node) time.Time {
+	if x := r.Latest(name); time.Since(x.Got) < 2*reportInterval {
+		return x.FinalizeDue
+	}
+	return time.Time{}
 }
 
 // isMonitored reports whether something may be reading the metrics of the named node.

@@ -24,6 +24,8 @@ import (
 
 // Options holds the dependencies of a Status.
 type Options struct {
+	// FinalizeDue returns when the upgrade is finalized automatically, or the zero Time. It may be nil.
+	FinalizeDue func(*state.State) time.Time
 	// Past gives access to the cluster. If there has been no leader since this process started, its state is
 	// the one that an earlier process applied.
 	*cluster.Past

@@ -166,6 +166,7 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 	case "secret":
 		key := FakeHash(l.Word(1))
 		c := state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: key + key, By: "op"}, CA: uint32(l.Uint("generation", uint64(s.CA.Generation)))}
+		c.For = time.Duration(l.Uint("hours", 0)) * time.Hour
 		if n := l.Uint("founding", 0); n != 0 {
 			c.Founding = fmt.Sprintf("%032x", n)
 		}

@@ -76,7 +76,7 @@ func (n *soleNode) Propose(_ context.Context, cmd state.Command) (uint64, error)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var res state.Result
-	if n.s, res = state.Apply(n.s, n.s.Index+1, state.Entry{Cmd: cmd}); !res.OK() {
+	if n.s, res = state.Apply(n.s, n.s.Index+1, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd}); !res.OK() {
 		return 0, cluster.RefusalError(res.Refused)
 	}
 	return n.s.Index, nil
@@ -121,6 +121,20 @@ func TestMemberEnrolls(t *testing.T) {
 	expect("a revoked token", s, valid, codeTokenSpent, 0)
 	must(node.Propose(t.Context(), state.BootstrapRevoke{}))
 	expect("a revoked secret", s, encodeEnrollment("node2", "192.0.2.2", state.Member, "b"), codeNotAccepted, 0)
+}
+
+func TestExpiredSecretIsNotAccepted(t *testing.T) {
+	s, id := newSecret(), must(newThrowawayIdentity())
+	node, responder := newMember(id, s)
+	responder.now = func() time.Time { return time.Now().Add(state.DefaultSecretLifetime) }
+	at, body := serve(t, id, responder.Intercept(nil)), encodeEnrollment("node2", "192.0.2.2", state.Member, "a")
+	if _, err := call(t.Context(), at, s, body); codeOf(err) != codeNotAccepted || len(node.State().Tokens) > 0 {
+		t.Errorf("got %v and the tokens %v", err, node.State().Tokens)
+	}
+	must(node.Propose(t.Context(), state.BootstrapInstall{Secret: node.State().Bootstrap.Secret, For: 24 * time.Hour}))
+	if _, err := call(t.Context(), at, s, body); err != nil {
+		t.Errorf("the renewed secret is refused: %v", err)
+	}
 }
 
 // TestProofsAreBoundToTheConnection checks that a server without the secret can use neither the request that it

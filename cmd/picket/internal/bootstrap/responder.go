@@ -56,7 +56,7 @@ func (r *Responder) respond(ctx context.Context, req request) ([]byte, error) {
 		return nil, err
 	}
 	s, hasLeader := r.cluster.State(), r.cluster.Leader() != ""
-	if req.Key != s.Bootstrap.Secret.Key {
+	if req.Key != s.Bootstrap.ValidKey(r.now().UnixMilli()) {
 		return nil, &mesh.RemoteError{Code: codeNotAccepted, Msg: explainInvalidKey(s.Bootstrap, req.Key, hasLeader)}
 	}
 	if len(req.Body) > 0 {
@@ -84,6 +84,8 @@ func explainInvalidKey(b state.Bootstrap, key string, hasLeader bool) string {
 		return "the secret was revoked; use the cluster's current secret, or install a new one with picket bootstrap install on a node"
 	case !hasLeader:
 		return "it has no leader, so it may not know the current secret; run picket status on that node, and see \"Check the progress\" in docs/how-to/bootstrap.md"
+	case b.Secret.Key == key && key != "":
+		return "the secret has expired; to let this machine join, run picket bootstrap install on a node"
 	case b.Secret.Key == "":
 		return "its cluster has no valid bootstrap secret; to let this machine join, run picket bootstrap install on a node"
 	}
@@ -126,7 +128,7 @@ func (r *Responder) enrollOnLeader(ctx context.Context, body []byte) error {
 		return notEnrolled(err)
 	}
 	s, now := r.cluster.State(), r.now()
-	if e.Key == "" || e.Key != s.Bootstrap.Secret.Key { // This also keeps the command out of a log of an older format.
+	if e.Key == "" || e.Key != s.Bootstrap.ValidKey(now.UnixMilli()) { // This also keeps the command out of a log of an older format.
 		return &mesh.RemoteError{Code: codeNotAccepted, Msg: explainInvalidKey(s.Bootstrap, e.Key, true)}
 	}
 	if err := e.checkIdentity(s); err != nil {

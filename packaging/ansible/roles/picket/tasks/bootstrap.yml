@@ -40,6 +40,19 @@
 - name: Run the bootstrap
   when: not ansible_check_mode
   block:
+    # The secret expires soon after the cluster has formed. The command fails on a machine that is not a node, and for a revoked
+    # secret, which the bootstrap then reports.
+    - name: Renew the bootstrap secret if the cluster exists
+      ansible.builtin.command:
+        argv: [picket, bootstrap, install, --json]
+        removes: /etc/picket/node.yaml
+      delegate_to: "{{ item }}"
+      loop: "{{ picket_seed_hosts | difference([inventory_hostname]) }}"
+      ignore_unreachable: true
+      register: __picket_renewal
+      failed_when: false
+      changed_when: __picket_renewal.rc | default(1) == 0 and '"changed":true' in __picket_renewal.stdout | replace(' ', '')
+
     # The bootstrap needs all seeds at once. As a service, it does not occupy a fork or hold up the next batch.
     - name: Start the bootstrap
       ansible.builtin.systemd:

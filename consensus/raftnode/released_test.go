@@ -52,7 +52,7 @@ func TestReleasedStateDirectory(t *testing.T) {
 	defer contents.Close()
 	encoded, err := io.ReadAll(contents)
 	check(err)
-	s, err := state.DecodeState(encoded)
+	s, err := state.DecodeState(encoded[stateHeaderLen:])
 	check(err)
 	last, err := store.LastIndex()
 	check(err)

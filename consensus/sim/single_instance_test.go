@@ -52,7 +52,10 @@ func TestServiceThatMovesToAFencedGroup(t *testing.T) {
 
 			owner.opFaults["stop "+string(service.ID)] = "fail"
 			play(w, owner, fenced)
-			w.run(2 * time.Minute)
+			w.run(time.Minute)
+			clear(owner.opFaults)
+			owner.startDaemon()
+			w.run(time.Minute)
 			if !slices.ContainsFunc(w.machines[1:], func(m *machine) bool { return m.running[service.ID] != nil }) {
 				w.violationf("no other node runs the service")
 			}

@@ -276,7 +276,7 @@ func (w *simCluster) runsOn(name ids.Group) ids.Node {
 
 // operate carries out an operation on the leader. Work that package operate leaves to other packages succeeds.
 func (w *simCluster) operate(ctx context.Context, op control.Operation) (control.Answer, error) {
-	c := &clustertest.Cluster{Name: node3, Led: node3}
+	c := &clustertest.Cluster{Name: node3, Led: node3, At: time.Now().UnixMilli()}
 	if !w.hasQuorum() {
 		c.Led = ""
 	}
@@ -292,10 +292,11 @@ func (w *simCluster) operate(ctx context.Context, op control.Operation) (control
 	done := func(context.Context) (control.Answer, error) { return control.Answer{}, nil }
 	doneFor := func(ctx context.Context, _ string) (control.Answer, error) { return done(ctx) }
 	r := New(Options{
-		Cluster: interleavingCluster{c, w},
-		Name:    "prod",
-		Log:     slog.New(slog.DiscardHandler),
-		Founded: func(context.Context) bool { return true },
+		Cluster:              interleavingCluster{c, w},
+		Name:                 "prod",
+		PostponeFinalization: func(d time.Duration) (time.Time, error) { return time.Now().Add(d), nil },
+		Log:                  slog.New(slog.DiscardHandler),
+		Founded:              func(context.Context) bool { return true },
 		View: func(context.Context) (core.View, error) {
 			w.state = c.State()
 			v := core.View{State: w.state, Leading: c.Leads(), Facts: w.facts(), Plan: w.plan(), Peers: w.peers}

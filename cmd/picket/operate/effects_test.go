@@ -135,6 +135,7 @@ var effects = []verbEffect{
 	{kind: BootstrapInstall, fill: func(op *control.Operation, _ *simCluster) { op.Text = testSecretRecord() },
 		achieved: func(c effectCase) bool { return c.after.state.Bootstrap.Secret.Key != "" }},
 	{kind: bootstrapRevoke.Kind, fill: installTestSecret, achieved: func(c effectCase) bool { return c.after.state.Bootstrap.Secret.Key == "" }},
+	{kind: upgradePostpone.Kind, actsEveryTime: true, fill: func(_ *control.Operation, w *simCluster) { w.state.Format-- }},
 	{kind: finalizeKind, fill: func(_ *control.Operation, w *simCluster) { w.state.Format-- },
 		achieved: func(c effectCase) bool { return c.after.state.FormatEnabled(state.Format) }},
 

@@ -16,10 +16,10 @@ func TestRestrictionsOfMovedResources(t *testing.T) {
 	renamed := config("pg", "disk")
 	split := state.Config{Groups: append(config("db", "address").Groups, renamed.Groups...)}
 	for _, c := range []struct {
-		name             string
-		group            state.Group
-		next             state.Config
-		force            bool
+		name    string
+		group   state.Group
+		next    state.Config
+		force   bool
 		refusal string
 	}{
 		{name: "no request", next: renamed},

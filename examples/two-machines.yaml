@@ -14,6 +14,7 @@ groups:
     nodes: [node1, node2]
     resources:
       - postgresql: 17/main
+        min_standbys: 0 # Commits continue on one node while the other is down. With 1, they wait.
       - ip: 192.168.60.201/24
         interface: eth0
   files:

@@ -82,6 +82,9 @@ type ReplicaStatus struct {
 	Lag map[ids.Node]int64
 	// Synchronous is set on a primary whose writes wait for every node in the in-sync set.
 	Synchronous bool
+	// Confirmed is a position that a primary and every other node in the in-sync set have durably reached, or the zero Position. It
+	// becomes View.Stop, so a primary must set it only every few seconds.
+	Confirmed state.Position
 	// Unapplied is the number of bytes that this replica has received, but does not show to its clients yet.
 	Unapplied int64
 	// RefusesClients is set if the replica does not accept clients although it may be ready for a promotion.
@@ -138,7 +141,7 @@ type View struct {
 	// Standby is set if this node is on standby or drained, and must not serve clients.
 	Standby bool
 	// Config is the configuration of the resource. If the resource has no start or stop timeout of its own,
-	// Config holds the group's.
+	// Config holds the group's. Its MinStandbys is the current minimum (state.State.RequiredStandbys).
 	Config state.ResourceConfig
 	// Awaits is a clone that must start before this resource and is not ready on this node, or "" if there is
 	// none. That clone precedes this resource in its group, or belongs to a group that this group runs beside.

@@ -232,6 +232,15 @@ func (p ReplicaPlan) StopEntry(at state.Position) (state.ReplicaSet, bool) {
 	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(v.Self).Up, Epoch: v.Epoch, Node: v.Self, Stop: at}, true
 }
 
+// ConfirmedEntry returns the entry that records ReplicaStatus.Confirmed from a check under this plan. The result is false if there is
+// nothing to record, or if the in-sync set has changed since the check began.
+func (p ReplicaPlan) ConfirmedEntry(c resources.ReplicaStatus, now *state.State) (state.ReplicaSet, bool) {
+	cmd, needed := p.StopEntry(c.Confirmed)
+	cmd.Version = p.View.Version
+	x := now.Replica(p.id)
+	return cmd, needed && p.View.Has(state.RuleConfirmedPosition) && !p.View.Leaving && x != nil && x.Version == cmd.Version
+}
+
 // IncludeEntry returns the entry that adds a node to the in-sync set, provided that the set has not changed since the given view.
 func (p ReplicaPlan) IncludeEntry(n ids.Node, seen resources.View) state.ReplicaSet {
 	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(p.View.Self).Up, Epoch: seen.Epoch, Node: n, Complete: true, Version: seen.Version}

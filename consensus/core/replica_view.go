@@ -98,6 +98,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 	v.Passive = s.Restrictions(me, g).Forbids(state.ActManage) || g.Stopped && g.LastEpoch == 0
 	v.Standby = s.Restrictions(me, g).Forbids(state.ActRunClones)
 	v.Config, _ = wantedReplica(s, self, id)
+	v.Config.MinStandbys = s.RequiredStandbys(&v.Config)
 	start, stop := time.Minute, time.Minute
 	var names []ids.Node
 	gc := s.Config.Group(v.Group)

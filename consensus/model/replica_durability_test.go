@@ -50,3 +50,56 @@ func TestMinStandbys(t *testing.T) {
 		})
 	}
 }
+
+// TestDefaultStandby checks that a write needs a standby exactly from the moment at which one has been in sync, until accept-loss.
+func TestDefaultStandby(t *testing.T) {
+	keepsPeak := wrapApply(func(s *state.State, _ state.ReplicaAccept) func(*state.State) {
+		old := s.Replica(replica.Resource).PeakStandbys
+		return func(s *state.State) { editReplica(s).PeakStandbys = old }
+	})
+	forgetsPeak := wrapApply(func(*state.State, state.Grant) func(*state.State) {
+		return func(s *state.State) { editReplica(s).PeakStandbys = 0 }
+	})
+	type c = replica.Config
+	for name, tt := range map[string]struct {
+		config replica.Config
+		want   replica.Violation
+	}{
+		"all rules":                     {c{Nodes: 3, Writes: 1, Delayed: 1, DefaultStandby: true}, replica.None},
+		"a stated minimum":              {c{Nodes: 2, Writes: 1, Delayed: 1, MinStandbys: 1}, replica.None},
+		"a promotion does not block":    {c{Nodes: 3, Writes: 1, DefaultStandby: true, Without: replica.BlockFromPromotion}, replica.UnprotectedWrite},
+		"a grant forgets the standby":   {c{Nodes: 3, Writes: 1, DefaultStandby: true, Apply: forgetsPeak}, replica.UnprotectedWrite},
+		"accept-loss keeps the default": {c{Nodes: 3, DefaultStandby: true, Apply: keepsPeak}, replica.NeedlessBlock},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tt.config.FirstStart = true
+			checkReplicas(t, tt.config, tt.want)
+		})
+	}
+}
+
+// TestConfirmedPosition checks that a replica that is restored after a crash is not promoted, and that no other replica is refused.
+func TestConfirmedPosition(t *testing.T) {
+	// rewritten returns state.Apply with a change of each position from a running primary.
+	rewritten := func(change func(*state.ReplicaSet)) applyFunc {
+		return func(s state.State, index uint64, e state.Entry) (state.State, state.Result) {
+			if cmd, ok := e.Cmd.(state.ReplicaSet); ok && cmd.Stop.Known() && cmd.Version != 0 {
+				change(&cmd)
+				e.Cmd = cmd
+			}
+			return state.Apply(s, index, e)
+		}
+	}
+	for name, tt := range map[string]struct {
+		apply applyFunc
+		want  replica.Violation
+	}{
+		"all rules":                {nil, replica.None},
+		"the position is not kept": {rewritten(func(cmd *state.ReplicaSet) { cmd.Stop.Offset = -1 }), replica.LostWrite},
+		"the version is ignored":   {rewritten(func(cmd *state.ReplicaSet) { cmd.Version = 0 }), replica.NeedlessRefusal},
+	} {
+		t.Run(name, func(t *testing.T) {
+			checkReplicas(t, replica.Config{Nodes: 2, Writes: 1, Delayed: 1, Restores: true, Confirms: true, Apply: tt.apply}, tt.want)
+		})
+	}
+}

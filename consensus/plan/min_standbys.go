@@ -14,12 +14,12 @@ import (
 func tooFewStandbysReason(s *state.State, g *state.Group) reason.Reason {
 	for i := range g.Held {
 		r := &g.Held[i]
-		if r.MinStandbys == 0 || g.Phase != state.PhaseStarted {
+		if r.Copies != state.Promoted || g.Phase != state.PhaseStarted {
 			continue
 		}
-		if count := len(s.InSyncStandbys(g, r.ID)); r.BlocksWritesWith(count) {
+		if count, required := len(s.InSyncStandbys(g, r.ID)), s.RequiredStandbys(r); state.BlocksWrites(count, required) {
 			return reason.New(reason.TooFewStandbys, "group", string(g.Name), "resource", string(r.ID),
-				"min", strconv.Itoa(r.MinStandbys), "count", strconv.Itoa(count))
+				"min", strconv.Itoa(required), "count", strconv.Itoa(count))
 		}
 	}
 	return reason.Reason{}
@@ -48,12 +48,12 @@ func (c *troubleCase) lacksStandbys() *Trouble {
 func describeBlockedWrites(s *state.State, g *state.GroupConfig, without ...ids.Node) string {
 	for i := range g.Resources {
 		r := &g.Resources[i]
-		if r.MinStandbys == 0 {
+		if r.Copies != state.Promoted {
 			continue
 		}
 		left := slices.DeleteFunc(slices.Clone(s.Replica(r.ID).Complete), func(n ids.Node) bool { return slices.Contains(without, n) })
-		if r.BlocksWritesWith(len(left) - 1) {
-			return fmt.Sprintf("commits to %s wait for another standby, because min_standbys is %d", r.ID, r.MinStandbys)
+		if required := s.RequiredStandbys(r); state.BlocksWrites(len(left)-1, required) {
+			return fmt.Sprintf("commits to %s wait for another standby, because min_standbys is %d", r.ID, required)
 		}
 	}
 	return ""

@@ -107,8 +107,10 @@ type primary struct {
 	peers    map[ids.Node]*standby
 	// blocked is set while too few standbys are in sync.
 	blocked bool
-	// promised is the min_standbys of the configuration when the daemon last looked. Only the checker uses it.
+	// promised is the result of promisedStandbys when the daemon last looked. Only the checker uses it.
 	promised int
+	// confirmedAt is when confirmPosition last returned a position.
+	confirmedAt time.Duration
 }
 
 // standby is what a primary knows about another node.

@@ -28,6 +28,7 @@ type clients struct {
 	wasDeposed bool // before that release, so that the log may have refused its stop position
 	// writtenAtLapse holds the value of written at the moment at which each epoch lapsed.
 	writtenAtLapse map[ids.Epoch]int
+	peakStandbys   int // see notePeakStandbys
 }
 
 type acknowledgement struct {
@@ -103,6 +104,7 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 			w.machine(n).db.lastInSyncAt = w.now
 		}
 	}
+	w.notePeakStandbys(&old)
 	switch cmd := cmd.(type) {
 	case state.Released:
 		if cmd.Epoch == w.clients.switchover && !old.IsMarkedForFencing(cmd.Inc.Node, cmd.Inc.Boot) &&
@@ -117,6 +119,7 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 		}
 	case state.ReplicaAccept:
 		w.stats.Accepted++
+		w.clients.peakStandbys = min(w.clients.peakStandbys, old.Config.Group(cmd.Group).Resource(dataResource).MinStandbys)
 		w.checkLossWithinStated(old, index, w.machine(cmd.Node))
 		w.forgiveMissingWrites(w.machine(cmd.Node))
 	}

@@ -62,6 +62,7 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 			}
 		}
 		p.countStandbys(v)
+		c.Confirmed = p.confirmPosition(v)
 		return c, p.nextInSyncChange(plan)
 	}
 	return c, nil
@@ -77,7 +78,26 @@ func (p *primary) countStandbys(v resources.View) {
 			count++
 		}
 	}
-	p.blocked, p.promised = v.Config.BlocksWritesWith(count), v.Config.MinStandbys
+	required := max(v.Config.MinStandbys, p.m.proc.keeper.plan().View.Config.MinStandbys)
+	p.blocked, p.promised = state.BlocksWrites(count, required), p.m.w.promisedStandbys(&p.m.proc.raft.st)
+}
+
+// confirmInterval is the shortest time between two positions that a running primary records.
+const confirmInterval = 5 * time.Second
+
+// confirmPosition returns resources.ReplicaStatus.Confirmed.
+func (p *primary) confirmPosition(v resources.View) state.Position {
+	w, reached := p.m.w, len(p.data)
+	if !w.opt.Durability || w.now < p.confirmedAt+confirmInterval {
+		return state.Position{}
+	}
+	for _, n := range v.Nodes {
+		if n.Complete && n.Name != v.Self {
+			reached = min(reached, p.standby(n.Name).received)
+		}
+	}
+	p.confirmedAt = w.now
+	return p.data.upTo(reached).end()
 }
 
 // stopPosition simulates resources.StopReporter for standbys that all respond.
@@ -135,7 +155,7 @@ func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 			continue
 		}
 		s := p.standby(n.Name)
-		if w.opt.Firewalls && n.Silent && v.Config.MinStandbys > 0 && p.isStreamingTo(w.machine(n.Name)) {
+		if w.opt.Firewalls && n.Silent && p.isStreamingTo(w.machine(n.Name)) {
 			n.Up = true
 		}
 		failed := n.Async || !n.Up || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||

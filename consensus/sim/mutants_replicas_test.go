@@ -34,9 +34,13 @@ var replicaMutants = []mutant{
 	{"durability: a replica that is exactly at the stop position is refused", []sourceEdit{
 		{"state/replicas_stop.go", "p.Offset < stop.Offset", "p.Offset <= stop.Offset"}}, 300, caughtByAvailability},
 	{"durability: writes continue with too few standbys", []sourceEdit{
-		{"state/replicas.go", "max(standbys, 0) < r.MinStandbys", "standbys+1 < r.MinStandbys"}}, 300, caughtByAvailability},
+		{"state/replicas.go", "max(standbys, 0) < required", "standbys+1 < required"}}, 300, caughtByAvailability},
 	{"durability: writes wait although there are enough standbys", []sourceEdit{
-		{"state/replicas.go", "max(standbys, 0) < r.MinStandbys", "r.MinStandbys > 0 && standbys <= r.MinStandbys"}}, 300, caughtByAvailability},
+		{"state/replicas.go", "max(standbys, 0) < required", "required > 0 && standbys <= required"}}, 300, caughtByAvailability},
+	{"durability: three replicas require no standby by default", []sourceEdit{
+		{"state/min_standbys.go", "len(g.Nodes) >= 3", "len(g.Nodes) > 3"}}, 300, caughtByAvailability},
+	{"durability: the default cannot be given up", []sourceEdit{
+		{"state/min_standbys.go", " && !slices.Contains(s.Config.MayCommitAlone, r.ID)", ""}}, 1000, caughtByAvailability},
 	{"second site: a replica node gets a vote", []sourceEdit{
 		{"core/leader_members.go", "if n.Role == state.ReplicaOnly {", "if false {"}}, 20, caughtByAvailability},
 	{"second site: a replica node counts as one of a pair", []sourceEdit{

@@ -62,6 +62,9 @@ func (k *replicaKeeper) check() {
 			steps = append(steps, inSyncChange{cmd, func() {}})
 		}
 	}
+	if cmd, needed := plan.ConfirmedEntry(c, &k.p.raft.st); needed {
+		steps = append(steps, inSyncChange{cmd, func() {}})
+	}
 	k.busy = true
 	k.commitAll(steps, func() {
 		cmd, changed := plan.ReportEntry(c, &k.p.raft.st)

@@ -41,6 +41,7 @@ func describeChanges(old, c *Config, s *State) []string {
 			out = append(out, text)
 		}
 	}
+	out = append(out, describeStandbyWaivers(old, c)...)
 	out = append(out, describeNodeChanges(old, c)...)
 	switch {
 	case old.Timing == c.Timing:

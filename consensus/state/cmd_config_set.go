@@ -85,6 +85,7 @@ func (cmd ConfigSet) install(c applyContext) {
 	was := c.s.Config
 	c.s.Config, c.s.Revision, c.s.Groups = cmd.Config, c.index, groups
 	c.reconcileHeldResources()
+	c.limitPeakStandbys()
 	c.refreshFenceDevices()
 	c.reconcilePowerCuts(&was)
 	c.reconcileAlerts(&was)

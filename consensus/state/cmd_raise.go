@@ -29,6 +29,9 @@ func (cmd Raise) apply(c applyContext) Result {
 	if cmd.enables(c.s, RuleBootstrapSecretExpires) && c.s.Bootstrap.Secret.Key != "" {
 		c.s.Bootstrap.Expires = c.at + DefaultSecretLifetime.Milliseconds()
 	}
+	if cmd.enables(c.s, RuleStandbyByDefault) {
+		c.migrateStandbys()
+	}
 	c.s.Format = cmd.To
 	return Result{}
 }

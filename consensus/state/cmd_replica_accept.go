@@ -62,6 +62,8 @@ func (cmd ReplicaAccept) apply(c applyContext) Result {
 		}
 		c.addToSync(r, cmd.Node)
 		r.Accepted, r.Stop = c.index, Position{}
+		// The other nodes may be gone or need a new base backup, as at the first start. Only a stated minimum outlasts that.
+		r.PeakStandbys = min(r.PeakStandbys, res.MinStandbys)
 	}
 	return Result{}
 }

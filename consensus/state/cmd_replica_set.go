@@ -24,7 +24,8 @@ type ReplicaSet struct {
 	Why   string `json:"why,omitempty"`
 	Bytes int64  `json:"bytes,omitempty"`
 	// Stop, if it is known, makes the entry record Replica.Stop instead of changing the set. Node is then the owner. Like a
-	// removal, such an entry delays the release of the group (format 10).
+	// removal, such an entry delays the release of the group (format 10). A primary that is still running also sets
+	// Version, which is then checked and increased as for an addition (format 11).
 	Stop Position `json:"stop,omitzero"`
 }
 

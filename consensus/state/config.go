@@ -33,6 +33,9 @@ type Config struct {
 	Groups     []GroupConfig `json:"groups"`
 	// Alerts lists the alert targets in the order of the cluster file.
 	Alerts []AlertTarget `json:"alerts,omitempty"`
+	// MayCommitAlone lists the resources that give up their default standby with 'min_standbys: 0', in the order of their
+	// groups (format 11).
+	MayCommitAlone []ids.Resource `json:"may_commit_alone,omitempty"`
 	// Source is the original text of the cluster file, kept so that `config show` preserves comments and order.
 	// It is at most MaxConfigSource bytes long. It holds no passwords, which are stored in files that the
 	// configuration names.
@@ -220,7 +223,7 @@ type ResourceConfig struct {
 	// Copies is set if each node of the group has a replica of the resource. If it is "", only the owner runs
 	// the resource.
 	Copies ReplicationMode `json:"copies,omitempty"`
-	// MinStandbys is the number of in-sync standbys without which the primary acknowledges no write (format 10).
+	// MinStandbys is the value of min_standbys, from which State.RequiredStandbys derives the current minimum (format 10).
 	MinStandbys int `json:"min_standbys,omitempty"`
 	// Twice is the operator's assertion that the resource holds no data and may run on two nodes at once.
 	Twice bool `json:"twice,omitempty"`

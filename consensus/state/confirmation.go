@@ -260,7 +260,11 @@ func checkStepConfirmation(old, new State, cmd Command) (v []Violation) {
 			violate("revision %d would not be rolled back to revision %d", n.Revision, old.Revision)
 		}
 	case n != nil:
-		if n.PreviousRevision != o.PreviousRevision || !reflect.DeepEqual(n.Previous, o.Previous) {
+		target := o.Previous
+		if new.Has(RuleStandbyByDefault) && !old.Has(RuleStandbyByDefault) {
+			target.migrateMayCommitAlone()
+		}
+		if n.PreviousRevision != o.PreviousRevision || !reflect.DeepEqual(n.Previous, target) {
 			violate("%T changes the target of the rollback", cmd)
 		}
 		if !replaced && (n.Within != o.Within || n.Elapsed < o.Elapsed) {

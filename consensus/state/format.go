@@ -140,6 +140,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 	if c.Timing.AddressDeadline != 0 {
 		needs(RuleAddressDeadline, "address_deadline")
 	}
+	if len(c.MayCommitAlone) > 0 {
+		needs(RuleStandbyByDefault, "min_standbys: 0")
+	}
 	if len(c.Alerts) > 0 {
 		needs(RuleAlerts, "alerts")
 	}
@@ -276,6 +279,7 @@ func (s *State) hasNewerReplicaFields(x *Replica) bool {
 		!s.Has(RuleAsyncNodes) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Async != AsyncProgress{} }) ||
 		!s.Has(RuleUnreplicatedData) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Unreplicated != "" }) ||
 		!s.Has(RuleStopPosition) && x.Stop.Known() ||
+		!s.Has(RuleStandbyByDefault) && x.PeakStandbys != 0 ||
 		!s.Has(RuleReplicaCauses) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Cause != "" }) ||
 		!s.Has(RuleReplicaPosition) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() }) ||
 		!s.Has(RuleFencingByReplication) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Detached != 0 })

@@ -39,9 +39,12 @@ type Replica struct {
 	Version  uint64     `json:"version,omitempty"`
 	// Accepted is the log index at which an operator last accepted data loss.
 	Accepted uint64 `json:"accepted,omitempty"`
-	// Stop is a position that every node in the set had reached when a primary last stopped gracefully, or zero. A replica
-	// in the set whose data ends earlier has been replaced with an older copy (format 10).
+	// Stop is the latest position that a primary has found every node in the set to have reached, or zero. A replica in the set
+	// whose data ends earlier has been replaced with an older copy. A primary records it when it stops gracefully (format 10), and
+	// periodically while it writes (format 11).
 	Stop Position `json:"stop,omitzero"`
+	// PeakStandbys is the largest number of standbys that the set has had. It limits State.RequiredStandbys (format 11).
+	PeakStandbys int `json:"peak_standbys,omitempty"`
 	// Behind lists the nodes that have left the in-sync set, sorted by node.
 	Behind []OutOfSyncNode `json:"behind,omitempty"`
 	// Copies holds each node's latest report on its own replica, sorted by node.
@@ -337,6 +340,7 @@ func (c applyContext) removeFromSync(r *Replica, n ids.Node, why string, bytes i
 func (c applyContext) addToSync(r *Replica, n ids.Node) {
 	r.Complete, r.Version = upsertByNode(r.Complete, n, func(n ids.Node) ids.Node { return n }), c.index
 	r.Behind = cloneWithout(r.Behind, func(b OutOfSyncNode) bool { return b.Node == n })
+	c.raisePeakStandbys(r)
 }
 
 // initInSyncSets creates the first in-sync set for each promotable resource of g from the replicas that agree
@@ -400,10 +404,8 @@ func (c applyContext) dropNodeReplicas(n ids.Node) {
 	c.s.Attributes = cloneWithout(c.s.Attributes, func(a Attribute) bool { return a.Node == n })
 }
 
-// BlocksWritesWith reports whether a primary of r must acknowledge nothing while it has the given number of in-sync standbys.
-func (r ResourceConfig) BlocksWritesWith(standbys int) bool {
-	return max(standbys, 0) < r.MinStandbys
-}
+// BlocksWrites reports whether a primary with the given number of in-sync standbys must acknowledge nothing.
+func BlocksWrites(standbys, required int) bool { return max(standbys, 0) < required }
 
 // hasPromotable reports whether list contains the given resource with the mode Promoted.
 func hasPromotable(list []ResourceConfig, id ids.Resource) bool {

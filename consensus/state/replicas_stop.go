@@ -22,6 +22,13 @@ func (c applyContext) recordStop(cmd ReplicaSet) Result {
 	if cmd.Complete || cmd.Node != cmd.Inc.Node {
 		return refuse(reason.RefusedLate, "resource", string(cmd.Resource))
 	}
+	// A running primary has judged the set of this Version, and has not considered a node whose addition is in flight.
+	if cmd.Version != 0 && c.has(RuleConfirmedPosition) {
+		if cmd.Version != c.s.Replica(cmd.Resource).Version {
+			return refuse(reason.RefusedLate, "resource", string(cmd.Resource))
+		}
+		c.mutableReplica(cmd.Resource).Version = c.index
+	}
 	if cmd.Stop.Offset > c.s.Replica(cmd.Resource).Stop.Offset {
 		c.mutableReplica(cmd.Resource).Stop = cmd.Stop
 	}

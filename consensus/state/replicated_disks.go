@@ -62,11 +62,11 @@ func (s *State) FindResetObstacle(f *FormerOwner) ResetObstacle {
 	isRequired := func(x Replica) bool {
 		needed := 1
 		if gc := s.Config.Group(s.GroupOf(x.Resource)); gc != nil && gc.Resource(x.Resource) != nil {
-			needed += gc.Resource(x.Resource).MinStandbys
+			needed += s.RequiredStandbys(gc.Resource(x.Resource))
 		}
 		for i := range s.Groups { // The primary may not have applied the newest configuration.
 			if held := findResource(s.Groups[i].Held, x.Resource); held != nil {
-				needed = max(needed, 1+held.MinStandbys)
+				needed = max(needed, 1+s.RequiredStandbys(held))
 			}
 		}
 		return !slices.Contains(f.Lasting, x.Resource) && slices.Contains(x.Complete, f.Owner.Node) && len(x.Complete) <= needed

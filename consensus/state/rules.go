@@ -243,4 +243,9 @@ const (
 	RuleFormerOwnersBindConfig Rule = 11
 	// RuleUnreplicatedData lets a primary report the data that a switchover would lose.
 	RuleUnreplicatedData Rule = 11
+	// RuleStandbyByDefault makes the writes of three or more PostgreSQL replicas require a standby, and lets no minimum apply
+	// before the standbys have first been in sync.
+	RuleStandbyByDefault Rule = 11
+	// RuleConfirmedPosition lets a running primary record a position that the in-sync set has reached.
+	RuleConfirmedPosition Rule = 11
 )

@@ -26,10 +26,11 @@ func (c applyContext) drainTime(groups []ids.Group) time.Duration {
 // ToleratesLateWrites reports whether the resource holds data, but loses nothing if its next owner starts while writes of
 // the previous one are still in flight. That is true of synchronous PostgreSQL: each node has its own storage, and a write
 // that has not reached every in-sync standby has not been acknowledged.
-//
-// The answer is derived from the options, because a new field would change the definition of every existing database,
-// and thereby restart it.
-func (r ResourceConfig) ToleratesLateWrites() bool {
+func (r ResourceConfig) ToleratesLateWrites() bool { return r.IsSynchronousPostgreSQL() }
+
+// IsSynchronousPostgreSQL reports whether r is a postgresql resource with 'max_loss: 0'. The answer is derived from the options,
+// because a new field would change the definition of every existing database, and thereby restart it.
+func (r ResourceConfig) IsSynchronousPostgreSQL() bool {
 	if r.Copies != Promoted || r.Kind() != "postgresql" {
 		return false
 	}

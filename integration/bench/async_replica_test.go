@@ -57,7 +57,7 @@ func newTwoSiteCluster(b *testing.B, picket, version string, async ...string) pg
 	c.run(b, "node1", pgtest.Prepare+"pg_createcluster $V main -- --no-sync; "+pgtest.StartPrimary)
 	c.run(b, "node2", pgtest.Prepare)
 	c.run(b, "node4", "mount -t tmpfs tmpfs /var/lib/postgresql; "+pgtest.Prepare)
-	const group = "  db: {nodes: [node1, node2], async_nodes: %v, resources: [{postgresql: %s/main}, {ip: 192.168.60.201/24, interface: eth0}]}\n"
+	const group = "  db: {nodes: [node1, node2], async_nodes: %v, resources: [{postgresql: %s/main, min_standbys: 0}, {ip: 192.168.60.201/24, interface: eth0}]}\n"
 	if err := c.Apply(b.Context(), o.File+fmt.Sprintf(group, async, version)); err != nil {
 		b.Fatal(err)
 	}

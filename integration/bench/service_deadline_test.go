@@ -17,7 +17,7 @@ const pgbenchGroup = `  db:
     proof: replication
     deadline_covers: %s
     resources:
-      - postgresql: %s/main
+      - {postgresql: %s/main, min_standbys: 0}
       - {ip: 192.168.60.201/24, interface: eth0}
 `
 

@@ -33,8 +33,7 @@ func TestPostgreSQLDurability(t *testing.T) {
 		for _, n := range db.dbNodes {
 			s.runScript(n, "nft 'table inet beats { chain i { type filter hook input priority 0; udp dport 6940 drop; }; }'")
 		}
-		s.awaitEvent(s.standby, "is not sending heartbeats")
-		s.sleep(2 * time.Second) // The removal from the in-sync set has then reached the server.
+		s.sleep(5 * time.Second) // The heartbeats have then timed out.
 		s.awaitWrites()
 		s.awaitQueryResult("show synchronous_standby_names", `FIRST 1 ("`+s.standby+`")`)
 		for _, n := range db.dbNodes {

@@ -113,7 +113,8 @@ func (s *dbScenario) migrateToPicket() {
 	}
 	// Use only the imported groups, because the lab needs its own group and timing.
 	_, groups, _ := strings.Cut(out.Stdout, "\ngroups:\n")
-	file := clusterFile(s.Nodes, "", "") + groups
+	// The scenarios that follow write with one node.
+	file := clusterFile(s.Nodes, "", "") + strings.ReplaceAll(groups, "min_standbys: 1", "min_standbys: 0")
 	dry, err := s.Lab.RunInput(s.ctx, []byte(file), "node1", "picket", "apply", "--dry-run", "-")
 	if s.must(err); dry.Code != 0 {
 		s.Fatalf("the dry run ends with %d: %s%s", dry.Code, dry.Stdout, dry.Stderr)

@@ -35,7 +35,9 @@ func testPostgreSQLFromRelease(t *testing.T, r release) {
 			}
 		}
 	}
+	db.omitsMinStandbys = r.format < state.RuleMinStandbys.Format()
 	db.runDBScenario("set-up", testDBSetup)
+	db.omitsMinStandbys = false
 	db.runDBScenario("upgrade-standby", install(current, "node2"))
 	db.runDBScenario("move-to-new", testDBSwitchover)
 	db.runDBScenario("move-to-old", testDBSwitchover)

@@ -34,7 +34,7 @@ const secondSiteNodes = "nodes: [node1, node2], async_nodes: [node4]"
 
 func (s *dbScenario) secondSiteConfig(resourceKeys, groupKeys string) string {
 	return cluster.WithNode(clusterFile(s.Nodes[:3], "", ""), distantNode) +
-		fmt.Sprintf("  db: {%s, resources: [{postgresql: %s/main%s}, {ip: %s/24, interface: eth0}]}\n", groupKeys, s.db.version, resourceKeys, dbAddress)
+		fmt.Sprintf("  db: {%s, resources: [{postgresql: %s/main%s}, {ip: %s/24, interface: eth0}]}\n", groupKeys, s.db.version, s.db.withMinStandbys(resourceKeys), dbAddress)
 }
 
 func (s *dbScenario) applySecondSite(resourceKeys, groupKeys string) {

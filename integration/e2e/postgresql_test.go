@@ -23,6 +23,8 @@ type dbCluster struct {
 	*testCluster
 	version string
 	dbNodes []string
+	// omitsMinStandbys is set while a release that does not know that key reads the configuration.
+	omitsMinStandbys bool
 	// lossAcceptedAt is the harness time at which an operator accepted data loss. Earlier rows may be missing.
 	lossAcceptedAt int64
 	writerLog      writerLog
@@ -93,7 +95,15 @@ func (db *dbCluster) configFile(keys string) string {
     resources:
       - {postgresql: %s/main%s}
       - {ip: %s/24, interface: eth0}
-`, strings.Join(db.dbNodes, ", "), db.version, keys, dbAddress)
+`, strings.Join(db.dbNodes, ", "), db.version, db.withMinStandbys(keys), dbAddress)
+}
+
+// withMinStandbys adds the choice that two replicas require to the keys of the resource, unless they have one.
+func (db *dbCluster) withMinStandbys(keys string) string {
+	if len(db.dbNodes) != 2 || db.omitsMinStandbys || strings.Contains(keys, "min_standbys") {
+		return keys
+	}
+	return ", min_standbys: 0" + keys
 }
 
 // dbScenario is a scenario that runs on a dbCluster.

@@ -20,7 +20,7 @@ var databaseAddress = netip.MustParseAddr("192.168.60.210")
 // databaseGroup returns the configuration of a PostgreSQL group that fails over without fencing, and therefore has an expiring
 // address.
 func databaseGroup(nodes []string, version string) string {
-	return fmt.Sprintf("  db:\n    nodes: [%s]\n    proof: replication\n    resources:\n      - {postgresql: %s/main, max_loss: 0}\n"+
+	return fmt.Sprintf("  db:\n    nodes: [%s]\n    proof: replication\n    resources:\n      - {postgresql: %s/main, min_standbys: 0}\n"+
 		"      - {ip: %s/24, interface: eth0}\n", strings.Join(nodes, ", "), version, databaseAddress)
 }
 

@@ -142,9 +142,9 @@ func (f clusterConfig) String() string {
 			if f.pgVersion == "" {
 				continue
 			}
-			// These are the defaults for a postgresql resource.
+			// These are the defaults for a postgresql resource. The group can have two nodes, and must then write with one.
 			check, startTimeout = "monitor: 500ms", "20s"
-			g.resources = "{postgresql: " + f.pgVersion + "/main, max_loss: 0, CHECKS}, ADDRESS"
+			g.resources = "{postgresql: " + f.pgVersion + "/main, min_standbys: 0, CHECKS}, ADDRESS"
 		}
 		allowed := slices.DeleteFunc(slices.Clone(g.nodes), func(n string) bool {
 			return !slices.Contains(f.members, n) || n == f.excludedNode[g.name]

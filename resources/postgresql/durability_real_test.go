@@ -221,3 +221,74 @@ func TestReportedSettings(t *testing.T) {
 		t.Errorf("Examine: %+v", o)
 	}
 }
+
+// TestSilentStandbyStaysInSync drops the heartbeats of a standby of an idle primary, and then suspends the standby too.
+func TestSilentStandbyStaysInSync(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	p.updatePeer("b", func(b *resources.Peer) { b.Up, b.Silent = false, true })
+	p.a.tend()
+	silentAt := p.a.db.inSync.trackers["b"].flushedAtSilence
+	wait.Until(t, time.Minute, "b confirms more", func() bool {
+		return parseInt(p.a.sql("select flush_lsn - '0/0' from pg_stat_replication")) > silentAt
+	})
+	if p.a.tend(); !p.a.View().Node("b").Complete || p.a.sql("select sync_state from pg_stat_replication") != "sync" {
+		t.Fatal("a streaming standby was removed")
+	}
+
+	p.updatePeer("b", func(b *resources.Peer) { b.Up, b.Silent = true, false })
+	p.a.tend()
+	receiver := p.b.sql("select pid from pg_stat_wal_receiver")
+	p.sh("kill -STOP " + receiver)
+	defer p.sh("kill -CONT " + receiver)
+	p.updatePeer("b", func(b *resources.Peer) { b.Up, b.Silent = false, true })
+	p.tendUntil("b leaves the set", func() bool { return !p.a.View().Node("b").Complete })
+}
+
+// TestSnapshotAfterCrash records positions as the daemon does, and kills both servers. Only a snapshot may then be refused.
+func TestSnapshotAfterCrash(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	a, b := p.a, p.b
+	files := fmt.Sprintf("D=%s R=%s; ", b.db.dataDir, b.db.recordFile())
+	const swap = "for f in $D $R; do mv $f $f.x; mv $f.other $f; mv $f.x $f.other; done"
+	p.must(b.db.Halt(p.ctx()))
+	p.sh(files + "cp -a $D $D.other; cp $R $R.other")
+	p.awaitInSync()
+	a.sql("insert into public.t values (2)")
+	committed := parseInt(a.sql("select pg_current_wal_flush_lsn() - '0/0'"))
+	record := func() state.Position {
+		a.db.inSync.confirmedAt = time.Time{}
+		at := a.tend().Confirmed
+		if at.Known() {
+			p.updatePeer("a", func(*resources.Peer) { p.view.Stop = at })
+		}
+		return at
+	}
+	wait.Until(t, time.Minute, "the commit is recorded", func() bool { return record().Offset >= committed })
+	wait.Until(t, time.Minute, "an idle primary records nothing", func() bool { return !record().Known() })
+	a.crash()
+	b.crash()
+
+	p.sh(files + swap)
+	b.boot()
+	p.tendUntil("the snapshot is recognized", func() bool { return b.tend().Cause == state.CauseBehindStop })
+	p.must(b.db.Halt(p.ctx()))
+	p.sh(files + swap)
+	a.boot()
+	p.tendUntil("the intact replicas are ready", func() bool {
+		x, y := a.tend(), b.tend()
+		if x.Is == state.CopyLost || y.Is == state.CopyLost {
+			t.Fatalf("an intact replica is refused: %q, %q", x.Why, y.Why)
+		}
+		return x.Is == state.CopyReady && y.Is == state.CopyReady
+	})
+	b.promote()
+	if got := b.sql("select max(n) from public.t"); got != "2" {
+		t.Errorf("the last row is %s", got)
+	}
+}

@@ -71,3 +71,28 @@ func TestLagSurvivesLostSlot(t *testing.T) {
 		t.Errorf("with a new slot, the standby is taken to have received %d bytes of WAL instead of 100", got)
 	}
 }
+
+func TestSilentStandby(t *testing.T) {
+	type poll struct {
+		ms                int
+		flushed, position int64
+		works, needsWAL   bool
+	}
+	for name, polls := range map[string][]poll{
+		"idle and deaf":  {{0, 100, 100, true, true}, {500, 140, 140, true, false}, {60000, 140, 140, true, false}},
+		"idle and dead":  {{0, 100, 100, true, true}, {500, 100, 140, true, false}, {1000, 100, 140, false, false}},
+		"busy and deaf":  {{-500, 50, 90, false, false}, {0, 100, 190, true, false}, {500, 200, 290, true, false}},
+		"busy and dead":  {{-500, 100, 140, false, false}, {0, 100, 190, false, false}},
+		"late to answer": {{-500, 100, 140, false, false}, {0, 100, 190, false, false}, {500, 190, 190, true, false}},
+	} {
+		var w standbyTracker
+		for _, c := range polls { // The heartbeats time out at 0 ms.
+			peer, now := resources.Peer{Complete: true, Silent: c.ms >= 0}, time.UnixMilli(int64(1e6+c.ms))
+			sender := walSender{connected: true, streaming: true, flushed: c.flushed}
+			if works, needsWAL := w.worksWhileSilent(peer, sender, c.position, now); works != c.works || needsWAL != c.needsWAL {
+				t.Errorf("%s: at %+v, got %t and %t", name, c, works, needsWAL)
+			}
+			w.evaluate(peer, sender, c.position, 0, now)
+		}
+	}
+}

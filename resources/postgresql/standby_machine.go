@@ -252,8 +252,8 @@ func (m standbyMachine) hangs(st serverStatus, now time.Time) bool {
 	return isSilent && !m.respondedAt.IsZero() && now.Sub(m.respondedAt) > hangReportDelay
 }
 
-// decidePosition keeps a replica of the in-sync set from being ready before its data has reached the position at which a primary
-// last stopped. Outside the set, it simply catches up.
+// decidePosition keeps a replica of the in-sync set from being ready before its data has reached the position that a primary
+// last recorded. Outside the set, it simply catches up.
 func (m *standbyMachine) decidePosition(f standbyFacts, now time.Time) decision {
 	st := f.server
 	switch {

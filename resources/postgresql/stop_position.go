@@ -19,6 +19,9 @@ import (
 // stopQueryTimeout limits how long a synchronous primary that has stopped waits for its standbys' positions.
 const stopQueryTimeout = 300 * time.Millisecond
 
+// confirmInterval is the shortest time between two positions that a running primary records.
+const confirmInterval = 5 * time.Second
+
 var _ resources.StopReporter = (*Database)(nil)
 
 // StopPosition implements resources.StopReporter.
@@ -37,6 +40,25 @@ func (k *inSyncKeeper) replayedByStandbys(v resources.View) map[ids.Node]int64 {
 		}
 	}
 	return replayed
+}
+
+// confirmPosition returns ReplicaStatus.Confirmed. A crash records no stop position, so this one reveals a snapshot afterward. It is
+// zero while an in-sync standby is disconnected, and while the position has not advanced.
+func (k *inSyncKeeper) confirmPosition(v resources.View, senders map[ids.Node]walSender, now time.Time) state.Position {
+	replayed := map[ids.Node]int64{}
+	for _, p := range otherNodes(v) {
+		if s := senders[p.Name]; p.Complete && !s.streaming {
+			return state.Position{}
+		} else if p.Complete {
+			replayed[p.Name] = s.replayed
+		}
+	}
+	offset := commonOffset(k.control, nil, replayed)
+	if offset <= v.Stop.Offset || now.Sub(k.confirmedAt) < confirmInterval {
+		return state.Position{}
+	}
+	k.confirmedAt = now
+	return k.positionAt(offset)
 }
 
 // findStopPosition determines the StopPosition of a primary that has just stopped. replayed is the result of replayedByStandbys.
@@ -83,7 +105,7 @@ func (s *diskState) reachedPosition(st serverStatus) state.Position {
 }
 
 func behindStopStatus(v resources.View, end state.Position) resources.ReplicaStatus {
-	why := fmt.Sprintf("its data seems to have been restored, because it ends at %s and the primary stopped at %s",
+	why := fmt.Sprintf("its data seems to have been restored, because it ends at %s and the in-sync replicas had reached %s",
 		formatLSN(end.Offset), formatLSN(v.Stop.Offset))
 	if !slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete }) {
 		why += fmt.Sprintf("; put the newer data back, or run 'picket why %s' to see which node would lose the least with accept-loss", v.Group)
@@ -120,7 +142,7 @@ func (d *Database) checkStopPosition(ctx context.Context, v resources.View) erro
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the replay has not reached %s, where the primary stopped: %w", formatLSN(v.Stop.Offset), errRecoveryTimeout)
+			return fmt.Errorf("the replay has not reached %s, which every in-sync replica had: %w", formatLSN(v.Stop.Offset), errRecoveryTimeout)
 		case <-time.After(replayPollDelay):
 		}
 		if err := d.refreshControlData(ctx); err != nil {

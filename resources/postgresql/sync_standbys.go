@@ -20,8 +20,13 @@ const (
 	// probation is how long a standby stays out of the in-sync set after it was removed for being too slow
 	// while connected.
 	probation = 5 * time.Second
+	// silentAckTimeout replaces ackTimeout while a standby has confirmed nothing since the heartbeats of its node stopped.
+	silentAckTimeout = 400 * time.Millisecond
 	// commitTimeout limits a wait for the Raft log. The next Tend tries again.
 	commitTimeout = 2 * time.Second
+
+	// writeEmptyCommit adds one record to the WAL, and waits for no standby.
+	writeEmptyCommit = "set local synchronous_commit = local; select pg_current_xact_id()"
 
 	ownSlotsCondition = `slot_name like 'picket\_%' and slot_type = 'physical'`
 )
@@ -33,6 +38,7 @@ type inSyncKeeper struct {
 	snapshot atomic.Pointer[primarySnapshot]
 	// awaitsInVain is set while commits wait for a standby that will not answer, because the server has not accepted a new list.
 	awaitsInVain bool
+	confirmedAt  time.Time // when confirmPosition last returned a position
 }
 
 // reset forgets the standbys, and stops the background tasks.
@@ -62,6 +68,8 @@ type standbyTracker struct {
 	flushed, replayed int64
 	// flushedAtSilence is what the standby had confirmed when its node became silent, or 0.
 	flushedAtSilence int64
+	// stuckSince is when the standby was first seen to lack WAL at its current position, or zero.
+	stuckSince time.Time
 	// notBefore is the end of the standby's probation.
 	notBefore time.Time
 	// barrier determines a WAL position after which all commits wait for the standby.
@@ -83,15 +91,25 @@ func unavailableReason(p resources.Peer) string {
 	return ""
 }
 
-// confirmsWhileSilent reports whether the standby has confirmed more WAL since the heartbeats of its node stopped, as it does if a
-// firewall drops only those.
-func (w *standbyTracker) confirmsWhileSilent(p resources.Peer, s walSender) bool {
+// worksWhileSilent reports whether a standby still counts as working although the heartbeats of its node have stopped, as they do if a
+// firewall drops only those. needsWAL is set if that remains open because the standby has nothing to confirm. It must be called
+// before evaluate.
+func (w *standbyTracker) worksWhileSilent(p resources.Peer, s walSender, position int64, now time.Time) (works, needsWAL bool) {
+	switch {
+	case s.flushed >= position:
+		w.stuckSince = time.Time{}
+	case s.flushed != w.flushed || w.stuckSince.IsZero():
+		w.stuckSince = now
+	}
 	if !p.Silent || !s.streaming {
 		w.flushedAtSilence = 0
-		return false
+		return false, false
 	}
-	w.flushedAtSilence = cmp.Or(w.flushedAtSilence, s.flushed)
-	return s.flushed > w.flushedAtSilence
+	if w.flushedAtSilence = cmp.Or(w.flushedAtSilence, s.flushed); s.flushed > w.flushedAtSilence {
+		return true, false // ackTimeout detects a later failure.
+	}
+	isIdle := w.stuckSince.IsZero()
+	return p.Complete && (isIdle || now.Sub(w.stuckSince) <= silentAckTimeout), isIdle && !p.Async
 }
 
 // knownFlush returns how far the standby has received WAL, or 0. The slot of a disconnected standby is further ahead if it was lost and
@@ -165,8 +183,9 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 		if slices.Contains(active, missingStandby) {
 			w.notBefore = time.Time{} // A slow standby is better than no commits.
 		}
-		if w.confirmsWhileSilent(p, s) && v.Config.MinStandbys > 0 {
-			p.Up = true // Commits may depend on this standby, and ackTimeout still detects its failure.
+		works, needsWAL := w.worksWhileSilent(p, s, position, askedAt)
+		if p.Up = p.Up || works; needsWAL {
+			_, _ = k.query(ctx, writeEmptyCommit) // The next call tries again.
 		}
 		why, caughtUp := w.evaluate(p, s, position, k.MaxLoss, time.Now())
 		named := slices.Contains(awaited, p.Name)
@@ -206,6 +225,8 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	if k.MaxLoss > 0 {
 		names = nil
 	}
+	// An Include with an unknown outcome may have raised the minimum before an Exclude of this call.
+	v.Config.MinStandbys = max(v.Config.MinStandbys, k.cluster.View().Config.MinStandbys)
 	names = withMinStandbys(names, v)
 	if err = k.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
 		if err = k.awaitSyncStandbyConfig(ctx, names); err == nil {
@@ -216,6 +237,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	if err != nil {
 		c.Is, c.Why = state.CopyFailed, err.Error()
 	}
+	c.Confirmed = k.confirmPosition(v, senders, askedAt)
 	if len(toInclude) > 0 { // Include one node at a time, because each Include invalidates the view.
 		ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 		defer cancel()
@@ -231,7 +253,7 @@ const missingStandby ids.Node = "picket: too few standbys"
 // therefore both ends the wait for a failed standby and blocks the commits.
 func withMinStandbys(names []ids.Node, v resources.View) []ids.Node {
 	inSync := slices.DeleteFunc(slices.Clone(names), func(n ids.Node) bool { return !v.Node(n).Complete })
-	if v.Config.BlocksWritesWith(len(inSync)) {
+	if state.BlocksWrites(len(inSync), v.Config.MinStandbys) {
 		return append(slices.Clone(names), missingStandby)
 	}
 	return names

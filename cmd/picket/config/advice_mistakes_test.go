@@ -29,7 +29,8 @@ func clusterSpecimen(head string, indent int, body ...string) specimen {
 }
 
 func resourceSpecimen(body ...string) specimen {
-	return clusterSpecimen(specimenNodes+"groups:\n  web:\n    nodes: [node1, node2]\n    resources:\n", 6, body...)
+	// With two nodes, a postgresql resource would not be valid without another key.
+	return clusterSpecimen("cluster: prod\nnodes: [node1, node2, node3]\ngroups:\n  web:\n    nodes: [node1, node2, node3]\n    resources:\n", 6, body...)
 }
 
 func checkSpecimen(body ...string) specimen {
@@ -78,12 +79,12 @@ func specimens() []specimen {
 			"  ping:", "    - name: gw", "      any: [10.0.0.1, 10.0.0.2]"),
 		groupSpecimen("nodes: [node1, node2]", "failback: true", "start: true", "parallel: false", "start_timeout: 30s", "stop_timeout: 30s",
 			"restarts: 3 in 10m", "on_stop_fail: block", "connection_drain: 5s", "connectivity: ignore", "proof: expiry", "deadline_covers: services"),
-		clusterSpecimen(specimenNodes+"groups:\n  db:\n    nodes: [node1, node2]\n    resources: [{postgresql: 15/main}]\n", 4, "proof: replication"),
+		clusterSpecimen(specimenNodes+"groups:\n  db:\n    nodes: [node1, node2]\n    resources: [{postgresql: 15/main, min_standbys: 0}]\n", 4, "proof: replication"),
 		groupSpecimen("nodes: [node1, node2]", "with: [db]", "after: [db]", "beside: [dns]"),
-		clusterSpecimen(specimenNodes+"groups:\n  db: {nodes: [node1, node2], resources: [{postgresql: 17/main}]}\n"+
+		clusterSpecimen(specimenNodes+"groups:\n  db: {nodes: [node1, node2], resources: [{postgresql: 17/main, min_standbys: 0}]}\n"+
 			"  reads:\n    nodes: [node1, node2]\n    resources: [{systemd: pool}]\n", 4,
 			"replica_of:", "  group: db", "  max_lag: 16MB", "  fallback: primary", "  spread: true"),
-		clusterSpecimen("cluster: prod\nnodes: [node1, node2, node3]\ngroups:\n  db:\n    nodes: [node1, node3]\n    resources: [{postgresql: 15/main}]\n", 4,
+		clusterSpecimen("cluster: prod\nnodes: [node1, node2, node3]\ngroups:\n  db:\n    nodes: [node1, node3]\n    resources: [{postgresql: 15/main, min_standbys: 0}]\n", 4,
 			"async_nodes: [node2]", "replay_delay: {node2: 1h}"),
 		groupSpecimen("nodes: [node2]", "apart: [db]"),
 		groupSpecimen("nodes: [node1, node2]", "prefer_apart: [db]", "recover_with: dns"),

@@ -10,7 +10,7 @@ import (
 )
 
 func TestAsyncNodes(t *testing.T) {
-	const database = "resources: [{postgresql: 17/main}], "
+	const database = "resources: [{postgresql: 17/main, min_standbys: 0}], "
 	file := func(keys string) string { return readGroupFile("failback: false", "nodes: [node1], "+keys) }
 	c, _ := parseValid(t, file(database+"replay_delay: {node3: 90m}, async_nodes: [node2, node3]"))
 	if got := c.Group("data").Async; !slices.Equal(got, []state.AsyncNode{{Node: "node2"}, {Node: "node3", Delay: 90 * time.Minute}}) {

@@ -65,6 +65,9 @@ func (c combination) with(o combination) combination {
 // validate parses the configuration. The virtual IP comes first, which every resource type permits.
 func (c combination) validate() error {
 	resources := joinEntries("{ip: 192.168.60.200/24, interface: eth0}", c.before, "{"+c.resource+"}")
+	if !strings.Contains(resources, "min_standbys") { // Two replicas require the key.
+		resources = strings.Replace(resources, "postgresql: 17/main", "postgresql: 17/main, min_standbys: 0", 1)
+	}
 	text := "cluster: prod\nnodes:\n"
 	for n := 1; n <= 3; n++ {
 		text += fmt.Sprintf("  node%d: {%s}\n", n, c.node)

@@ -102,7 +102,7 @@ func TestAddressDeadline(t *testing.T) {
 
 // TestStopFailurePolicyWithProof checks that there is a warning exactly if the group's proof makes on_stop_fail ineffective.
 func TestStopFailurePolicyWithProof(t *testing.T) {
-	service, database := resourcesLine(vipResource, "{systemd: web}"), resourcesLine("{postgresql: 15/main}", vipResource)
+	service, database := resourcesLine(vipResource, "{systemd: web}"), resourcesLine("{postgresql: 15/main, min_standbys: 0}", vipResource)
 	for group, want := range map[string]bool{
 		service + "    proof: expiry\n    on_stop_fail: block\n":       true,
 		service + "    proof: expiry\n    on_stop_fail: fence\n":       true,

@@ -97,7 +97,7 @@ func resourceJSONSchema() *jsonSchema {
 			"parameters": jsonMap("PostgreSQL parameters for all nodes.", jsonPattern("", `^[A-Za-z_][\w.]*$`, "the name of a parameter"),
 				jsonType("string", "number", "boolean"), postgresql.MaxDeclared).orEmpty(),
 			"pg_hba":         jsonTexts("Rules that precede those in each node's pg_hba.conf.", 0, postgresql.MaxDeclared),
-			"min_standbys":   jsonInt("Commits wait while fewer standbys are in sync. It requires max_loss: 0.", 0, state.MaxNodes-1),
+			"min_standbys":   jsonInt("Commits wait while fewer standbys are in sync. It requires max_loss: 0. The default is 1 with three or more replicas, and two replicas require the key.", 0, state.MaxNodes-1),
 			"restore_backup": jsonText("A shell command that restores a base backup into $PGDATA, to rebuild a standby."),
 			"may_differ":     jsonTexts("The parameters and extensions that may differ between nodes without a warning.", 0, postgresql.MaxDeclared),
 		}),

@@ -10,7 +10,7 @@ import (
 
 func TestPoolResource(t *testing.T) {
 	const (
-		head    = "cluster: demo\nnodes: {node1: {}, node2: {}, node3: {}}\ngroups:\n  db:\n    nodes: [node1, node2]\n    proof: replication\n    resources:\n      - postgresql: 17/main\n"
+		head    = "cluster: demo\nnodes: {node1: {}, node2: {}, node3: {}}\ngroups:\n  db:\n    nodes: [node1, node2]\n    proof: replication\n    resources:\n      - {postgresql: 17/main, min_standbys: 0}\n"
 		address = "      - {ip: 192.168.60.201/24, interface: eth0}\n"
 		pool    = "      - {pgbouncer: [192.168.60.50, 'fd00::1'], databases: [shop], password_file: /etc/picket/p}\n"
 	)

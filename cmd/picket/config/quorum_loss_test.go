@@ -20,7 +20,7 @@ func TestOnQuorumLoss(t *testing.T) {
 		{specimenNodes, "on_quorum_loss: stop, " + vip, "", false},
 		{specimenNodes, "on_quorum_loss: ignore, " + vip, "use stop or keep", false},
 		{specimenNodes, "on_quorum_loss: keep, proof: expiry, " + vip, "it can fail over without fencing", false},
-		{specimenNodes, "on_quorum_loss: keep, resources: [{postgresql: 17/main}]", "it depends on a replicated resource", false},
+		{specimenNodes, "on_quorum_loss: keep, resources: [{postgresql: 17/main, min_standbys: 0}]", "it depends on a replicated resource", false},
 		{specimenNodes, "on_quorum_loss: keep, after: [db], " + vip, "it depends on group db", false},
 		{watchdog, "on_quorum_loss: keep, " + vip, "its node node1 has a watchdog", false},
 	} {

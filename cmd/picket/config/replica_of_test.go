@@ -52,7 +52,7 @@ func TestInvalidReplicaOfIsRejected(t *testing.T) {
 		{"replica_of: data\n    with: data", postgresKeys, "keeps it on the primary", "remove 'with'"},
 		{"replica_of: data", postgresKeys + ", apart: web", "'apart' cannot", "remove"},
 		{"replica_of: data", postgresKeys + ", after: web", "neither could start", "remove"},
-		{"replica_of: data", "nodes: [node1, node3], resources: [{postgresql: 17/main}]", "node2, where data has no replica", "add it"},
+		{"replica_of: data", "nodes: [node1, node3], resources: [{postgresql: 17/main, min_standbys: 0}]", "node2, where data has no replica", "add it"},
 		{"replica_of: data", only("{drbd: r0}"), "cannot be read", "'apart: data'"},
 		{"replica_of: {group: data, max_lag: 1MB}", only(promotedResource), "does not report its lag", "remove 'max_lag'"},
 	} {

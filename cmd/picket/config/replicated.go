@@ -70,10 +70,7 @@ func (r *clusterReader) checkReplicatedResources() {
 			if res.Copies == "" {
 				continue
 			}
-			if res.MinStandbys > 0 && res.MinStandbys >= len(g.Nodes) {
-				r.fail(r.astNodes["id/"+string(res.ID)], "lower min_standbys, or list more nodes in the group",
-					"min_standbys is %d, so group %s needs at least %d nodes", res.MinStandbys, g.Name, res.MinStandbys+1)
-			}
+			r.checkMinStandbys(g, &res)
 			if count++; count == state.MaxReplicas+1 {
 				r.fail(r.astNodes["id/"+string(res.ID)], "let systemd run the services that no group needs, or split the cluster in two",
 					"more than %d resources are replicated, cloned or followed", state.MaxReplicas)

@@ -9,7 +9,7 @@ import (
 
 // TestProofByReplication checks that "proof: replication" is accepted only where standbys can stop every write.
 func TestProofByReplication(t *testing.T) {
-	const db, ip, both = "{postgresql: 15/main}", ", {ip: 10.0.0.9/24, interface: eth0}", "node1, node2"
+	const db, ip, both = "{postgresql: 15/main, min_standbys: 0}", ", {ip: 10.0.0.9/24, interface: eth0}", "node1, node2"
 	const drbd = "{drbd: r0}, {filesystem: /x, device: /dev/drbd0, type: ext4"
 	for _, c := range []struct {
 		proof, nodes, resources string

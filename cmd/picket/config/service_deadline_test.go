@@ -12,7 +12,7 @@ func TestDeadlineCovers(t *testing.T) {
 	const web = "resources: [{ip: 192.168.60.200/24, interface: eth0}, {systemd: dns, clone: true}, {systemd: web}]"
 	for _, c := range []struct{ group, wantCovered, wantText string }{
 		{"proof: expiry, deadline_covers: services, " + web, "systemd:web.service", "but not from Unix sockets"},
-		{"proof: replication, deadline_covers: services, resources: [{postgresql: 17/main}]", "postgresql:17/main", "but not from Unix sockets"},
+		{"proof: replication, deadline_covers: services, resources: [{postgresql: 17/main, min_standbys: 0}]", "postgresql:17/main", "but not from Unix sockets"},
 		{"proof: expiry, deadline_covers: addresses, " + web, "", "can still use the network"},
 		{"proof: expiry, " + web, "", "can still use the network"},
 		{"deadline_covers: services, " + web, "", "has no effect"},

@@ -66,6 +66,9 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	if len(c.Secrets) > 0 {
 		return control.Answer{}, control.Usage("%s contains a password: move it to a separate file and refer to that file (-f FILE or password_file: FILE)", file)
 	}
+	if !s.Has(state.RuleStandbyByDefault) {
+		c.Config.MayCommitAlone = nil // There is no default to give up yet, and the upgrade restores the list from the text.
+	}
 	s, lostDowngrade, err := withRequiredFormat(s, &c.Config)
 	if err != nil {
 		return control.Answer{}, err

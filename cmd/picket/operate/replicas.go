@@ -99,15 +99,20 @@ func droppedReplicaWarnings(s *state.State, c *state.Config) (out []string) {
 
 // minStandbysWarnings warns if commits would wait as soon as configuration c is applied.
 func minStandbysWarnings(s *state.State, c *state.Config) (out []string) {
+	after := *s
+	after.Config = *c
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
+			x := s.Replica(r.ID)
+			if x == nil && s.Has(state.RuleStandbyByDefault) {
+				continue // Nothing waits for the first base backup.
+			}
 			inSync := 0
-			if x := s.Replica(r.ID); x != nil {
+			if x != nil {
 				inSync = len(x.Complete) - len(subtractNodes(x.Complete, g.Nodes))
 			}
-			if r.BlocksWritesWith(inSync - 1) {
-				out = append(out, fmt.Sprintf("commits to %s will wait until enough standbys are in sync; to avoid that, set min_standbys to %d afterward",
-					r.ID, r.MinStandbys))
+			if required := min(after.RequiredStandbys(&r), len(g.Nodes)-1); state.BlocksWrites(inSync-1, required) {
+				out = append(out, fmt.Sprintf("commits to %s will wait until enough standbys are in sync, because min_standbys is %d", r.ID, required))
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
@@ -135,6 +136,17 @@ func (rec *reconciler) recordStop(ctx context.Context, at state.Position) {
 	s := rec.opts.Cluster.State()
 	if cmd, needed := rec.plan(&s, rec.id).StopEntry(at); needed && rec.isAnnounced(&s) {
 		_ = rec.opts.Commit(ctx, cmd) // The core keeps trying, and releases the group only afterward.
+	}
+}
+
+// recordConfirmed submits the position that a running primary has confirmed. It waits only briefly, because commits may be waiting
+// for the next step.
+func (rec *reconciler) recordConfirmed(ctx context.Context, p core.ReplicaPlan, status resources.ReplicaStatus) {
+	s := rec.opts.Cluster.State()
+	if cmd, needed := p.ConfirmedEntry(status, &s); needed && rec.opts.TryCommit != nil {
+		ctx, cancel := context.WithTimeout(ctx, retryDelay)
+		defer cancel()
+		_ = rec.opts.TryCommit(ctx, cmd) // A later position replaces this one.
 	}
 }
 

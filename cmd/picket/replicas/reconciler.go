@@ -191,6 +191,7 @@ func (rec *reconciler) reconcile(ctx context.Context) time.Duration {
 		return retryDelay
 	}
 	rec.reportLag(ctx, status)
+	rec.recordConfirmed(ctx, p, status)
 	return next
 }
 

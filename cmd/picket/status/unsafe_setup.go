@@ -11,18 +11,19 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// configReview caches the result of reviewConfig until the active revision changes.
+// configReview caches the result of reviewConfig until the active revision or the log format changes.
 type configReview struct {
 	mu         sync.Mutex
 	revision   uint64
+	format     int
 	conditions []plan.Condition
 }
 
 func (r *configReview) get(s *state.State) []plan.Condition {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.revision != s.Revision {
-		r.revision, r.conditions = s.Revision, reviewConfig(&s.Config)
+	if r.revision != s.Revision || r.format != s.Format {
+		r.revision, r.format, r.conditions = s.Revision, s.Format, reviewConfig(&s.Config)
 	}
 	return r.conditions
 }

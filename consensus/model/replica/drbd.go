@@ -242,7 +242,7 @@ func (s drbdSteps) secondarySteps() {
 
 // CheckDRBD explores every schedule of one epoch, with any number of writes and faults. without is a rule to remove, if any.
 func CheckDRBD(without Rule) (Result, error) {
-	logs := &logGraph{apply: state.Apply, nodes: 2, detach: true, known: map[logKey]*logState{}}
+	logs := &logGraph{apply: state.Apply, nodes: 2, detach: true, config: &Config{}, known: map[logKey]*logState{}}
 	first, err := logs.initial()
 	if err != nil {
 		return Result{}, err

@@ -50,14 +50,16 @@ type logKey struct {
 	stop       int
 	behindStop nodeSet
 	async      nodeSet
+	required   int // state.State.RequiredStandbys
 }
 
-// A requestKey describes an Include or Exclude that is in flight.
+// A requestKey describes an Include, an Exclude or a position that is in flight.
 type requestKey struct {
 	pending, include bool
 	node             int
 	sameEpoch        bool
-	sameVersion      bool // set only for an Include
+	sameVersion      bool // not set for an Exclude
+	position         int
 }
 
 // A logState is a replicated state together with the requests that are in flight. One logState represents all
@@ -107,6 +109,8 @@ const (
 	opRecordStop // the argument is the position
 	opReportBehindStop
 	opSwitchAsync
+	opConfirm // the argument is the position
+	opSendConfirm
 	numOps
 )
 
@@ -120,6 +124,7 @@ type logGraph struct {
 	apply  ApplyFunc
 	nodes  int
 	detach bool
+	config *Config
 	known  map[logKey]*logState
 }
 
@@ -142,6 +147,7 @@ func (g *logGraph) intern(e *logEditor) *logState {
 	s := &e.state
 	group, replica := s.Group(Group), s.Replica(Resource)
 	key := logKey{owner: slices.Index(nodeNames[:], group.Owner.Node), deposed: group.LapseAt != 0, stop: int(replica.Stop.Offset)}
+	key.required = s.RequiredStandbys(&s.Config.Groups[0].Resources[0])
 	for i, name := range nodeNames[:g.nodes] {
 		if slices.Contains(replica.Complete, name) {
 			key.inSync = key.inSync.with(i)
@@ -170,7 +176,7 @@ func (g *logGraph) intern(e *logEditor) *logState {
 		if r.Node != "" {
 			key.requests[slot] = requestKey{
 				pending: true, include: r.Complete, node: slices.Index(nodeNames[:], r.Node),
-				sameEpoch: r.Epoch == group.Epoch, sameVersion: r.Complete && r.Version == replica.Version,
+				sameEpoch: r.Epoch == group.Epoch, sameVersion: r.Version == replica.Version, position: int(r.Stop.Offset),
 			}
 		}
 	}
@@ -195,8 +201,12 @@ func (g *logGraph) initial() (*logState, error) {
 		Name: Group, Nodes: nodeNames[:g.nodes], StartTimeout: time.Second, StopTimeout: time.Second,
 		Resources: []state.ResourceConfig{{
 			ID: Resource, Copies: state.Promoted, OCF: &state.OCFResource{Provider: "model", Agent: "database"},
+			MinStandbys: g.config.MinStandbys,
 		}},
 	}}}
+	if r := &config.Groups[0].Resources[0]; g.config.DefaultStandby {
+		r.OCF, r.Other = nil, state.NewOther("postgresql", struct{}{})
+	}
 	if g.detach {
 		config.Groups[0].Resources[0].ProofLife = timing.AddressLifetime()
 	}
@@ -208,7 +218,11 @@ func (g *logGraph) initial() (*logState, error) {
 	e.commit(state.Raise{To: state.Format})
 	e.commit(state.ConfigSet{Config: config, Operator: "model"})
 	for i := range g.nodes {
-		e.report(i, resources.ReplicaStatus{Is: state.CopyReady, Origin: "empty"})
+		c := resources.ReplicaStatus{Is: state.CopyReady}
+		if i == 0 || !g.config.FirstStart {
+			c.Origin = "empty"
+		}
+		e.report(i, c)
 	}
 	if e.applyOp(opGrant, 0, 0); e.err != nil {
 		return nil, fmt.Errorf("set up the log: %w", e.err)
@@ -277,6 +291,14 @@ func (e *logEditor) applyOp(o op, i, arg int) {
 	case opRecordStop:
 		if cmd, needed := replicaPlan(s, name).StopEntry(state.Position{Offset: int64(arg)}); needed {
 			e.commit(cmd)
+		}
+	case opConfirm, opSendConfirm:
+		cmd, needed := replicaPlan(s, name).ConfirmedEntry(resources.ReplicaStatus{Confirmed: state.Position{Offset: int64(arg)}}, s)
+		switch {
+		case needed && o == opConfirm:
+			e.commit(cmd)
+		case needed:
+			e.delayed[0] = cmd
 		}
 	case opReportBehindStop:
 		e.report(i, resources.ReplicaStatus{Is: state.CopyLost, Cause: state.CauseBehindStop})

@@ -1,17 +1,14 @@
 package replica
 
-import (
-	"math/bits"
-
-	"github.com/picket-ha/picket/consensus/state"
-)
-
 // ownerSteps yields the steps of the node that owns the group.
 func (m *model) ownerSteps(w world) {
 	o := w.log.owner
 	if w.role == primary {
 		m.writeSteps(w)
 		m.demotionStep(w)
+		if m.Confirms {
+			m.confirmSteps(w)
+		}
 		if next := w; w.blocked != m.mustBlock(w) {
 			next.blocked = !w.blocked
 			m.emit(next, "%[1]s counts its standbys again", o)
@@ -65,11 +62,6 @@ func (m *model) promotionSteps(w world) {
 	m.emit(w, "%[1]s is promoted", o)
 }
 
-// mustBlock reports whether the owner waits for too few nodes of the set.
-func (m *model) mustBlock(w world) bool {
-	return state.ResourceConfig{MinStandbys: m.MinStandbys}.BlocksWritesWith(bits.OnesCount8(uint8(w.awaited & w.log.inSync)))
-}
-
 // writeSteps yields a new write and the acknowledgement of each write that all awaited nodes have.
 func (m *model) writeSteps(w world) {
 	o := w.log.owner
@@ -96,7 +88,7 @@ func (m *model) writeSteps(w world) {
 				copies++
 			}
 		}
-		if copies < m.MinStandbys {
+		if copies < int(w.promised) {
 			w.violation = UnprotectedWrite
 		}
 		w.acked |= confirmed

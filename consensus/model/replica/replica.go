@@ -69,6 +69,7 @@ const (
 	NeedlessRefusal
 	UnprotectedWrite
 	AsyncNodeTrusted
+	NeedlessBlock
 )
 
 // String describes the violation.
@@ -83,6 +84,7 @@ func (v Violation) String() string {
 		NeedlessRefusal:  "an in-sync replica is behind the stop position although it was not restored",
 		UnprotectedWrite: "a write is acknowledged with too few standbys",
 		AsyncNodeTrusted: "an asynchronous node joins the set or receives the group",
+		NeedlessBlock:    "writes require a standby that has never been in sync",
 	}[v]
 }
 
@@ -116,6 +118,12 @@ type Config struct {
 	Restores bool
 	// MinStandbys is the resource's min_standbys. It excludes Async and Detach.
 	MinStandbys int
+	// DefaultStandby makes the resource a postgresql one without min_standbys. It needs three nodes, and excludes Async and Detach.
+	DefaultStandby bool
+	// FirstStart begins with the standbys outside the set, as before their first base backup.
+	FirstStart bool
+	// Confirms extends Restores with the positions that a running primary records, and with restores after a crash.
+	Confirms bool
 	// NoDrain lets the writes and acknowledgements of a fenced primary arrive at any time after the confirmation.
 	NoDrain bool
 	// AsyncNode lets the configuration move the last node to async_nodes and back at any time. It excludes StrayPrimary.
@@ -134,7 +142,7 @@ type Result struct {
 	Schedule  []string
 }
 
-// Check explores every schedule within the bounds. It begins with n1 as the primary and all nodes in the
+// Check explores every schedule within the bounds. It begins with n1 as the primary and, without FirstStart, all nodes in the
 // in-sync set.
 func Check(c Config) (Result, error) {
 	if c.Nodes < 2 || c.Nodes > maxNodes || c.Writes > 8 || c.Restores && c.Writes > 3 || c.Delayed > maxDelayed {
@@ -146,7 +154,7 @@ func Check(c Config) (Result, error) {
 	if c.Depth == 0 {
 		c.Depth = search.Unlimited
 	}
-	logs := &logGraph{apply: c.Apply, nodes: c.Nodes, detach: c.Detach, known: map[logKey]*logState{}}
+	logs := &logGraph{apply: c.Apply, nodes: c.Nodes, detach: c.Detach, config: &c, known: map[logKey]*logState{}}
 	first, err := logs.initial()
 	if err != nil {
 		return Result{}, err
@@ -160,7 +168,7 @@ func Check(c Config) (Result, error) {
 		Hash: func(w world) uint64 { return maphash.Comparable(seed, w) },
 		Bad:  func(w world) bool { return w.violation != None },
 	}
-	w := world{log: first, role: primary}
+	w := world{log: first, role: primary, promised: int8(min(first.inSync.count()-1, c.wantedStandbys()))}
 	if !c.Async {
 		w.awaited = first.inSync.without(0)
 	}

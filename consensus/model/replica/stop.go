@@ -32,9 +32,27 @@ func (m *model) recordStopStep(w world) {
 	}
 }
 
+// confirmSteps yields the recording of the position that a running primary and the nodes of the set have reached.
+func (m *model) confirmSteps(w world) {
+	reached := w.primaryWrites
+	for i := range m.Nodes {
+		if w.log.inSync.has(i) {
+			reached &= w.disks[i]
+		}
+	}
+	if next := w; m.applyOp(&next, opConfirm, w.log.owner, reached.count()) {
+		next.confirmed = max(w.confirmed, uint8(reached.count()))
+		m.emit(next, "%[1]s records the position of the set", w.log.owner)
+	}
+	if m.Delayed > 0 && m.applyOp(&w, opSendConfirm, w.log.owner, reached.count()) {
+		m.emit(w, "%[1]s sends the position of the set, which is delayed", w.log.owner)
+	}
+}
+
 // restoreSteps yields the loss of the newest write on the disk of node i, and the node's report of that.
 func (m *model) restoreSteps(w world, i int) {
-	if next := w; w.stopped && w.disks[i] != 0 {
+	predatesConfirmation := w.log.owner == noOwner && w.disks[i].count() <= int(w.confirmed)
+	if next := w; (w.stopped || predatesConfirmation) && w.disks[i] != 0 {
 		next.disks[i] &^= 1 << (bits.Len8(uint8(w.disks[i])) - 1)
 		next.restored = w.restored.with(i)
 		m.emit(next, "the disk of %[1]s is restored from a snapshot", i)

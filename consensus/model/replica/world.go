@@ -41,6 +41,8 @@ type world struct {
 	hasOrphanPrimary bool     // a primary runs on a node that no longer owns the group
 	stopped          bool     // the last primary was demoted gracefully, and has released the group
 	restored         nodeSet  // nodes whose disk has been restored since it last received writes
+	promised         int8     // the number of standbys that an acknowledged write must have
+	confirmed        uint8    // the latest position that a running primary has seen committed
 	violation        Violation
 }
 
@@ -68,6 +70,7 @@ func (m *model) applyOp(w *world, o op, node, arg int) bool {
 		w.violation = AsyncNodeTrusted
 	}
 	w.log = l
+	m.updatePromise(w, o)
 	if o == opExclude || o == opRejoin {
 		w.pendingExcludes = w.pendingExcludes.without(node)
 	}
@@ -125,7 +128,7 @@ func (m *model) ownershipSteps(w world, i int) {
 	}
 	if next := w; m.applyOp(&next, opAccept, i, 0) {
 		next.acked &= w.disks[i]
-		next.stopped, next.restored = false, 0
+		next.stopped, next.restored, next.confirmed = false, 0, 0
 		next.required &= w.disks[i]
 		for j := range next.former {
 			next.former[j].pending &= w.disks[i]
@@ -174,9 +177,12 @@ func (m *model) reportStep(w world, i int) {
 func (m *model) deliverySteps(w world) {
 	for slot, r := range w.log.requests {
 		if next := w; r.pending && m.applyOp(&next, opDeliver, 0, slot) {
-			if r.include {
+			switch {
+			case r.include:
 				m.emit(next, "the delayed Include of %[1]s is committed", r.node)
-			} else {
+			case r.position != 0:
+				m.emit(next, "the delayed position from %[1]s is committed", r.node)
+			default:
 				m.emit(next, "the delayed Exclude of %[1]s is committed", r.node)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
@@ -50,6 +51,19 @@ func (im *importer) convertPostgreSQL(r *resource) (convert.Resource, bool) {
 	return convert.ReplicatedResource("postgresql", m[1]), true
 }
 
+// chooseMinStandbys returns the key that a database with two replicas requires. Only the pgsql agent is known to have let commits
+// continue without the standby.
+func (im *importer) chooseMinStandbys(r *resource) convert.Pair {
+	if r.usesAgent("pgsql") {
+		im.noteTodo(r.line, "to make them wait instead, set 'min_standbys: 1'",
+			"as before, commits to %s continue on one node while the other is down ('min_standbys: 0')", printable(r.id))
+		return convert.Pair{Key: "min_standbys", Value: "0"}
+	}
+	im.noteTodo(r.line, "to let them continue with a single copy, set 'min_standbys: 0'",
+		"commits to %s wait while either node is down ('min_standbys: 1')", printable(r.id))
+	return convert.Pair{Key: "min_standbys", Value: "1"}
+}
+
 // reportReplicaDifferences compares the nodes on which each clone or replicated resource now runs with the nodes that had
 // an instance under Pacemaker. It also reports file systems on DRBD devices that no resource promotes.
 func (im *importer) reportReplicaDifferences() {
@@ -64,6 +78,9 @@ func (im *importer) reportReplicaDifferences() {
 			continue
 		}
 		clone, nodes := p.root(), im.preferredNodes(p.unit)
+		if len(nodes) == 2 && strings.HasPrefix(string(p.converted.Conf.ID), "postgresql:") {
+			p.converted.Keys = append(p.converted.Keys, im.chooseMinStandbys(p))
+		}
 		switch most := parseScore(cmp.Or(clone.meta.get("clone-max"), "inf")); {
 		case len(nodes) > most:
 			im.noteTodo(clone.line, "remove the nodes that should not run an instance from 'nodes'",

@@ -1,0 +1,33 @@
+package replica
+
+import (
+	"math/bits"
+
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+func (s nodeSet) count() int { return bits.OnesCount8(uint8(s)) }
+
+// mustBlock reports whether the owner waits for too few nodes of the set.
+func (m *model) mustBlock(w world) bool {
+	return state.BlocksWrites((w.awaited & w.log.inSync).count(), w.log.required)
+}
+
+// wantedStandbys returns the number of standbys that the configuration asks for.
+func (c *Config) wantedStandbys() int {
+	if c.DefaultStandby {
+		return 1
+	}
+	return c.MinStandbys
+}
+
+// updatePromise keeps the checker's account of the standbys that a write must have, after operation o.
+func (m *model) updatePromise(w *world, o op) {
+	if o == opAccept && m.DefaultStandby {
+		w.promised = 0
+	}
+	w.promised = max(w.promised, int8(min(w.log.inSync.count()-1, m.wantedStandbys())))
+	if w.log.required > int(w.promised) {
+		w.violation = NeedlessBlock
+	}
+}

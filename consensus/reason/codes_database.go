@@ -9,7 +9,10 @@ const (
 	DatabaseFileOverwritten   Code = "DATABASE_FILE_OVERWRITTEN"
 	DatabaseConnectionsFull   Code = "DATABASE_CONNECTIONS_FULL"
 	DatabaseDiskFull          Code = "DATABASE_DISK_FULL"
+	DatabaseLinksClosed       Code = "DATABASE_LINKS_CLOSED"
+	DatabaseListensEverywhere Code = "DATABASE_LISTENS_EVERYWHERE"
 	DatabaseNodesDiffer       Code = "DATABASE_NODES_DIFFER"
+	DatabaseNotListening      Code = "DATABASE_NOT_LISTENING"
 	DatabaseReadOnly          Code = "DATABASE_READ_ONLY"
 	DatabaseRestartPending    Code = "DATABASE_RESTART_PENDING"
 	DatabaseSessionsEnded     Code = "DATABASE_SESSIONS_ENDED"
@@ -44,6 +47,18 @@ var databaseCatalogue = []definition{
 		"the disk of the primary on {node} is full; writes to {resource} fail if they need more space in {dir}",
 		Remedy{Do("on {node}, free or add space in the file system of {dir}, but never delete files from pg_wal"),
 			Run("or, if an in-sync standby has more space, run", "picket group move {group}")}},
+	{DatabaseLinksClosed, Warning, NeedsRepair,
+		"{resource} cannot accept standbys on {node}, because pg_hba.conf would admit the networks of its links without a password",
+		Remedy{Do("use scram-sha-256 instead of trust or ident in the rules for wide address ranges, or limit them to the clients' subnet"),
+			Run("then run", "picket postgresql restart {group} --pending")}},
+	{DatabaseListensEverywhere, Warning, NeedsRepair | Standing,
+		"{resource} listens on every network of {node}, because an earlier version of picket configured that and clients may rely on it",
+		Remedy{Do("set listen_addresses under 'parameters': localhost if clients use only the virtual IPs and the links, or else their addresses or '*'"),
+			Run("when you can accept a short interruption of the database, run", "picket postgresql restart {group} --pending")}},
+	{DatabaseNotListening, Critical, Urgent | DeniesService,
+		"{resource} does not listen on {address} on {node}, so connections to that address are refused",
+		Remedy{Run("if the address is new, run", "picket postgresql restart {group} --pending"),
+			Do("otherwise, set the sysctl ip_nonlocal_bind to 1 on {node} and restart the server, or set listen_addresses to '*'")}},
 	{DatabaseNodesDiffer, Warning, NeedsRepair,
 		"{resource} may behave differently after a failover, because its nodes differ in {what}",
 		Remedy{Do("set the parameters under 'parameters' and install the same packages on all nodes, or list intended differences under 'may_differ'"),

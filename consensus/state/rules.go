@@ -235,6 +235,8 @@ const (
 
 // The rules of format 11.
 const (
+	// RulePrivateReplication lets a database refuse replication without TLS, which an older standby may be using.
+	RulePrivateReplication Rule = 11
 	// RuleRollbackKeepsModes makes an automatic rollback wait while it would end a mode or a ban that an operator has set.
 	RuleRollbackKeepsModes Rule = 11
 	// RuleBootstrapSecretExpires limits the time for which a bootstrap secret is valid.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -49,12 +50,16 @@ const (
 	copiedRuleMarker = " # picket: as on the primary"
 	// declaredRuleMarker ends with ownRuleMarker, so that these rules are replaced, and never copied, like picket's own.
 	declaredRuleMarker = " # from the cluster configuration" + ownRuleMarker
+	shieldRuleMarker   = " # this network is not in your listen_addresses" + ownRuleMarker
 )
 
 // ownAccessRules returns the rules that picket itself needs in pg_hba.conf and pg_ident.conf, keyed by file
 // name.
-func ownAccessRules(v resources.View) map[string][]string {
+func (s *diskState) ownAccessRules(v resources.View) map[string][]string {
 	hba := []string{"local all " + localRole + " peer map=picket"}
+	if v.Has(state.RulePrivateReplication) && s.supportsTLS() {
+		hba = append(hba, "hostnossl replication,all "+remoteRole+" all reject")
+	}
 	for _, p := range otherNodes(v) {
 		for _, a := range p.Addrs {
 			hba = append(hba, fmt.Sprintf("host replication,postgres %s %s/%d scram-sha-256", remoteRole, a.WithZone(""), a.BitLen()))
@@ -64,7 +69,8 @@ func ownAccessRules(v resources.View) map[string][]string {
 }
 
 var (
-	ruleLine = regexp.MustCompile(`^(?:[^"#]|"[^"]*")*`)
+	ruleLine     = regexp.MustCompile(`^(?:[^"#]|"[^"]*")*`)
+	continuation = strings.NewReplacer("\\\r\n", "", "\\\n", "")
 	// fileReference matches a rule that refers to another file. Such a rule is not copied, because a server
 	// that lacks the file would not start.
 	fileReference = regexp.MustCompile(`^include|[ ,]@`)
@@ -73,7 +79,7 @@ var (
 // parseRules returns the rules in the text of pg_hba.conf or pg_ident.conf, without comments. It omits picket's
 // own rules and those that refer to other files.
 func parseRules(text string) (list []string) {
-	for line := range strings.Lines(strings.NewReplacer("\\\r\n", "", "\\\n", "").Replace(text)) {
+	for line := range strings.Lines(continuation.Replace(text)) {
 		rule := strings.Join(hbaField.FindAllString(ruleLine.FindString(line), -1), " ")
 		if rule != "" && !isMarked(line, ownRuleMarker) && !fileReference.MatchString(rule) {
 			list = append(list, rule)

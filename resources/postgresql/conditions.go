@@ -36,6 +36,7 @@ func (d *Database) pollConditions(v resources.View, st serverStatus) []reason.Re
 	}
 	return slices.Concat(
 		d.configurationConditions(v, st),
+		d.listenConditions(v, st, time.Now()),
 		d.monitors.archive.archiveConditions(v, st),
 	)
 }

@@ -56,9 +56,6 @@ func requiredSettings(own, primary settings, maxLoss, retention int64) settings 
 	if own["wal_level"] == "minimal" {
 		s["wal_level"] = "replica"
 	}
-	if !wildcardAddress.MatchString(own["listen_addresses"]) {
-		s["listen_addresses"] = "*"
-	}
 	if maxLoss == 0 && own["synchronous_commit"] != "remote_apply" {
 		s["synchronous_commit"] = "on"
 	}

@@ -48,6 +48,10 @@ func (d *dbServer) managedSettings(v resources.View, r roleConfig) settings {
 	set := settings{}
 	maps.Copy(set, d.applied.Parameters)
 	maps.Copy(set, requiredSettings(d.localSettings, d.rec.Settings, d.MaxLoss, d.walVolume().retentionLimit()))
+	maps.Copy(set, d.tlsSettings())
+	if list := d.planListening(v).value; list != d.localSettings[listenParameter] {
+		set[listenParameter] = list
+	}
 	if self := v.Node(v.Self); isAsync(self) && r.recovery == nil {
 		// Feedback would keep the primary from removing dead rows while the replica is delayed or unreachable.
 		set["recovery_min_apply_delay"], set["hot_standby_feedback"] = fmt.Sprintf("%dms", self.Delay.Milliseconds()), "off"
@@ -66,11 +70,14 @@ func (d *dbServer) managedSettings(v resources.View, r roleConfig) settings {
 
 // configure writes the configuration files for a role, and makes a running server reload them.
 func (d *dbServer) configure(v resources.View, r roleConfig) error {
-	set, w := d.managedSettings(v, r), configWriter{dbServer: d}
-	w.writeManagedSettings(set)
-	w.includeManagedSettings(set)
-	w.displaceAlterSystem(set)
+	w := configWriter{dbServer: d}
+	w.writeCertificate()
 	w.writeAccessRules(v, r.primaryRules, d.applied.HBA)
+	set := d.managedSettings(v, r)
+	d.listener.allowAbsentAddresses()
+	w.writeManagedSettings(set)
+	w.displaceAlterSystem(set)
+	w.includeManagedSettings(set)
 	if exists(filepath.Join(d.configDir, "start.conf")) || d.debian {
 		w.edit(d.configDir, "start.conf", 0o644, "disabled the automatic start", func(old string) string {
 			if slices.Equal(parseRules(old), []string{"manual"}) {
@@ -202,22 +209,36 @@ func (w *configWriter) includeManagedSettings(set settings) {
 // A comment would not preserve them, because ALTER SYSTEM drops comments.
 func (w *configWriter) displaceAlterSystem(set settings) {
 	old, err := readFileIn(w.dataDir, autoConfFile)
-	if kept, removed := splitLines(old, set.contradicts); w.ok(err) && removed != "" {
-		w.replace(w.dataDir, autoConfFile, kept, 0o600, removed)
-		w.readSettings()
+	kept, removed := splitLines(old, set.contradicts)
+	if !w.ok(err) || removed == "" {
+		return
 	}
+	// picket derives its addresses from the user's, and needs the user's certificate as soon as ssl is on.
+	_, moved := splitLines(removed, func(name, value string) bool {
+		_, isDeclared := w.applied.Parameters[name]
+		return !isDeclared && (name == listenParameter || strings.HasPrefix(name, "ssl_"))
+	})
+	if moved != "" {
+		w.edit(w.configDir, "postgresql.conf", 0o644, "added settings from ALTER SYSTEM", func(old string) string {
+			return strings.TrimSuffix(old, "\n") + "\n# Moved here from " + autoConfFile + ":\n" + moved
+		})
+	}
+	if moved == "" || w.err == nil {
+		w.replace(w.dataDir, autoConfFile, kept, 0o600, removed)
+	}
+	w.readSettings()
 }
 
 // writeAccessRules updates picket's lines in pg_hba.conf and pg_ident.conf. declared holds the pg_hba rules from the
 // cluster configuration.
 func (w *configWriter) writeAccessRules(v resources.View, primary map[string][]string, declared []string) {
-	for standardName, own := range ownAccessRules(v) {
+	for standardName, own := range w.ownAccessRules(v) {
 		dir, name := w.accessRulesFile(standardName)
 		w.edit(dir, name, 0o640, "added access rules", func(old string) string {
 			if standardName != hbaFile {
 				return mergeRules(old, own, nil, primary[standardName])
 			}
-			return mergeRules(cmp.Or(old, "local all postgres peer\n"), own, declared, primary[standardName])
+			return withShields(mergeRules(cmp.Or(old, "local all postgres peer\n"), own, declared, primary[standardName]), w.planListening(v).shields)
 		})
 	}
 }

@@ -69,6 +69,11 @@ func canonicalValue(value string) string {
 	return value
 }
 
+// splitList returns the elements of a parameter that is a list of names.
+func splitList(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return strings.ContainsRune(", \t\"", r) })
+}
+
 // assignment is a line of a configuration file that sets a parameter.
 type assignment struct {
 	name, value, file string

@@ -52,7 +52,8 @@ type dbServer struct {
 	// userSlots is the latest successful result of queryUserSlots.
 	userSlots userSlots
 	// slotErr is why the latest reconcileSlots could not create or drop a slot.
-	slotErr error
+	slotErr  error
+	listener listener
 }
 
 func newDatabase(disk diskState, cluster resources.Cluster) *Database {

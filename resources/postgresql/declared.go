@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,7 +49,14 @@ type appliedSettings struct {
 	Reported settings `json:"reported,omitempty"`
 	// Working describes the latest successful start of the server.
 	Working workingSettings `json:"working,omitzero"`
+	// KeepsWildcard is true if version 0.4 or earlier has made the server listen on all addresses, and the user has not said since
+	// which ones the clients need. It is nil until that has been determined.
+	KeepsWildcard *bool `json:"keeps_wildcard,omitempty"`
+	// Subnets is the latest result of findSubnets.
+	Subnets []netip.Prefix `json:"subnets,omitempty"`
 }
+
+func (a appliedSettings) keepsWildcard() bool { return a.KeepsWildcard != nil && *a.KeepsWildcard }
 
 func (p instanceConfig) appliedFile() string {
 	return strings.TrimSuffix(p.recordFile(), ".json") + ".settings"
@@ -121,11 +130,18 @@ func (d *dbServer) applyHBA(ctx context.Context, v resources.View, st serverStat
 	if slices.Equal(d.declared.HBA, d.applied.HBA) || !st.isResponsive() {
 		return nil
 	}
-	w, first := configWriter{dbServer: d}, len(ownAccessRules(v)[hbaFile])
+	w := configWriter{dbServer: d}
 	w.writeAccessRules(v, nil, d.declared.HBA)
-	rows, err := d.query(ctx, fmt.Sprintf(`select min(concat('rule ', line_number - %d, ' of pg_hba is invalid: ', error)) from pg_hba_file_rules
-		where type is null and line_number - %[1]d between 1 and %d`, first, len(d.declared.HBA)))
-	if err = cmp.Or(w.err, err); err == nil && rows[0][0] != "" {
+	text, readErr := readFileIn(d.accessRulesFile(hbaFile))
+	lines := []string{}
+	for i, line := range strings.Split(text, "\n") {
+		if isMarked(line, declaredRuleMarker) {
+			lines = append(lines, strconv.Itoa(i+1))
+		}
+	}
+	rows, err := d.query(ctx, `select min(concat('rule ', n, ' of pg_hba is invalid: ', error)) from pg_hba_file_rules,
+		array_position('{`+strings.Join(lines, ",")+`}'::int[], line_number) n where type is null and n is not null`)
+	if err = cmp.Or(w.err, readErr, err); err == nil && rows[0][0] != "" {
 		err = errors.New(rows[0][0])
 	}
 	if err == nil {

@@ -46,6 +46,9 @@ func readParameters(e *clusterfile.Entry, f clusterfile.Field, maxLoss int64) se
 		} else if ok {
 			s[name] = strings.TrimSuffix(value, "\n")
 			e.FailIfError(p.Key, checkParameter(name, s[name], maxLoss))
+			if name == "ssl" && offValue.MatchString(s[name]) {
+				e.Unsafe(p.Key, "remove the parameter; clients can still connect without TLS", "replication requires TLS")
+			}
 		}
 	}
 	return s

@@ -33,6 +33,12 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	if path := d.unmanagedRulesFile(); path != "" {
 		return &resources.Obstacle{Text: fmt.Sprintf("picket cannot add its access rules to %s: move the file to %s", path, d.configDir)}
 	}
+	if o := d.exposureObstacle(); o != nil {
+		return o
+	}
+	if o := d.tlsObstacle(); o != nil {
+		return o
+	}
 	var notes []string
 	var err error
 	if d.isRunningPrimary() && !d.hasNoUserData() && d.rec.System == "" {

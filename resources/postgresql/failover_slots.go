@@ -61,7 +61,7 @@ func (d *dbServer) addLogicalSettings(set settings, v resources.View, r roleConf
 	if r.upstream != "" && !strings.Contains(r.upstream, " dbname=") {
 		set["primary_conninfo"] += " dbname=postgres"
 	}
-	names := splitSlotNames(d.localSettings[standbySlotsParameter])
+	names := splitList(d.localSettings[standbySlotsParameter])
 	for _, n := range r.slotStandbys {
 		names = append(names, slotName(n))
 	}
@@ -80,10 +80,6 @@ func (d *dbServer) addLogicalSettings(set settings, v resources.View, r roleConf
 	}
 }
 
-func splitSlotNames(list string) []string {
-	return strings.FieldsFunc(list, func(r rune) bool { return strings.ContainsRune(", \t\"", r) })
-}
-
 // queryAwaitedStandbys returns the standbys that the primary waits for, and whether it must wait for a standby before that
 // may join the in-sync set. With max_loss 0, these are the syncStandbys. Otherwise only failover slots wait.
 func (d *dbServer) queryAwaitedStandbys(ctx context.Context, peers []resources.Peer, syncStandbys []ids.Node) (nodes []ids.Node, waits bool, err error) {
@@ -92,7 +88,7 @@ func (d *dbServer) queryAwaitedStandbys(ctx context.Context, peers []resources.P
 	}
 	r, err := d.query(ctx, "show "+standbySlotsParameter)
 	for _, p := range peers {
-		if err == nil && slices.Contains(splitSlotNames(r[0][0]), slotName(p.Name)) {
+		if err == nil && slices.Contains(splitList(r[0][0]), slotName(p.Name)) {
 			nodes = append(nodes, p.Name)
 		}
 	}

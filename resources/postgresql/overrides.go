@@ -31,13 +31,15 @@ func (s *diskState) findOverrides(managed settings) (list []Override) {
 	maps.Copy(all, raised)
 	for _, name := range all.names() {
 		a := s.files.last(name)
-		if a.name == "" || !all.contradicts(name, a.value) || name == standbySlotsParameter { // picket only adds to that list.
+		_, declared := s.applied.Parameters[name]
+		isExtended := name == standbySlotsParameter || name == listenParameter && !declared // picket only adds to these lists.
+		if a.name == "" || !all.contradicts(name, a.value) || isExtended {
 			continue
 		}
 		why := "replication requires another value"
 		if name == "restore_command" {
 			why = "standbys only stream; picket itself uses the command for recoveries and to check the archive"
-		} else if _, declared := s.applied.Parameters[name]; declared {
+		} else if declared {
 			why = whyDeclared
 		} else if raised[name] != "" {
 			why = "replication requires " + raised[name] + " until it is lowered on all nodes and the primary is restarted"

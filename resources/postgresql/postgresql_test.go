@@ -78,7 +78,7 @@ func TestRequiredSettings(t *testing.T) {
 	maps.Copy(got, disk.limitOptions(disk.standbyLimits()))
 	for name, want := range (settings{
 		"max_connections": "", "max_worker_processes": "16", "max_prepared_transactions": "5", "shared_preload_libraries": "it's",
-		"synchronous_commit": "on", "listen_addresses": "*", "max_slot_wal_keep_size": "", "wal_level": "",
+		"synchronous_commit": "on", "max_slot_wal_keep_size": "", "wal_level": "",
 	}) {
 		if got[name] != want {
 			t.Errorf("setting %s = %q, want %q", name, got[name], want)

@@ -154,7 +154,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	lowered := d.loweredLimits(ctx, v)
 	if lowered != nil && d.startWithLoweredLimits(ctx, lowered) == nil {
 		d.node.Log.Info("restarting the database with lower limits", "code", reason.DatabaseRestarted, "resource", d.id, "settings", lowered)
-	} else if lowered == nil && st.isResponsive() && !d.mayHavePartialSegments() {
+	} else if lowered == nil && st.isResponsive() && !d.mayHavePartialSegments() && len(d.unboundAddresses()) == 0 {
 		err = d.inSync.awaitSyncStandbyConfig(ctx, names)
 		// The slots retain the WAL from before the promotion. tendPrimary creates any that are missing.
 		_, _ = d.reconcileSlots(ctx, otherNodes(v))
@@ -283,6 +283,9 @@ func (d *Database) Monitor(ctx context.Context) error {
 	err := d.checkPrimary(ctx)
 	if !errors.Is(err, resources.ErrNotAsked) {
 		d.monitorFailed = err != nil
+	}
+	if err == nil { // The server is healthy, so its stop must still hand over all WAL.
+		return d.checkVirtualIPs(ctx)
 	}
 	return err
 }

@@ -3,11 +3,13 @@ package postgresql
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +19,8 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/neterr"
+	"github.com/picket-ha/picket/resources/process"
 )
 
 // primarySnapshot is the state of the primary at its last Tend, for use by Answer.
@@ -26,6 +30,7 @@ type primarySnapshot struct {
 	senders map[ids.Node]walSender
 	end     walMark
 	slotErr error
+	listen  listenPlan
 }
 
 // primaryInfo is what a primary tells a standby that wants to follow it. Timeline and Ends are the results of
@@ -54,6 +59,10 @@ type primaryInfo struct {
 	// End is the end of the primary's WAL, and AsyncFlushed is how far each asynchronous replica has received it.
 	End          walMark            `json:"end,omitzero"`
 	AsyncFlushed map[ids.Node]int64 `json:"async_flushed,omitempty"`
+	// ChannelBinding says how the standby must protect its connections; see bindingRequired.
+	ChannelBinding string `json:"channel_binding,omitempty"`
+	// Networks lists the networks that the user has chosen for the primary. It is empty if those are all networks.
+	Networks []netip.Prefix `json:"networks,omitempty"`
 
 	// host is the first address at which the standby reached the primary. If it reached none, unreachableReason
 	// holds the cause. The standby fills in both.
@@ -110,10 +119,16 @@ func (d *Database) answerReplicationRequest(ctx context.Context, from ids.Node, 
 		o.Settings[name] = own[name]
 	}
 	o.Settings["port"], o.NextPort = o.Port, s.localSettings["port"]
+	if list, isChosen := s.addressesForStandbys(); isChosen {
+		o.Settings[listenParameter] = list
+	}
+	if o.ChannelBinding = s.channelBinding(); !wildcardAddress.MatchString(s.listen.value) && slices.ContainsFunc(s.listen.networks, isExternal) {
+		o.Networks = s.listen.networks
+	}
 	for name, value := range s.standbyLimits() {
 		o.Settings[name] = strconv.FormatInt(value, 10)
 	}
-	for name := range ownAccessRules(v) {
+	for _, name := range []string{hbaFile, identFile} {
 		text, e := readFileIn(s.accessRulesFile(name))
 		o.Rules[name], err = append([]string{}, parseRules(text)...), cmp.Or(err, e)
 		if name == hbaFile && !d.isValidHBA(ctx, &s.diskState, text) {
@@ -159,6 +174,8 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 		} else if err == nil {
 			o.host, o.unreachableReason = a.String(), ""
 			break
+		} else if e, ok := errors.AsType[*net.OpError](err); (!ok || e.Op != "dial") && ctx.Err() == nil {
+			o.unreachableReason = "cannot verify the server at " + a.String() + ": " + process.SanitizeLine(neterr.StripVaryingDetails(cmp.Or(errors.Unwrap(err), err)).Error())
 		}
 	}
 	return &o, nil
@@ -169,6 +186,10 @@ func (o *primaryInfo) tryConnection(ctx context.Context, host, target string) er
 	conf, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=%s password=none %s", host, parseInt(o.Port), remoteRole, target))
 	if err != nil {
 		return err
+	}
+	conf.RequireAuth = "!password,!md5" // An impostor could ask for the password itself.
+	if o.ChannelBinding != "" {
+		conf.TLSConfig, conf.Fallbacks, conf.ChannelBinding = &tls.Config{InsecureSkipVerify: true}, nil, o.ChannelBinding
 	}
 	dialErr := error(nil) // If a link does not respond, skip the second attempt without TLS.
 	conf.Password, conf.DialFunc = o.Password, func(ctx context.Context, network, addr string) (c net.Conn, err error) {
@@ -196,11 +217,11 @@ const (
 // connString returns the connection string with which PostgreSQL's programs reach the primary. It makes both
 // ends abandon a dead link.
 func (o *primaryInfo) connString(etc, serverOptions string, more ...string) string {
-	return strings.Join(append([]string{
+	return strings.Join(slices.Concat([]string{
 		fmt.Sprintf("host=%s port=%d user=%s passfile=%s/%s", o.host, parseInt(o.Port), remoteRole, etc, passwordFile),
 		"keepalives_idle=5 keepalives_interval=2 tcp_user_timeout=15000",
 		"options='" + serverOptions + "'",
-	}, more...), " ")
+	}, o.tlsOptions(), more), " ")
 }
 
 // divergence explains why a standby that has replayed the given timeline up to position cannot follow the

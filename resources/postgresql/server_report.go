@@ -189,6 +189,9 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 			r.PendingRestart = append(r.PendingRestart, name)
 		}
 	}
+	if s.needsOwnCertificate() { // A client that verifies the user's certificate on another node would reject this one.
+		r.Details.Values["ssl"] = "off"
+	}
 	if text, err := readFileIn(s.accessRulesFile(hbaFile)); err == nil {
 		r.Details.Values[hbaFile] = networkRulesDigest(text)
 	}

@@ -170,7 +170,7 @@ func TestDeclaredSettings(t *testing.T) {
 			p.declare(bad)
 			p.tendUntil(want, func() bool { return strings.Contains(b.condition(reason.DatabaseSettingsRejected), want) })
 			b.restart()
-			if got := b.sql("select user_name[1], current_setting('work_mem') from pg_hba_file_rules where auth_method = 'reject'"); got != "two  spaces 8MB" {
+			if got := b.sql("select user_name[1], current_setting('work_mem') from pg_hba_file_rules where auth_method = 'reject' and type = 'host'"); got != "two  spaces 8MB" {
 				p.Errorf("the previous settings are not in effect: %q", got)
 			}
 		}

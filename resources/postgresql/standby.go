@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -162,7 +163,7 @@ func (sb *standby) tendStandby(ctx context.Context, v resources.View, st serverS
 	if v.Passive {
 		return sb.advance(ctx, &standbyFacts{view: v, server: st})
 	}
-	fresh := sb.link.poll(sb.dbServer, v, st.streaming)
+	fresh := sb.link.poll(sb.dbServer, v, st.streaming && sb.hasCurrentTLSOptions())
 	o := sb.link.info
 	if o != nil {
 		if err := sb.applyPrimaryInfo(v, o); err != nil {
@@ -251,19 +252,27 @@ func (sb *standby) configureStandby(v resources.View, o *primaryInfo) error {
 		r.slotStandbys = r.syncStandbys
 	}
 	if o != nil {
-		r.primaryRules = o.Rules
+		r.primaryRules = maps.Clone(o.Rules)
+		if rules := o.Rules[hbaFile]; rules != nil && wildcardAddress.MatchString(sb.chosenAddresses()) {
+			r.primaryRules[hbaFile] = narrowRules(rules, o.Networks)
+		}
 	}
 	switch {
 	case v.Owner == "" || v.Owner == v.Self || sb.rec.Epoch != v.Epoch:
 	case o != nil && o.host != "":
 		r.upstream = o.connString(sb.picketDir, standbyOptions, "application_name="+string(v.Self))
 	default:
-		text, _ := readFileIn(sb.picketDir, confFile)
-		r.upstream = settings{}.addFromText(text)["primary_conninfo"]
+		r.upstream = sb.configuredUpstream()
 	}
 	signalErr := sb.createStandbySignal()
 	configureErr := sb.configure(v, r) // The former upstream must be replaced even if the file cannot be created.
 	return cmp.Or(signalErr, configureErr)
+}
+
+// configuredUpstream returns the primary_conninfo in confFile.
+func (sb *standby) configuredUpstream() string {
+	text, _ := readFileIn(sb.picketDir, confFile) // configure reports an error.
+	return settings{}.addFromText(text)["primary_conninfo"]
 }
 
 // restart starts or restarts the server, and waits up to a second for it to respond. It fails if the server is not running then.

@@ -167,7 +167,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	if err != nil {
 		return failedStatus(err)
 	}
-	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders, walMark{position, askedAt.UnixMilli()}, k.slotErr})
+	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders, walMark{position, askedAt.UnixMilli()}, k.slotErr, k.listener.listenPlan})
 	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && !p.Async && reportsResync(p.Copy) }) {
 		_, _ = k.query(ctx, freeConnectionsForRewind) // The next call tries again.
 	}

@@ -35,15 +35,18 @@ func startPgBouncer(s *dbScenario) {
 	s.writeNodeFile(netlab.Client, "/run/pool/ini", strings.ReplaceAll(string(ini), "/etc/pgbouncer", "/run/pool")+
 		"pidfile = /run/pool/pid\nlogfile = /run/pool/log\nunix_socket_dir =\n")
 	s.writeNodeFile(netlab.Client, "/run/pool/userlist.txt", "\"shop\" \"shop\"\n\"picket\" \"secret\"\n")
+	certificate := s.runScript(netlab.Client, `cd /run/pool; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pool \
+		-keyout server.key -out server.crt 2>/dev/null; chown postgres server.key; cat server.crt`)
 	s.runScript(netlab.Client, netlab.NodeLabDir+"/shared/pgbouncer -u postgres -d /run/pool/ini")
 	for _, n := range s.db.dbNodes {
 		s.runScript(n, "umask 077; echo secret >/etc/picket/pool.password")
+		s.writeNodeFile(n, "/etc/picket/pool.pem", certificate+"\n")
 	}
 	address := s.runScript(netlab.Client, "ip -o route get "+dbAddress+` | sed 's/.* src \([^ ]*\).*/\1/'`)
 	s.applyConfig(s.db.configFile(""))
 	s.awaitInSync()
 	started := s.serverStartTime(s.primary)
-	s.applyConfig(s.db.configFile("") + "      - {pgbouncer: " + address + ", databases: [shop], password_file: /etc/picket/pool.password}\n")
+	s.applyConfig(s.db.configFile("") + "      - {pgbouncer: " + address + ", databases: [shop], password_file: /etc/picket/pool.password, ca: /etc/picket/pool.pem}\n")
 	s.awaitEvent("RESOURCE_ACQUIRED", "PgBouncer")
 	if s.serverStartTime(s.primary) != started {
 		s.Error("adding the pool restarted the database")

@@ -102,7 +102,7 @@ func specimens() []specimen {
 		resourceSpecimen("- filesystem: /data", "  device: /dev/vdc", "  type: xfs"),
 		resourceSpecimen("- follow: /etc/picket/scripts/leads"),
 		resourceSpecimen("- pgbouncer: 192.168.60.50:6432", "  databases: [shop]", "  user: admin", "  password_file: /etc/picket/pool",
-			"  ca: /etc/picket/ca.pem", "  pause_timeout: 2s", "  max_pause: 20s"),
+			"  ca: /etc/picket/ca.pem", "  insecure: false", "  pause_timeout: 2s", "  max_pause: 20s"),
 		resourceSpecimen("- ocf: heartbeat:mysql", "  name: db2", "  params:", "    user: mysql", "    test_passwd:", "      file: /etc/picket/db",
 			"  monitor:", "    interval: 10s", "    timeout: 5s", "    depth:", "      - depth: 10", "        interval: 1m"),
 		resourceSpecimen("- ocf: pacemaker:Stateful", "  promote: true"),

@@ -32,7 +32,7 @@ func TestChecksBecomeResources(t *testing.T) {
 		{checkedVIP, "tcp: 127.0.0.1:80", "1 tcp:web:127.0.0.1:80 move []"},
 		{checkedVIP + ", {systemd: web, clone: true}", "tcp: 127.0.0.1:80", "2 tcp:web:127.0.0.1:80 move []"},
 		{"{postgresql: 15/main, min_standbys: 0}, " + checkedVIP, "tcp: 127.0.0.1:80", "2 tcp:web:127.0.0.1:80  [postgresql:15/main]"},
-		{"{postgresql: 15/main, min_standbys: 0}, " + checkedVIP + ", {pgbouncer: [192.168.60.50], databases: [shop], password_file: /etc/p}", "tcp: 127.0.0.1:80",
+		{"{postgresql: 15/main, min_standbys: 0}, " + checkedVIP + ", {pgbouncer: [192.168.60.50], databases: [shop], password_file: /etc/p, ca: /etc/ca}", "tcp: 127.0.0.1:80",
 			"3 tcp:web:127.0.0.1:80  [postgresql:15/main]"},
 		{"{drbd: r0}, {systemd: db}", "tcp: 127.0.0.1:80", "2 tcp:web:127.0.0.1:80  [systemd:db.service]"},
 		{"{drbd: r0}, {systemd: db}", "{tcp: '127.0.0.1:80', precondition: true}", "0 tcp:web:127.0.0.1:80 move []"},

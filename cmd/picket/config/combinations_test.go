@@ -43,7 +43,7 @@ var sampleResources = []combination{
 	{label: "`ocf` with `promote: true`", resource: "ocf: 'heartbeat:redis', promote: true"},
 	{label: "`postgresql`", resource: "postgresql: 17/main"},
 	{label: "`postgresql` with `max_loss` above 0", resource: "postgresql: 17/main, max_loss: 16MB"},
-	{label: "`pgbouncer`", resource: "pgbouncer: 192.168.60.50, databases: [app], password_file: /etc/picket/pool.secret"},
+	{label: "`pgbouncer`", resource: "pgbouncer: 192.168.60.50, databases: [app], password_file: /etc/picket/pool.secret, ca: /etc/picket/pool.pem"},
 	{label: "`drbd`", resource: "drbd: r0"},
 	{label: "`follow`", resource: "follow: 'http://127.0.0.1:8008/primary'"},
 }

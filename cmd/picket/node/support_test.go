@@ -265,7 +265,7 @@ groups:
       - lvm: picket-none
       - postgresql: 99/none
       - follow: http://127.0.0.1:9/primary
-      - {pgbouncer: 192.0.2.1, databases: [none], password_file: /nonexistent/pgbouncer.password}
+      - {pgbouncer: 192.0.2.1, databases: [none], password_file: /nonexistent/pgbouncer.password, insecure: true}
 # the BMC of node2: admin / ` + "\x00" + `
 alerts:
   - mail: {to: ann@example.org, from: picket@example.org, server: "` + ln.Addr().String() + `", user: picket, password_file: ` + mailFile + `}

@@ -1,9 +1,11 @@
 package pgbouncer
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -80,15 +82,35 @@ func (c *console) loginConfig() (*pgconn.Config, error) {
 		conf.RequireAuth = "!password" // An unverified server must not get the password itself.
 		return conf, nil
 	}
-	pem, err := os.ReadFile(c.CA)
+	conf.TLSConfig, err = verifyingConfig(c.CA, conf.Host)
+	conf.Fallbacks = nil
+	return conf, err
+}
+
+// verifyingConfig accepts a certificate for host from a CA in the file, and any certificate that is in the file itself.
+func verifyingConfig(file, host string) (*tls.Config, error) {
+	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	conf.TLSConfig, conf.Fallbacks = &tls.Config{ServerName: conf.Host, RootCAs: x509.NewCertPool()}, nil
-	if !conf.TLSConfig.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s contains no PEM certificate", c.CA)
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s contains no PEM certificate", file)
 	}
-	return conf, nil
+	verify := func(s tls.ConnectionState) error {
+		own, intermediates := s.PeerCertificates[0], x509.NewCertPool()
+		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+			if bytes.Equal(block.Bytes, own.Raw) {
+				return nil
+			}
+		}
+		for _, cert := range s.PeerCertificates[1:] {
+			intermediates.AddCert(cert)
+		}
+		_, err := own.Verify(x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: intermediates})
+		return err
+	}
+	return &tls.Config{ServerName: host, InsecureSkipVerify: true, VerifyConnection: verify}, nil
 }
 
 func (c *console) close() {

@@ -22,7 +22,7 @@ import (
 // Kind describes the pgbouncer resource type.
 var Kind = kind.Kind{
 	Name:     state.PoolKind,
-	Keys:     []string{"databases", "user", "password_file", "ca", "pause_timeout", "max_pause"},
+	Keys:     []string{"databases", "user", "password_file", "ca", "insecure", "pause_timeout", "max_pause"},
 	Read:     parseConfigEntry,
 	CheckAll: checkSharedDatabases,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
@@ -59,7 +59,7 @@ var (
 // parseConfigEntry implements kind.Kind.Read.
 func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	o := options{User: "picket", PauseTimeout: 5 * time.Second, MaxPause: 30 * time.Second}
-	limitAt := e.At
+	limitAt, insecure := e.At, false
 	for f := range e.Own {
 		switch f.Name {
 		case state.PoolKind:
@@ -72,6 +72,8 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 			o.PasswordFile = readPath(e, f, "/etc/picket/pgbouncer.password")
 		case "ca":
 			o.CA = readPath(e, f, "/etc/picket/pgbouncer-ca.pem")
+		case "insecure":
+			insecure = e.Bool(f, f.Name)
 		case "pause_timeout":
 			o.PauseTimeout = e.Duration(f, f.Name, o.PauseTimeout, 100*time.Millisecond, 15*time.Second)
 		case "max_pause":
@@ -86,7 +88,13 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		e.Fail(e.At, "add 'password_file: /etc/picket/pgbouncer.password'", "%s has no password for PgBouncer's admin console", e.What)
 	case o.MaxPause < 2*o.PauseTimeout:
 		e.Fail(limitAt, "write 'max_pause: "+(2*o.PauseTimeout).String()+"'", "max_pause must be at least twice pause_timeout, to leave time for the switchover")
+	case insecure && o.CA != "":
+		e.Fail(e.At, "remove 'insecure'", "%s has both 'ca' and 'insecure'", e.What)
 	default:
+		if o.CA == "" && !insecure {
+			e.Unsafe(e.At, "add 'ca: /etc/picket/pgbouncer-ca.pem' with PgBouncer's certificate or that of its CA, or accept the risk with 'insecure: true'",
+				"%s does not verify PgBouncer, so an attacker on the network could take over the admin login", e.What)
+		}
 		res.ID = ids.Resource(state.PoolKind + ":" + o.Addresses[0] + "/" + o.Databases[0])
 	}
 	res.Other = state.NewOther(state.PoolKind, o)

@@ -67,7 +67,7 @@ func (t Trouble) Text() string {
 func (t Trouble) Impact() string {
 	how := [...]string{"at risk", "NOT RESPONDING", "DOWN"}[t.severity()]
 	switch {
-	case t.Code == reason.DatabaseConnectionsFull:
+	case t.Code == reason.DatabaseConnectionsFull, t.Code == reason.DatabaseNotListening:
 		how = "REFUSING CLIENTS"
 	case t.Code == reason.DatabaseDiskFull, t.Code == reason.DatabaseReadOnly:
 		how = "FAILING WRITES"

@@ -164,6 +164,9 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 	d.warnings = d.warnings.update(st, d.volumes())
 	d.warnings.replayBacklog = d.warnings.replayBacklog && v.Node(v.Self).Delay == 0
 	d.warnings.missingLocales, d.warnings.lacksSlots = d.monitors.configuration.result.own.MissingLocales, d.slots.lacksCopies
+	if d.warnings.lacksAddress = ""; !st.primary && d.listener.lacks != "" {
+		d.warnings.lacksAddress, c.RefusesClients = d.listener.lacks, true
+	}
 	d.warnings.hang = ""
 	if d.standby.resync == nil && d.standby.machine.hangs(st, time.Now()) {
 		d.warnings.hang = unresponsiveError{d.processes()}.Error()

@@ -30,8 +30,10 @@ const (
 type listener struct {
 	listenPlan // the latest one
 	hosts      map[string]hostLookup
-	// unboundSince is when the running server was first found not to listen on an address that this machine has.
+	// unboundSince is when the running server was first found not to listen on an address that it needs. After
+	// unboundReportDelay, lacks is that address.
 	unboundSince time.Time
+	lacks        string
 }
 
 type hostLookup struct {
@@ -211,13 +213,20 @@ func (d *dbServer) checkVirtualIPs(ctx context.Context) error {
 	return fmt.Errorf("the server must be restarted to listen on the new virtual IP %s", ips[0])
 }
 
-// listenConditions reports a server that listens on too few addresses, or on too many.
+// listenConditions reports a server that listens on too many addresses, and a primary that listens on too few.
 func (d *dbServer) listenConditions(v resources.View, st serverStatus, now time.Time) (out []reason.Reason) {
 	l := &d.listener
-	if refused := presentAddresses(d.unboundAddresses()); len(refused) == 0 || !st.isResponsive() {
+	unbound := d.unboundAddresses()
+	if st.primary { // It needs the virtual IP of a read group only if that falls back to it.
+		unbound = presentAddresses(unbound)
+	}
+	if l.lacks = ""; len(unbound) == 0 || !st.isResponsive() {
 		l.unboundSince = time.Time{}
 	} else if l.unboundSince = cmp.Or(l.unboundSince, now); now.Sub(l.unboundSince) > unboundReportDelay {
-		out = append(out, d.newReason(v, reason.DatabaseNotListening, "address", refused[0].String()))
+		l.lacks = unbound[0].String()
+	}
+	if l.lacks != "" && st.primary {
+		out = append(out, d.newReason(v, reason.DatabaseNotListening, "address", l.lacks, "age", now.Sub(l.unboundSince).Round(time.Second).String()))
 	}
 	switch {
 	case l.keepsWildcard && v.Has(state.RulePrivateReplication):

@@ -97,6 +97,15 @@ func TestChosenAddressesAreKept(t *testing.T) {
 		t.Errorf("the standby connects from %s", got)
 	}
 
+	t.Log("a standby that lacks an address attracts no readers")
+	p.setVirtualIPs("192.168.60.201/24 192.168.60.209/24")
+	b.db.listener.unboundSince, b.db.standby.link.requestedAt = time.Now().Add(-time.Hour), time.Now().Add(time.Hour) // This postpones the restart.
+	b.db.standby.link.request.stop()
+	b.db.standby.link.request = nil
+	if c := b.tend(); !c.RefusesClients || !strings.Contains(c.Why, "does not listen on 192.168.60.209") {
+		t.Errorf("%+v", c)
+	}
+
 	t.Log("a primary that lacks a further virtual IP is reported, and one that lacks all of them is restarted")
 	p.must(b.db.Halt(p.ctx())) // It would bind the addresses, because the nodes share one network namespace.
 	p.updatePeer("b", func(x *resources.Peer) { x.Up = false })

@@ -26,6 +26,8 @@ type warnings struct {
 	missingLocales                          []string
 	// hang describes a standby that has ceased to respond.
 	hang string
+	// lacksAddress is an address on which a standby should listen, but does not.
+	lacksAddress string
 }
 
 // update returns the warnings after a poll.
@@ -68,6 +70,7 @@ func (w warnings) String() string {
 	add(w.replayBacklog, warnReplayBacklog)
 	add(len(w.missingLocales) > 0, "clients cannot connect to some databases, because this node lacks the locale "+
 		strings.Join(w.missingLocales, ", ")+"; install it and restart the server")
+	add(w.lacksAddress != "", "the server does not listen on "+w.lacksAddress+"; set the sysctl ip_nonlocal_bind to 1 and restart it")
 	add(w.lacksSlots, warnLacksSlots)
 	return strings.Join(all, "; ")
 }

@@ -82,6 +82,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere, reason.WithStranded,
 		reason.ReadSourceStopped, reason.ProbeFailed,
 		reason.TooFewStandbys, reason.DatabaseSlotLost, reason.DatabaseSlotStale,
+		reason.DatabaseLinksClosed, reason.DatabaseListensEverywhere, reason.DatabaseNotListening,
 		reason.DatabaseNodesDiffer, reason.DatabaseRestartPending, reason.DatabaseArchiveGap, reason.DatabaseRestored, reason.NoStandbyProof,
 		reason.ClientCheckFailedHere, reason.ClientCheckExhausted, reason.ClientCheckBlocked, reason.ClientLinkMTU,
 		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,

@@ -152,7 +152,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 				out.Resources[x.ID] = *o
 			}
 			if ctx.Err() == nil { // An examination that was cut short does not show that a danger is gone.
-				r.recordDanger(x, examineResponse{Resources: out.Resources, NFS: out.NFS})
+				r.recordDanger(x, examineResponse{Resources: out.Resources, NFS: out.NFS, Times: out.Times})
 			}
 		})
 	})

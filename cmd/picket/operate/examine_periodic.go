@@ -76,9 +76,11 @@ func (r *Examiner) FindStartBlockers(ctx context.Context) []plan.StartBlocker {
 // a failback may be waiting for a node that did not respond.
 func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (list []plan.StartBlocker, settled bool) {
 	requests := buildExamineRequests(s.Config, state.Config{}, s.Nodes, true)
+	hasDefaultStop := resourcesWithDefaultStop(&s.Config)
 	for n, q := range requests {
+		times := slices.DeleteFunc(q.Times, func(r state.ResourceConfig) bool { return !hasDefaultStop[r.ID] })
 		// A check needs no examination where it is already running.
-		requests[n] = examineRequest{Resources: slices.DeleteFunc(q.Resources, func(r state.ResourceConfig) bool {
+		requests[n] = examineRequest{Times: times, Resources: slices.DeleteFunc(q.Resources, func(r state.ResourceConfig) bool {
 			if !r.IsCheck() {
 				return false
 			}

@@ -3,6 +3,7 @@ package operate
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -53,7 +54,7 @@ func (r *Examiner) applyRequiredTimes(ctx context.Context, c *config.Cluster, s 
 		case why == "":
 			required[x.ID] = late[x.ID]
 			continue
-		case x.OCF == nil && x.Systemd == nil: // Its timeouts are the same on every machine.
+		case !declaresTimeouts(x.ResourceConfig):
 			required[x.ID], _ = r.Resources.LeastTimes(ctx, x.ResourceConfig)
 			continue
 		}
@@ -72,6 +73,35 @@ func (r *Examiner) applyRequiredTimes(ctx context.Context, c *config.Cluster, s 
 		}
 	}
 	v.warnings = append(v.warnings, c.ApplyRequiredTimes(required)...)
+}
+
+// resourcesWithDefaultStop returns the agents and units of the active configuration that have no stop timeout from either the
+// file or a node.
+func resourcesWithDefaultStop(active *state.Config) map[ids.Resource]bool {
+	parse := sync.OnceValues(func() (config.Cluster, error) { return config.ParseStoredCluster("", []byte(active.Source)) })
+	out := map[ids.Resource]bool{}
+	for _, g := range active.Groups {
+		for _, r := range g.Resources {
+			if declaresTimeouts(r) && r.StopTimeout == 0 {
+				file, err := parse()
+				out[r.ID] = err == nil && file.OmitsStopTimeout(g.Name, r)
+			}
+		}
+	}
+	return out
+}
+
+// declaresTimeouts reports whether a resource's timeouts are read from the node. Those of other types are the same everywhere.
+func declaresTimeouts(r state.ResourceConfig) bool { return r.OCF != nil || r.Systemd != nil }
+
+// describeShortDefault returns a danger if an older version could not read the time that a resource of the active group g needs
+// to stop, and left it with less. Otherwise it returns "".
+func describeShortDefault(active *state.Config, g *state.GroupConfig, id ids.Resource, need time.Duration) string {
+	if g.StopTimeout >= need || g.Resource(id).StopTimeout != 0 || !resourcesWithDefaultStop(active)[id] {
+		return ""
+	}
+	return fmt.Sprintf("it may need %v to stop, but has the default stop_timeout of %v, after which the node is fenced; "+
+		"apply the cluster configuration again", need, g.StopTimeout)
 }
 
 // groupResource is a resource together with its group.

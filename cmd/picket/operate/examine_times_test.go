@@ -151,3 +151,33 @@ func TestUnreadTimeouts(t *testing.T) {
 		})
 	}
 }
+
+// TestShortDefaultIsReported checks that an active configuration with a stop timeout that was never read raises a problem.
+func TestShortDefaultIsReported(t *testing.T) {
+	const id = "systemd:db.service"
+	times := config.RequiredTimes{Start: time.Minute, Stop: time.Minute}
+	for name, x := range map[string]struct {
+		setting string
+		read    config.RequiredTimes
+		want    int
+	}{
+		"never read":      {want: 1},
+		"read":            {read: times},
+		"set in the file": {setting: "    stop_timeout: 10s\n"},
+	} {
+		c, err := config.ParseCluster("c.yaml", []byte("cluster: prod\nnodes: [node1, node2]\ngroups:\n  db:\n    nodes: [node1, node2]\n"+
+			x.setting+"    resources:\n      - systemd: db.service\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.ApplyRequiredTimes(map[ids.Resource]config.RequiredTimes{id: x.read})
+		node := &clustertest.Cluster{Name: "node1"}
+		node.SetState(state.State{Format: state.Format, Revision: 1, Config: c.Config, Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
+		r := NewExaminer(ExaminerOptions{Cluster: node, Resources: timesInspector{times: times}, Log: slog.New(slog.DiscardHandler)}, cluster.CallMux{})
+		list := c.Config.Groups[0].Resources
+		synctest.Test(t, func(t *testing.T) { r.examineLocal(t.Context(), examineRequest{Resources: list, Times: list}) })
+		if got := r.Conditions(); len(got) != x.want {
+			t.Errorf("%s: got %+v, want %d conditions", name, got, x.want)
+		}
+	}
+}

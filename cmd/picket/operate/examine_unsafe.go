@@ -30,10 +30,14 @@ func (r *Examiner) recordDanger(x state.ResourceConfig, a examineResponse) {
 		return
 	}
 	o := a.obstacleInGroup(&s.Config, *g, slices.IndexFunc(g.Resources, func(y state.ResourceConfig) bool { return y.ID == x.ID }))
+	text := describeShortDefault(&s.Config, g, x.ID, a.Times[x.ID].Stop)
+	if o != nil && o.Unsafe {
+		text = o.Text
+	}
 	r.dangers.mu.Lock()
 	defer r.dangers.mu.Unlock()
-	if o != nil && o.Unsafe {
-		r.dangers.found[x.ID] = danger{x, o.Text}
+	if text != "" {
+		r.dangers.found[x.ID] = danger{x, text}
 	} else {
 		delete(r.dangers.found, x.ID)
 	}

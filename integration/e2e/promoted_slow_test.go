@@ -77,6 +77,7 @@ func TestPromotedMariaDB(t *testing.T) {
 		stall:        sql + "'STOP SLAVE'",
 		resume:       sql + "'START SLAVE'",
 
-		mayRestart: true,
+		mayRestart:       true,
+		tiesAtFirstStart: true,
 	})
 }

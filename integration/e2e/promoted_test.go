@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,6 +44,8 @@ type promotableAgent struct {
 	// mayRestart means that the agent also fails the replica when the primary dies, so that either node may be
 	// promoted.
 	mayRestart bool
+	// tiesAtFirstStart means that nothing shows which of the prepared nodes has the newest data.
+	tiesAtFirstStart bool
 	// comparesReplicas means that the agent compares the replicas before a promotion and can refuse it.
 	comparesReplicas bool
 	// lossless means that an acknowledged write is already on the other node.
@@ -253,6 +256,16 @@ func (x *promotionTest) testFirstStart(s *scenario) {
 	}
 	s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  store:\n    nodes: [node1, node2]\n    resources:\n"+
 		"      - {"+list[0]+"}\n      - {"+list[1]+"}\n"))
+	if x.tiesAtFirstStart {
+		var command []string
+		s.pollUntil("both nodes claim the data", func() bool {
+			out, err := s.PicketQuiet(s.ctx, "node3", "why", "store")
+			text := strings.Join(strings.Fields(out.Stdout), " ")
+			command = strings.Fields(regexp.MustCompile(`group accept-loss store --node node1 --loss \d+`).FindString(text))
+			return err == nil && len(command) > 0 && strings.Contains(text, "node1, node2")
+		})
+		s.runPicket("node3", command...)
+	}
 	x.awaitPrimaryOn(s, "node1")
 	x.checkReplication(s)
 	s.assertNoFencing()

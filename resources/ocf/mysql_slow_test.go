@@ -238,7 +238,7 @@ func testPromotesNewest(t *testing.T, agent string) {
 	}
 	newest.takeOver()
 	if agent == "mysql" {
-		stale.awaitKeptOut("not configured")
+		stale.awaitKeptOut("replicates from node1 instead of node3")
 		return
 	}
 	newest.reconcileUntil("node2 is in sync", stale.isEligible)

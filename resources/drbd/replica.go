@@ -97,7 +97,8 @@ func (r *replica) Close() error {
 func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
 	c, err := r.readConfig(ctx)
 	if err != nil {
-		return &resources.Obstacle{Text: err.Error(), Sure: !r.shadow && ctx.Err() == nil, Works: r.shadow && c.text != ""}
+		losesWrites := c.text != "" // picket does not promote such a replica, but DRBD itself may.
+		return &resources.Obstacle{Text: err.Error(), Sure: !r.shadow && ctx.Err() == nil, Works: r.shadow && losesWrites, Unsafe: !r.shadow && losesWrites}
 	}
 	if warning := c.quorumWarning(r.name); warning != "" {
 		return &resources.Obstacle{Works: true, Text: warning}

@@ -21,7 +21,7 @@ func TestAddressDeadlineFindings(t *testing.T) {
 	}
 }
 
-// TestServiceDeadlineFindings checks that only a service that escapes its deadline causes a warning, which names it.
+// TestServiceDeadlineFindings checks that only a service that escapes its deadline causes a failure, which names it.
 func TestServiceDeadlineFindings(t *testing.T) {
 	j := checker{facts: Facts{Deadlines: collectDeadlineCoverage(control.Status{Groups: []control.GroupStatus{
 		{Name: "a", Deadline: &control.DeadlineCoverage{Covers: control.CoversServices}},
@@ -30,7 +30,7 @@ func TestServiceDeadlineFindings(t *testing.T) {
 		{Name: "fenced"},
 	}})}}
 	j.checkServiceDeadline()
-	if f := j.findings; len(f) != 3 || f[0].Level != OK || f[1].Level != OK || f[2].Level != Warn || !strings.Contains(f[2].Text, "a container") {
+	if f := j.findings; len(f) != 3 || f[0].Level != OK || f[1].Level != OK || f[2].Level != Bad || !strings.Contains(f[2].Text, "a container") {
 		t.Errorf("got %+v", f)
 	}
 }

@@ -3,6 +3,7 @@ package doctor
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ type WatchdogFacts struct {
 	Name    string // the setting in node.yaml: a path, "auto" or "off"
 	Virtual string // the evidence that this is a virtual machine; empty on bare metal
 	Systemd watchdog.Systemd
+	// MayStopOnReboot is set if watchdog.stop_on_reboot exists and is not 0. HaltsOnPanic is set if kernel.panic is 0.
+	MayStopOnReboot, HaltsOnPanic bool
 }
 
 // lateFeedDivisor sets when a feed counts as late: after 1/lateFeedDivisor of the watchdog's timeout.
@@ -133,13 +136,35 @@ func (j *checker) checkWatchdogEvidence() {
 		text, remedy := j.explainWatchdogDistrust(code)
 		j.report(d.Device, Warn, text+": "+consequence, remedy)
 	}
+	untested := Warn
+	if len(d.Doubts) == 0 { // A failover relies on this watchdog, so a service runs twice if it does not fire.
+		untested = Bad
+		j.checkWatchdogKeepsRunning(d)
+	}
 	if d.MeasuredMS == 0 && !j.needsDrill(d.Device) {
-		j.report(d.Device, Warn, fmt.Sprintf("the watchdog has never been tested with this timeout; only its driver claims that it resets this machine within %v",
+		j.report(d.Device, untested, fmt.Sprintf("the watchdog has never been tested with this timeout; only its driver claims that it resets this machine within %v",
 			millis(d.LongestMS)),
 			j.drillRemedy())
 	}
 	j.reportOKIfNoFindings(fmt.Sprintf("the watchdog reset this machine after %v in a drill; failover starts at most %v after the last lease renewal, even if the BMC is down",
 		millis(d.MeasuredMS), millis(d.BoundMS)))
+}
+
+// checkWatchdogKeepsRunning reports the kernel settings with which the watchdog stops while the machine can still answer.
+func (j *checker) checkWatchdogKeepsRunning(d control.LocalWatchdog) {
+	w := j.facts.Watchdog
+	if w.MayStopOnReboot {
+		j.report(d.Device, Bad, "the driver may stop the watchdog during a forced reboot, so a node whose reboot hangs would count as down",
+			"add watchdog.stop_on_reboot=0 to the kernel's command line, and reboot")
+	}
+	pausesOnPanic := func(c watchdog.Candidate) bool {
+		name := strings.ToLower(c.Identity + " " + c.Driver)
+		return c.Path == d.Device && (strings.Contains(name, "ipmi") || strings.Contains(name, "hpwdt"))
+	}
+	if w.HaltsOnPanic && slices.ContainsFunc(w.Devices, pausesOnPanic) {
+		j.report(d.Device, Bad, "after a kernel panic, the driver extends or stops the watchdog, and the kernel does not reboot",
+			"set 'kernel.panic = 5' in /etc/sysctl.d/picket.conf, and run: sysctl --system")
+	}
 }
 
 // drillRemedy returns the instructions for testing this node's watchdog in a drill.

@@ -47,7 +47,12 @@ func TestJudgeWatchdog(t *testing.T) {
 			f.Watchdog.Devices = []watchdog.Candidate{{Path: "/dev/watchdog0", Identity: "Fancy"}}
 		}, "watchdog-evidence warn /dev/watchdog0", "its driver is not recognized", "fence drill"},
 		{"unverified", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_UNVERIFIED"} }, "watchdog-evidence warn /dev/watchdog0", "did not accept", "timing profile"},
-		{"never drilled", func(f *Facts) { f.Daemon.Watchdog.MeasuredMS = 0 }, "watchdog-evidence warn /dev/watchdog0", "only its driver claims that it resets this machine within 6s", "picket fence drill --watchdog node1"},
+		{"stops on reboot", func(f *Facts) { f.Watchdog.MayStopOnReboot, f.Watchdog.HaltsOnPanic = true, true },
+			"watchdog-evidence bad /dev/watchdog0", "forced reboot", "watchdog.stop_on_reboot=0"},
+		{"pauses on panic", func(f *Facts) {
+			f.Watchdog.HaltsOnPanic, f.Watchdog.Devices = true, []watchdog.Candidate{{Path: "/dev/watchdog0", Identity: "IPMI"}}
+		}, "watchdog-evidence bad /dev/watchdog0", "kernel panic", "kernel.panic = 5"},
+		{"never drilled", func(f *Facts) { f.Daemon.Watchdog.MeasuredMS = 0 }, "watchdog-evidence bad /dev/watchdog0", "only its driver claims that it resets this machine within 6s", "picket fence drill --watchdog node1"},
 	} {
 		f := healthyFacts()
 		c.breaks(&f)

@@ -84,6 +84,9 @@ func probeWatchdogs(ctx context.Context, name string) WatchdogFacts {
 	s := watchdog.System{}
 	list, err := s.Look()
 	w := WatchdogFacts{Devices: list, Name: name, Virtual: s.Virtual().Reason(), Systemd: s.ReadSystemdSettings(ctx)}
+	stopOnReboot, stopErr := os.ReadFile("/sys/module/watchdog/parameters/stop_on_reboot")
+	panicDelay, _ := os.ReadFile("/proc/sys/kernel/panic")
+	w.MayStopOnReboot, w.HaltsOnPanic = stopErr == nil && string(stopOnReboot) != "0\n", string(panicDelay) == "0\n"
 	if err != nil {
 		w.Why = firstLine(err.Error())
 	}

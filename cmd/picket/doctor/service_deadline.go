@@ -28,7 +28,7 @@ func (j *checker) checkServiceDeadline() {
 		case "":
 			j.report(group, OK, text+", but not local clients that use a Unix socket", "")
 		case control.UncoveredEscapes:
-			j.report(group, Warn, text, "remove the cause, because this service can stay reachable on a failed node (see docs/concepts/service-deadline.md)")
+			j.report(group, Bad, text, "remove the cause, because this service can stay reachable on a failed node (see docs/concepts/service-deadline.md)")
 		case control.UncoveredUnverified:
 			j.reportSkipped(text)
 		default: // This is the administrator's choice, and a warning would change the exit code after an upgrade.

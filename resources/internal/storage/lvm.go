@@ -365,9 +365,11 @@ func (g *volumeGroup) Examine(ctx context.Context) *resources.Obstacle {
 			return &resources.Obstacle{Text: err.Error() + "; a volume that stays open also makes the stop fail, which can get the node fenced"}
 		}
 	}
-	if meta.systemID == "" && meta.autoactivation == autoactivationUnsupported {
-		return &resources.Obstacle{Works: true, Text: "this version of LVM may activate " + g.name +
-			" on every node at boot: exclude it with auto_activation_volume_list in lvm.conf"}
+	if meta.systemID == "" && meta.autoactivation == autoactivationUnsupported && mayAutoactivate(readAutoactivationList(ctx), g.name) {
+		// A start reloads plain volumes. Any other layout writes its own metadata as soon as it is active.
+		isStateful := func(s segment) bool { return s.layout != "linear" && s.layout != "striped" }
+		return &resources.Obstacle{Works: true, TwoNodes: true, Unsafe: ctx.Err() == nil && slices.ContainsFunc(meta.segments, isStateful),
+			Text: "this version of LVM may activate " + g.name + " on every node at boot: exclude it with auto_activation_volume_list in lvm.conf"}
 	}
 	if slices.ContainsFunc(meta.segments, func(s segment) bool { return s.layout == "mirror" || strings.HasPrefix(s.layout, "raid") }) {
 		return &resources.Obstacle{Works: true, Text: "volume group " + g.name + " has redundant volumes, but does not start while a disk is missing: " +

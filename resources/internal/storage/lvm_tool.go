@@ -23,6 +23,17 @@ func readSystemID(ctx context.Context) (string, error) {
 	return id, err
 }
 
+// readAutoactivationList returns the line of lvm.conf that limits the activation at boot, or "" if there is none.
+func readAutoactivationList(ctx context.Context) string {
+	out, _ := blockdev.RunLVM(ctx, "", "config", "--mergedconfig", "activation/auto_activation_volume_list") // It fails if the list is not set.
+	return out
+}
+
+// mayAutoactivate reports whether the result of readAutoactivationList admits volumes of the named group.
+func mayAutoactivate(list, group string) bool {
+	return list == "" || strings.Contains(list, `"`+group+`"`) || strings.Contains(list, `"`+group+`/`)
+}
+
 // metadata describes a volume group as it is recorded on its disks.
 type metadata struct {
 	segments        []segment

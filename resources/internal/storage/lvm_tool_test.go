@@ -33,3 +33,17 @@ func FuzzMetadata(f *testing.F) {
 		}
 	})
 }
+
+func TestMayAutoactivate(t *testing.T) {
+	for list, want := range map[string]bool{
+		``:                               true,
+		`auto_activation_volume_list=[]`: false,
+		`auto_activation_volume_list=["root","shared2"]`:     false,
+		`auto_activation_volume_list=["root","shared"]`:      true,
+		`auto_activation_volume_list=["root","shared/data"]`: true,
+	} {
+		if got := mayAutoactivate(list, "shared"); got != want {
+			t.Errorf("%s: got %t, want %t", list, got, want)
+		}
+	}
+}

@@ -98,7 +98,7 @@ func TestFixedDeviceAppliesToOpenFence(t *testing.T) {
 	const head, tail = "node n1 ipmi-1\nnode n2 ", "\ngroup web n2,n1 ip1\n"
 	for name, c := range map[string]struct{ before, says, after string }{
 		"no fence device, then one is added": {"", "add a device", "ipmi-1 trusted"},
-		"identity unproven, then trusted":    {"ipmi-1", "set 'identity: trusted'", "ipmi-1 trusted"},
+		"identity unproven, then trusted":    {"ipmi-1", "prove its identity with a fence drill", "ipmi-1 trusted"},
 		"a wrong address, then right":        {"ipmi-1 trusted bmc=nobody", "check the fence device", "ipmi-1 trusted"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -172,7 +172,7 @@ func TestRebootWithoutUUID(t *testing.T) {
 	if owner := s.runUntilFailover(3 * time.Minute); owner != "n2" || len(s.powerCommands) > 0 {
 		t.Fatalf("web is owned by %q after power commands %q, want n2 and no commands because none could confirm fencing", owner, s.powerCommands)
 	}
-	if says := s.status(); !strings.Contains(says, "identity: trusted") {
+	if says := s.status(); !strings.Contains(says, "no fence device has passed a drill") {
 		t.Errorf("status: %s", says)
 	}
 	s.bmc = func(Power) fencing.Report { return offReport(fencing.IdentityTrusted) }

@@ -156,12 +156,24 @@ func (n *lifecycle) isCaughtUp() bool {
 // resetIfFenced resets the machine if this boot is marked for fencing (rule 10). An intent for another boot of
 // this node has no effect.
 func (n *lifecycle) resetIfFenced() {
-	if n.isAwaitingDrillPowerOff() {
+	if n.isAwaitingDrillPowerOff() || n.mustReportSurvival() {
 		return
 	}
 	if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {
 		n.resetMachine(n.selfReason(reason.RefusedFenced))
 	}
+}
+
+// mustReportSurvival reports whether this boot is the target of an identity drill, and the log does not say yet that it has
+// survived. It queues that report. A reset before then could pass for the effect of the device (rule 11).
+func (n *lifecycle) mustReportSurvival() bool {
+	for i := range n.st.Fences {
+		if f := &n.st.Fences[i]; f.Identifies && !f.Survived && f.Target.Node == n.opt.Self && f.Target.Boot == n.opt.Boot {
+			n.reports.enqueue("survived", state.DrillSurvived{Fence: f.ID})
+			return true
+		}
+	}
+	return false
 }
 
 // drillMargin is how long the target of a drill waits for its fence device, in addition to the deadline of an

@@ -24,6 +24,8 @@ type DeviceFact struct {
 	Wait time.Duration `json:"wait,omitempty"`
 	// NoAnswer says that the check received no reply at all. Older versions never set it.
 	NoAnswer bool `json:"no_answer,omitempty"`
+	// NoUUID says that the device works, but that only a drill can prove its identity. OK is set once one has.
+	NoUUID bool `json:"no_uuid,omitempty"`
 }
 
 // failurePhrase describes what a failed check observed. In a message, the executor's name follows the phrase.
@@ -127,7 +129,7 @@ func IsExcusedCheckFailure(s state.State, all []DeviceFact, df DeviceFact, isPre
 
 // trustWarning is appended to an identity mismatch. OpenBMC, for example, reports its own identity where other
 // BMCs report the machine's.
-const trustWarning = "; some BMCs report their own identity instead of the machine's: for those, set 'identity: trusted' after you have cut the power through that BMC and seen the right machine turn off"
+const trustWarning = "; some BMCs report their own identity instead of the machine's: for those, see docs/how-to/fencing.md"
 
 // deviceConditions reports fence devices that failed a check or are configured as trusted, and potential owners
 // that have neither a fence device nor a usable watchdog.

@@ -416,7 +416,7 @@ func (w *world) predictReport(fe *state.Fence, a state.Attempt) fencing.Report {
 		}
 	}
 	if d := fe.DeviceOf(&a); d != nil {
-		trusted = d.Trusted()
+		trusted = fe.NeedsNoUUID(*d)
 	}
 	if w.isLost(fe.Target.Node) && w.assume.Proof != ProofChecked {
 		if works = w.assume.Proof == ProofGiven; !works {

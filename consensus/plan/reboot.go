@@ -34,7 +34,7 @@ func shouldDeferPowerOff(s state.State, f Facts, v nodeViews, x *nodeView, fe *s
 func powerOffSkipReason(s state.State, v nodeViews, x *nodeView, fe *state.Fence) string {
 	switch {
 	case !hasTrustedLevel(fe):
-		return "a fence device with 'identity: trusted' could confirm it by powering the node off and on"
+		return "no fence device has passed a drill, so none can confirm it by powering the node off and on"
 	case s.NewBootOwnsGroups(fe):
 		return "picket could confirm it by powering the node off once it has no groups; to move them away, run: picket node standby " + string(x.node.Name)
 	case losesQuorumWithout(v, x.node.Name):
@@ -43,12 +43,12 @@ func powerOffSkipReason(s state.State, v nodeViews, x *nodeView, fe *state.Fence
 	return ""
 }
 
-// hasTrustedLevel reports whether all fence devices of some level have 'identity: trusted'.
+// hasTrustedLevel reports whether all fence devices of some level have 'identity: trusted' or have passed a drill.
 func hasTrustedLevel(fe *state.Fence) bool {
 	levels := map[int]bool{}
 	for _, d := range fe.Devices {
 		before, seen := levels[d.Level]
-		levels[d.Level] = (before || !seen) && d.Trusted()
+		levels[d.Level] = (before || !seen) && fe.NeedsNoUUID(d)
 	}
 	for _, all := range levels {
 		if all {

@@ -337,7 +337,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 	{FenceIdentity, Critical, NeedsRepair,
 		"picket cannot verify that the fence device of {node} controls that machine: {why}",
 		Remedy{Do("check the address of the fence device, because it may control another machine"),
-			Do("set 'identity: trusted' on it only if you are certain that it controls {node}").Risky()}},
+			Do("if it cannot report a UUID, prove its identity with a fence drill once {node} is running again")}},
 	{FenceDeviceFailed, Warning, NeedsRepair,
 		"fence device {device} of {node} {result} {executor}: {why}",
 		Remedy{Run("check the device's address, user and password file, then run", "picket fence test {node}"),

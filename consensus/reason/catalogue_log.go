@@ -35,7 +35,7 @@ var logCatalogue = []definition{
 		Remedy{Do("check the system journal and its disk"), Run("cluster events are still listed by", "picket events")}},
 	{MachineUUIDUnknown, Warning, NeedsRepair,
 		"the machine's DMI UUID cannot be read, so the identity of its fence devices cannot be verified",
-		Remedy{Do("give the machine a UUID, or check that each fence device controls this machine and set 'identity: trusted' on it")}},
+		Remedy{Do("give the machine a UUID, or prove the identity of its fence devices with a fence drill")}},
 	{MetricsExposed, Warning, NeedsRepair,
 		"metrics are served without authentication on an address that other machines can reach",
 		Remedy{Do("restrict access to the port, or set 'metrics' in node.yaml to a loopback address")}},

@@ -245,6 +245,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 			w.finalizeUpgrade()
 		}
 		w.checkNotMarkedForFencing(old, index, cmd.Node, cmd.Boot, "announces itself")
+		w.checkDrilledIdentity(old, st, index, cmd)
 	case state.LeaseTick:
 		for _, t := range r.Accepted {
 			w.checkNotMarkedForFencing(old, index, t.Inc.Node, t.Inc.Boot, "is given a tick")
@@ -266,7 +267,8 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		if cmd.Evidence.Kind == state.ByWatchdog {
 			w.checkWatchdogProof(index, f)
 			w.checkWatchdogWait(index, f, cmd.Evidence.Waited)
-		} else if m := w.machine(f.Target.Node); m.isOn() && m.boot == f.Target.Boot {
+		} else if m := w.machine(f.Target.Node); m.isOn() && m.boot == f.Target.Boot && !(f.Identifies && len(m.running) == 0) {
+			// An identity drill may be wrong about a machine that runs nothing. checkDrilledIdentity judges its conclusion.
 			w.violationf("[%d] %s is confirmed down by %s but is still running", index, f.Target, cmd.Evidence.Kind)
 		}
 	case state.MonitorFailed:

@@ -10,6 +10,10 @@ var misconfigurationMutants = []mutant{
 	{"the report of a reconfigured fence device counts for its replacement", []sourceEdit{
 		{"state/devices.go", "	if a.Former {\n		return nil\n	}\n", ""},
 		{"state/evidence.go", "if a.Device != d.ID || a.Former || ended", "if a.Device != d.ID || ended"}}, 1, ""},
+	{"the target of an identity drill resets itself without a report", []sourceEdit{
+		{"core/lifecycle.go", " || n.mustReportSurvival() {", " {"}}, 1, ""},
+	{"an identity drill counts although its target has survived", []sourceEdit{
+		{"state/power_cuts.go", "if f.Survived || ", "if "}}, 1, ""},
 	{"an open fence ignores corrections to its fence devices", []sourceEdit{
 		{"state/devices.go", "!f.IsOpen() || nc == nil ||", "true ||"}}, 1, ""},
 	{"a new boot that does not prove a reboot is never powered off", []sourceEdit{

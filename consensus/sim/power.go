@@ -337,6 +337,7 @@ func (at *attempt) applyCommand(session time.Duration) {
 	}
 	if target.isOn() {
 		b.foundOn[at.a.Fence] = true
+		target.bootsCutByDevice = append(target.bootsCutByDevice, target.boot)
 	}
 	w.checkPowerOff(at, target)
 	target.powerOff(fmt.Sprintf("its BMC received the command from %s", at.p.m.name))
@@ -400,6 +401,10 @@ func (p *process) checkFenceDevice(b *bmc) {
 		delete(p.lastSeenOn, b)
 		delete(p.answeringSince, b)
 		p.lastNoAnswer[b] = p.m.clock()
+	} else if b.guid == "" {
+		s := &p.raft.st
+		n, nc := s.Node(o.name), s.Config.Node(o.name)
+		f.NoUUID, f.OK = true, n != nil && nc != nil && nc.Device(b.id()) != nil && s.IsDrilled(n, *nc.Device(b.id()))
 	} else if !fencing.MatchUUID(b.guid, o.uuid) {
 		f.OK, f.Identity, f.Detail = false, string(fencing.IdentityMismatch), "it belongs to another machine"
 	}

@@ -53,7 +53,7 @@ import (
 //	disk node=N hangs=D        stall all disk writes
 //	calendar node=N off=D      set the error of the wall clock
 //	watchdog node=N dead|works break or repair the watchdog
-//	bmc node=N honest|dead|slow|distant|late|ok|off|wrong|stale|refuses|dips
+//	bmc node=N honest|dead|slow|distant|late|ok|off|wrong|stale|refuses|dips [anonymous]
 //	device node=N [nobody|spare]  misconfigure or correct the fence device
 //	fault node=N op=start|stop|monitor group=G mode=fail|hang|late|slow|advance|none
 //	elect node=N               make the node the leader, if a quorum can vote for it
@@ -64,7 +64,7 @@ import (
 //	move group=G to=N
 //	group group=G stop|start
 //	cleanup|manage|unmanage group=G
-//	fence node=N [drill=DEVICE]
+//	fence node=N [drill=DEVICE [identify]]
 //	confirm node=N             confirm manually that the node is off
 //	give group=G to=G          move the group's last resource to another group
 //	remount [group=G to=G as=DEVICE]  move a disk to another group, or move it back
@@ -162,6 +162,9 @@ func (s *scenarioRunner) runCommand(t *testing.T, d *datadriven.TestData) {
 		}
 	case "bmc":
 		s.setBMCMode(m, d.CmdArgs[1].Key)
+		if d.HasArg("anonymous") {
+			m.bmc.guid = ""
+		}
 	case "fault":
 		what, mode := stringArg(d, "op", "")+" "+stringArg(d, "group", ""), stringArg(d, "mode", "fail")
 		delete(m.opFaults, what)
@@ -400,7 +403,7 @@ func (s *scenarioRunner) runOperatorCommand(d *datadriven.TestData) bool {
 		s.w.submitOperatorCommand(state.Cleanup{Group: group, Operator: op})
 	case "fence":
 		s.w.submitOperatorCommand(state.FenceIntent{Target: st.Node(node).Up, Operator: op, Drill: stringArg(d, "drill", ""),
-			Reason: reason.New(reason.OperatorFence, "why", "drill")})
+			Identify: d.HasArg("identify"), Reason: reason.New(reason.OperatorFence, "why", "drill")})
 	case "confirm":
 		for _, f := range st.Fences {
 			if f.IsOpen() && f.Target.Node == node {

@@ -16,6 +16,8 @@ type FenceIntent struct {
 	Operator string          `json:"operator,omitempty"`
 	// Drill is the fence device that an operator wants to test. Only the devices of its level are used.
 	Drill string `json:"drill,omitempty"`
+	// Identify makes the drill prove the identity of devices that report no UUID (format 11).
+	Identify bool `json:"identify,omitempty"`
 }
 
 // apply opens the fence. Unless an operator requested it, only a boot that owns a group may be fenced (rule
@@ -40,6 +42,9 @@ func (cmd FenceIntent) apply(c applyContext) Result {
 	if r := c.checkDrill(n, cmd); !r.OK() {
 		return r
 	}
+	if r := c.checkIdentityDrill(n, cmd); !r.OK() {
+		return r
+	}
 	uuid := ""
 	if n.Up.Boot == cmd.Target.Boot {
 		uuid = n.UUID
@@ -52,6 +57,9 @@ func (cmd FenceIntent) apply(c applyContext) Result {
 		f := c.mutableFence(c.index)
 		f.Drill = cmd.Drill
 		f.Devices = f.selectDevices(f.Devices)
+		if cmd.Identify {
+			f.Identifies, f.Drilled = true, DrilledLevels{f.Devices}
+		}
 	}
 	return Result{}
 }
@@ -81,6 +89,7 @@ func (c applyContext) openFence(target ids.Incarnation, uuid string, why reason.
 	if nc := c.s.Config.Node(target.Node); nc != nil {
 		f.Devices = slices.Clone(nc.Fence)
 	}
+	f.Drilled = c.s.Node(target.Node).Drilled
 	f.Groups = c.s.OwnedGroups(target.Node, target.Boot)
 	f.Drain = c.drainTime(f.Groups)
 	c.pinWatchdogBound(&f, c.s.Node(target.Node))

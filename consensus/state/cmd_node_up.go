@@ -72,6 +72,7 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	}
 	if prev.Up.Boot != cmd.Boot {
 		c.recordPowerReturn(cmd.Node)
+		c.concludeIdentityDrill(&prev, uuid)
 		c.forgetFormerOwners(func(f FormerOwner) bool { return f.Owner.Node == cmd.Node })
 	}
 	c.recordBootAfterDrill(cmd)

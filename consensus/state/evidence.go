@@ -169,7 +169,7 @@ func (f *Fence) OffProofsForLevel(attempt int) []Attempt {
 // whyPowerOffUnproven explains why the level of the given attempt is not confirmed off, or returns "" if it is.
 // Every device of the level needs a finished attempt in this fence that read off twice. That attempt must also
 // have verified the machine's identity in the same session, unless the operator has marked the device as
-// trusted.
+// trusted or a drill has proved its identity.
 func whyPowerOffUnproven(f *Fence, attempt int) string {
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == attempt })
 	if i < 0 {
@@ -216,7 +216,7 @@ func whyAttemptUnproven(f *Fence, d FenceDevice, a Attempt) string {
 		return "the attempt has not ended"
 	case r.Op != fencing.OpOff || r.Outcome != fencing.OutcomeOff || r.OffReadings < 2:
 		return "the device did not report off twice"
-	case d.Trusted():
+	case f.NeedsNoUUID(d):
 		return ""
 	case !fencing.MatchUUID(r.GUID, f.UUID):
 		return "the BMC's identity does not match the machine's"

@@ -23,7 +23,7 @@ const maxSilenceDelay = 10 * time.Second
 // ProvesPowerCut reports whether attempt a demonstrably cut the power: the command was sent, the machine was on
 // before and off afterward, and it stopped responding.
 func (s *State) ProvesPowerCut(f *Fence, a Attempt) bool {
-	if !f.ProvesOff(a) || a.Report.Sent == 0 || a.Report.AlreadyOff || f.Evidence == nil || f.Evidence.Kind == Rebooted {
+	if f.Survived || !f.ProvesOff(a) || a.Report.Sent == 0 || a.Report.AlreadyOff || f.Evidence == nil || f.Evidence.Kind == Rebooted {
 		return false
 	}
 	last, end := a.DoneAt, a.End // With several power supplies, the last one to go off matters.

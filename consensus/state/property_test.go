@@ -415,10 +415,14 @@ func (g generator) ownershipCommand() state.Command {
 		}
 		if g.oneIn(4) {
 			c.Drill = pick(g, "ipmi-1", "ipmi-1", "ipmi-2", g.text())
+			c.Identify = g.oneIn(2)
 		}
 		return c
 	}
 	f := g.fence()
+	if g.oneIn(30) {
+		return state.DrillSurvived{Fence: f.ID}
+	}
 	if g.oneIn(12) {
 		return state.FenceWait{Fence: f.ID, N: f.Begun, Since: state.Uptime{Boot: g.boot(), Clock: g.dur()}}
 	}

@@ -237,6 +237,8 @@ const (
 const (
 	// RulePrivateReplication lets a database refuse replication without TLS, which an older standby may be using.
 	RulePrivateReplication Rule = 11
+	// RuleDrillProvesIdentity lets a drill show that a fence device without a UUID controls its machine.
+	RuleDrillProvesIdentity Rule = 11
 	// RuleRollbackKeepsModes makes an automatic rollback wait while it would end a mode or a ban that an operator has set.
 	RuleRollbackKeepsModes Rule = 11
 	// RuleBootstrapSecretExpires limits the time for which a bootstrap secret is valid.

@@ -167,6 +167,8 @@ type Node struct {
 	// Cuts records when each fence device was last seen to cut the node's power, sorted by device. A device
 	// that has never done so has no element.
 	Cuts []PowerCut `json:"cuts,omitempty"`
+	// Drilled lists the fence devices whose identity a drill has proved (format 11).
+	Drilled DrilledLevels `json:"drilled,omitempty"`
 }
 
 // Phase is the stage of a group's ownership, as recorded in the Raft log.
@@ -332,6 +334,11 @@ type Fence struct {
 	// milliseconds, for display only.
 	Drill string `json:"drill,omitempty"`
 	Back  int64  `json:"back,omitempty"`
+	// Drilled is the value that Node.Drilled had when the fence was opened. If Identifies is set, the fence is a drill that
+	// assumes the identity of its devices in order to prove it, and Drilled includes them. Survived refutes that (format 11).
+	Drilled    DrilledLevels `json:"drilled,omitempty"`
+	Identifies bool          `json:"identifies,omitempty"`
+	Survived   bool          `json:"survived,omitempty"`
 	// NoPower is set if the NodeUp of a new boot opened the fence. The new boot is the evidence, so no power
 	// command is needed unless that boot stops responding before another heartbeat from it arrives.
 	NoPower bool `json:"no_power,omitempty"`

@@ -1,25 +1,22 @@
 # A web server behind a floating IP on AWS, with one node in each of three availability zones. See
 # docs/how-to/floating-ip.md, which explains how to install the two agents in this directory. Replace the region and
-# all IDs with your own.
+# all IDs with your own. After you apply the file, run 'picket fence drill' for each node.
 cluster: demo
 nodes:
   node1:
     fence:
       - agent: fence_aws_cli
         port: i-01111111111111111
-        identity: trusted # Set this only after you have verified that the instance ID belongs to this node.
         params: {region: eu-central-1, awscli: /usr/bin/aws, power_timeout: 240}
   node2:
     fence:
       - agent: fence_aws_cli
         port: i-02222222222222222
-        identity: trusted
         params: {region: eu-central-1, awscli: /usr/bin/aws, power_timeout: 240}
   node3:
     fence:
       - agent: fence_aws_cli
         port: i-03333333333333333
-        identity: trusted
         params: {region: eu-central-1, awscli: /usr/bin/aws, power_timeout: 240}
 groups:
   web:

@@ -261,14 +261,11 @@ func (r *entryReader) warnIfOffProofIsWeak(trusted bool) {
 	method := known.Finds[r.o.Agent]
 	switch {
 	case trusted:
-		r.e.Warn(r.e.At, "use this setting only after you have cut the power through the device and seen the right machine turn off",
+		r.e.Warn(r.e.At, "remove 'identity', and prove the identity with 'picket fence drill' instead",
 			"the identity of %s is trusted, not verified", r.e.What)
 	case method == known.ByUUID && r.o.Port != "":
 		r.e.Warn(r.e.At, "remove 'port', so that the machine is found and verified by its UUID",
-			"%s with a port cannot verify which machine it controls, so its 'off' does not confirm fencing", r.o.Agent)
-	case method == known.ByPort:
-		r.e.Warn(r.e.At, "cut the power through the device, check that the right machine turns off, then set 'identity: trusted'",
-			"%s cannot verify which machine it controls, so its 'off' does not confirm fencing", r.o.Agent)
+			"%s with a port cannot verify which machine it controls, so it needs a fence drill", r.o.Agent)
 	}
 }
 

@@ -65,7 +65,7 @@ func New(o state.IPMIOpts, params device.Params) *Device {
 		Address:    d.addr,
 		Trusted:    o.TrustIdentity,
 		SilentHint: "check its address, port and cable, and that IPMI over LAN is enabled",
-		OtherHint:  "check the BMC's address, or set identity: trusted",
+		OtherHint:  "check the BMC's address",
 		Login: func(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
 			s, err := d.login(ctx, func(w *guardedConn) bool { return register(w) })
 			if err != nil {

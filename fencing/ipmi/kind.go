@@ -42,7 +42,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in de
 	}
 	if !e.Bad() && d.IPMI != nil && trusted {
 		d.IPMI.TrustIdentity = true
-		e.Warn(e.At, "use this setting only if the BMC's GUID cannot match the machine's UUID",
+		e.Warn(e.At, "use this setting only if the BMC reports a GUID that differs from the machine's UUID",
 			"the identity of %s is trusted, not verified", e.What)
 	}
 	return in

@@ -117,7 +117,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 	}
 	o.Trust.ReportConfigProblems(e)
 	if trusted {
-		e.Warn(e.At, "use this setting only if the machine has no UUID in its smbios1 settings",
+		e.Warn(e.At, "remove 'identity', and give the machine a UUID in its smbios1 settings",
 			"the identity of %s is trusted, not verified", e.What)
 	}
 	d.Other = state.NewOther(kindName, o)

@@ -101,7 +101,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 	}
 	o.Trust.ReportConfigProblems(e)
 	if trusted {
-		e.Warn(e.At, "use this setting only if the BMC's UUID cannot match the machine's UUID",
+		e.Warn(e.At, "use this setting only if the BMC reports a UUID that differs from the machine's UUID",
 			"the identity of %s is trusted, not verified", e.What)
 	}
 	d.Other = state.NewOther(kindName, o)

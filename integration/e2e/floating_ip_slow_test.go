@@ -65,9 +65,13 @@ func TestFloatingIPRecipe(t *testing.T) {
 		for _, n := range s.Nodes {
 			s.awaitOnline(n)
 		}
+		for _, n := range s.Nodes {
+			s.proveDeviceIdentity(n)
+		}
 		s.runOn("node1", "picket", "wait", "healthy", "--timeout", "90s")
 	})
 	tc.runStep("switchover", func(s *scenario) {
+		s.fencesBefore = len(s.fenceHistory())
 		target := s.otherNode(s.awaitAllRunning("").Owner)
 		s.retryPicket(target, "group", "move", cluster.WebGroup, "--to", target)
 		s.awaitFloatingIPOn(target)

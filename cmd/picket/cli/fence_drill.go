@@ -42,6 +42,9 @@ A drill uses the same procedure as real fencing. The measured times are recorded
 "picket fence devices" and "picket fence history". Ctrl-C stops this command, but not a drill
 that is in progress.
 
+A successful drill proves the identity of a device that reports no UUID, such as a PDU. If
+such a device belongs to another machine, THAT MACHINE LOSES POWER instead.
+
 With --watchdog, the command tests the watchdog of NODE instead, WHICH RESETS THE MACHINE. picket
 arms the watchdog and stops feeding it, and after the reset NODE reports how long that took. If
 the reset took longer than the configured timeout and margin, picket automatically waits longer

@@ -57,7 +57,7 @@ func (j *checker) checkUUID() {
 	}
 	if !readable {
 		j.report("", Warn, "this machine's DMI UUID is unreadable, so the cluster cannot verify that a BMC belongs to this machine",
-			"run the daemon as root directly on the machine, or, if you are sure that the fence device controls this machine, set 'identity: trusted' on it")
+			"run the daemon as root directly on the machine, or prove the identity of its fence devices with 'picket fence drill'")
 		return
 	}
 	j.reportOK("this machine's DMI UUID is readable")

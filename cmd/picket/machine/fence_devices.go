@@ -247,10 +247,10 @@ func (d *FenceDevices) runCheck(ctx context.Context, node ids.Node, x state.Fenc
 	fact := plan.DeviceFact{Node: node, Device: x.ID, OK: err == nil, Identity: string(st.Identity)}
 	if err != nil {
 		fact.Detail, fact.NoAnswer = fencing.ClipDetail(err.Error()), call.FaultOf(err) == call.FaultUnreachable
-	} else if st.Identity == fencing.IdentityUnproven {
-		fact.OK, fact.Detail = false, fmt.Sprintf("the device responds but cannot prove that it controls the power of %s: set 'identity: trusted', but only after you have used the device and seen %s power off", node, node)
 	} else if !st.On && d.isStillHeartbeating(ctx, node) {
 		fact.OK, fact.Detail = false, fmt.Sprintf("the device reports %s as off although it is running: the device controls a different machine, or %s has moved to another host, or this is only one of two power supplies", node, node)
+	} else if st.Identity == fencing.IdentityUnproven {
+		fact = judgeUnprovenDevice(&s, x, fact)
 	}
 	fact.Wait = d.recordLogin(respondedAt, node, x.ID, inputs, loginResult{
 		ok:        fact.OK,
@@ -259,6 +259,21 @@ func (d *FenceDevices) runCheck(ctx context.Context, node ids.Node, x state.Fenc
 		timedOut:  call.FaultOf(err) == call.FaultTimeout,
 		silent:    fact.NoAnswer,
 	})
+	return fact
+}
+
+// judgeUnprovenDevice completes the check of a working device x whose UUID could not be compared with its machine's.
+func judgeUnprovenDevice(s *state.State, x state.FenceDevice, fact plan.DeviceFact) plan.DeviceFact {
+	switch n := s.Node(fact.Node); {
+	case n == nil || n.Up.IsZero():
+		fact.OK, fact.Detail = false, fmt.Sprintf("the device responds, but %s has not reported its UUID yet: wait until it has joined", fact.Node)
+	case s.IsDrilled(n, x):
+		fact.NoUUID, fact.Identity = true, "drilled"
+	default:
+		fact.NoUUID, fact.OK = true, false
+		fact.Detail = fmt.Sprintf("the device responds but has not proved that it controls the power of %s: "+
+			"put the node in standby, and run 'picket fence drill %[1]s'", fact.Node)
+	}
 	return fact
 }
 

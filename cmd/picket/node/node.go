@@ -242,7 +242,7 @@ func (n *Node) Start() (err error) {
 		}
 	}()
 	if n.host.UUID == "" {
-		n.log.Warn("cannot read this machine's DMI UUID, so the identity of its fence devices cannot be verified (identity: trusted in the cluster configuration skips the check)",
+		n.log.Warn("cannot read this machine's DMI UUID, so only a fence drill can prove the identity of its fence devices",
 			"code", reason.MachineUUIDUnknown)
 	}
 	// The driver writes the run record into this directory, and it starts before the control socket is opened.

@@ -3,10 +3,12 @@ package operate
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -50,20 +52,48 @@ func runFenceDrill(ctx context.Context, r *Operations, op control.Operation) (co
 	if err := r.PrepareDrill(ctx, name); err != nil {
 		return control.Answer{}, err
 	}
-	if err := r.checkDrillDevices(ctx, name, nc, op.Device); err != nil {
+	identify, err := r.checkDrillDevices(ctx, name, nc, op.Device)
+	if err != nil {
 		return control.Answer{}, err
+	}
+	if identify {
+		if err := r.checkIdentityDrill(ctx, &s, s.Node(name).Up); err != nil {
+			return control.Answer{}, err
+		}
 	}
 	return r.commit(ctx, op, state.FenceIntent{
 		Target:   s.Node(name).Up,
 		Operator: operatorNameWithReason(op),
 		Drill:    op.Device,
+		Identify: identify,
 		Reason:   reason.New(reason.OperatorFence, "why", "drill of "+op.Device),
 	}, fmt.Sprintf("%s will be powered off through %s (see picket fence history)", name, op.Device))
 }
 
+// checkIdentityDrill refuses a drill of devices without a UUID unless its target is sending heartbeats. Any device would
+// seem to have silenced a machine that is already down.
+func (r *Operations) checkIdentityDrill(ctx context.Context, s *state.State, target ids.Incarnation) error {
+	if !s.Has(state.RuleDrillProvesIdentity) {
+		return cluster.RefusalError(s.MissingRuleReason("a drill of a fence device without a UUID", state.RuleDrillProvesIdentity))
+	}
+	v, err := r.leaderView(ctx)
+	if err != nil {
+		return err
+	}
+	isAlive := func(x plan.NodeFact) bool {
+		return x.Name == target.Node && x.Ever && !x.Silent && x.Boot == target.Boot
+	}
+	if !slices.ContainsFunc(v.Facts.Nodes, isAlive) {
+		return control.Refused(string(reason.NodeNotUp), string(target.Node)+" is not sending heartbeats, so a drill could not show which machine its device controls",
+			"start the node, and repeat the drill")
+	}
+	return nil
+}
+
 // checkDrillDevices refuses a drill if the device, or another one of the same level, cannot currently be used
-// by any node or controls a different machine. A device check reveals that without cutting the power.
-func (r *Operations) checkDrillDevices(ctx context.Context, name ids.Node, nc *state.NodeConfig, device string) error {
+// by any node or controls a different machine. A device check reveals that without cutting the power. identify
+// reports whether one of the devices relies on the drill for its identity.
+func (r *Operations) checkDrillDevices(ctx context.Context, name ids.Node, nc *state.NodeConfig, device string) (identify bool, _ error) {
 	all := r.checkDevicesFromAllNodes(ctx, name)
 	for _, d := range nc.Fence {
 		if d.Level != nc.Device(device).Level {
@@ -71,17 +101,17 @@ func (r *Operations) checkDrillDevices(ctx context.Context, name ids.Node, nc *s
 		}
 		good, why := false, "no node could check it"
 		for _, c := range all {
-			if f := c.factFor(d.ID); f != nil && f.OK {
-				good = true
+			if f := c.factFor(d.ID); f != nil && (f.OK || f.NoUUID) {
+				good, identify = true, identify || f.NoUUID
 			} else if f != nil {
 				why = fmt.Sprintf("the check from %s failed: %s", c.By, f.Detail)
 			}
 		}
 		if !good {
-			return control.Refused(string(reason.FenceDeviceFailed),
+			return false, control.Refused(string(reason.FenceDeviceFailed),
 				fmt.Sprintf("the drill was not started because %s of %s is not usable: %s", d.ID, name, why),
 				"fix the device, then run: picket fence test "+string(name))
 		}
 	}
-	return nil
+	return identify, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
@@ -126,6 +127,32 @@ func TestFenceDrill(t *testing.T) {
 	if err := Check(control.Operation{Kind: FenceDrill, Node: "node2", Confirm: "node2"}); err == nil ||
 		!strings.Contains(err.Text, "requires a device") {
 		t.Error(err)
+	}
+}
+
+// TestDrillOfUnprovenDevice checks that a device without a UUID is drilled only against a running machine, in a format that records the proof.
+func TestDrillOfUnprovenDevice(t *testing.T) {
+	for want, c := range map[string]struct {
+		format int
+		fact   plan.NodeFact
+	}{
+		"":                          {state.Format, plan.NodeFact{Name: "node2", Ever: true, Boot: "boot-node2"}},
+		"is not sending heartbeats": {state.Format, plan.NodeFact{Name: "node2", Ever: true, Boot: "boot-node2", Silent: true}},
+		"could not show":            {state.Format, plan.NodeFact{Name: "node2", Ever: true, Boot: "unannounced"}},
+		"without a UUID":            {10, plan.NodeFact{Name: "node2", Ever: true, Boot: "boot-node2"}},
+	} {
+		r, cl := newFenceTestLeader(t, map[ids.Node]string{"node3": "gone"})
+		s := cl.State()
+		s.Format = c.format
+		cl.SetState(s)
+		r.CheckDevice = func(ids.Node, state.FenceDevice) plan.DeviceFact { return plan.DeviceFact{NoUUID: true} }
+		r.View = func(context.Context) (core.View, error) {
+			return core.View{Leading: true, Facts: plan.Facts{Self: "node1", Nodes: []plan.NodeFact{c.fact}}}, nil
+		}
+		_, err := r.Operate(t.Context(), control.Operation{Kind: FenceDrill, Node: "node2", Device: "ipmi-1", Confirm: "node2", Operator: "ann"})
+		if s = cl.State(); want == "" && (err != nil || !s.Fences[0].Identifies) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%+v: %v, want %q", c, err, want)
+		}
 	}
 }
 

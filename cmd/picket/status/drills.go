@@ -111,7 +111,13 @@ func describeDrillAfterPowerCut(d *control.Drill, s *state.State, f *state.Fence
 	}
 	pendingDevice, _ := plan.PendingPowerOn(s, f)
 	busy := slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 })
+	n := s.Node(f.Target.Node)
+	isProven := func(x state.FenceDevice) bool { return n != nil && n.Drilled.Covers(f.Devices, x) }
 	switch {
+	case f.Back > 0 && f.Identifies && !slices.ContainsFunc(f.Devices, isProven):
+		d.State = control.DrillFailed
+		d.Text += "; that is no proof of identity, because the machine or the device has changed, or the node came back too early"
+		d.Action = "run: picket fence drill " + d.Node
 	case f.Back > 0 && pendingDevice == "" && !busy:
 		// A machine with two power supplies boots as soon as the first is on, so also wait for the other.
 		d.State = control.DrillOK

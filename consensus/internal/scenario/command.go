@@ -220,7 +220,10 @@ func parseFenceCommand(s state.State, l *Line) state.Command {
 			Reason:   parseReason(*l),
 			Operator: l.Args["op"],
 			Drill:    l.Args["drill"],
+			Identify: l.HasWord("identify"),
 		}
+	case "survived":
+		return state.DrillSurvived{Fence: id}
 	case "begin":
 		c := state.FenceBegin{
 			Fence:    id,

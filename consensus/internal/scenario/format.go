@@ -37,6 +37,9 @@ func FormatState(s state.State) string {
 		}
 		writeBoots(&b, "condemned", n.Condemned)
 		writeBoots(&b, "past", n.Past)
+		for _, level := range n.Drilled {
+			fmt.Fprintf(&b, " drilled=%s", level[0].ID)
+		}
 		for _, c := range n.Cuts {
 			fmt.Fprintf(&b, " cut=%s@%d", c.Device, c.Fence)
 		}
@@ -211,6 +214,8 @@ func writeFence(b *strings.Builder, f state.Fence) {
 	if f.Drill != "" {
 		fmt.Fprintf(b, " drill=%s", f.Drill)
 	}
+	writeFlag(b, "identifies", f.Identifies)
+	writeFlag(b, "survived", f.Survived)
 	if f.IsOpen() {
 		b.WriteString(" open")
 	} else {

@@ -509,7 +509,7 @@ func TestBMCIdentityMismatch(t *testing.T) {
 		for _, f := range []bmcsim.Faults{{WrongGUID: true}, {NoGUID: true}} {
 			b := startBMC(t, &bmcsim.Log{})
 			b.SetFaults(f)
-			wantError(t, b.open(node1).Offer(t.Context(), epoch), "set identity: trusted")
+			wantError(t, b.open(node1).Offer(t.Context(), epoch), "check the BMC's address")
 			if b.commands.Load() > 0 {
 				t.Error("the event log was accessed although the BMC's identity was not verified")
 			}

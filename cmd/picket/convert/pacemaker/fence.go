@@ -155,8 +155,8 @@ func (im *importer) addDevice(d *resource) {
 		return
 	}
 	im.noteMapped(d.line,
-		"after you apply the configuration, test it on each node with 'picket fence drill NODE'; "+
-			"if picket cannot verify which machine the device powers off, add 'identity: trusted'",
+		"after you apply the configuration, test it on each node with 'picket fence drill NODE', "+
+			"which also proves the identity of a device that reports no UUID",
 		"%s becomes a fence device of %s", printable(d.id), convert.JoinAnd(fenced))
 	im.reportDroppedFenceOptions(d)
 }

@@ -1,5 +1,6 @@
 # Ordering, colocation and anti-colocation constraints between resource groups that can also move and fail separately.
-# Replace the units with your own. picket apply rejects the file if no node has them.
+# Replace the units and the disk (see docs/how-to/shared-storage.md) with your own.
+# picket apply rejects the file if no node has them.
 cluster: demo
 nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
@@ -15,9 +16,12 @@ groups:
   db:
     nodes: [node1, node2, node3]
     resources:
+      - filesystem: /var/lib/mysql # A disk that all nodes can reach, so that the data follows the database.
+        device: /dev/disk/by-id/wwn-0x5000c500a0b1c2d3
+        type: ext4
+      - systemd: mariadb.service
       - ip: 192.168.60.201/24
         interface: eth0
-      - systemd: mariadb.service
   app:
     nodes: [node1, node2, node3]
     after: db # Ordering: start after db, on any node, and stop before it.
@@ -30,6 +34,7 @@ groups:
     with: app # Colocation: run on the same node as app.
     resources:
       - systemd: redis-server.service
+        data: disposable # After a failover, the cache does not have the keys of the former node.
   reports:
     nodes: [node3, node2, node1]
     apart: db # Anti-colocation: never share a node with db, which has priority.

@@ -11,7 +11,6 @@ groups:
   web:
     nodes: [node1, node2, node3] # the most preferred first
     proof: expiry # needs no fence device; only for services without data of their own
-    deadline_covers: services # a failed node's kernel also cuts the services off from the network
     resources: # started in this order, stopped in reverse
       - ip: 192.168.60.200/24
         interface: eth0

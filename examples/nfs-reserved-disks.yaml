@@ -26,6 +26,7 @@ groups:
         options: data_err=abort
       - systemd: nfsdcld.service
       - systemd: nfs-server.service
+        may_run_twice: true # The kernel of a failed node can still serve reads, so clients must mount only the virtual IP.
       - ocf: heartbeat:exportfs
         params: {clientspec: 192.168.60.0/24, directory: /srv/nfs/export, fsid: "1", options: "rw,sync", rmtab_backup: none}
       - ip: 192.168.60.200/24 # It comes last, so that clients never reach a server without the export.

@@ -9,7 +9,7 @@ import "context"
 // what the service wrote after its deadline.
 type Confiner interface {
 	// Confine is called before each Start of a resource with a service deadline. It creates the cgroup in which that Start runs the
-	// service, and returns its directory in the cgroup v2 hierarchy. Start is called even if Confine fails.
+	// service, and returns its directory in the cgroup v2 hierarchy. Start may be called even if Confine fails.
 	Confine(ctx context.Context) (dir string, err error)
 	// Escape describes the part of the running service that is outside that cgroup, and the remedy, or returns "" if it finds none.
 	// The text is written to the Raft log, so it must not keep changing. An error means that the answer is unknown.

@@ -1,5 +1,7 @@
 package resources
 
+import "github.com/picket-ha/picket/consensus/ids"
+
 // mergeSpecs replaces the list of resources. An entry that is no longer wanted keeps its position, marked as
 // dropped, as long as it may be running or an operation on it is pending.
 func (r *Runner) mergeSpecs(specs []Spec) {
@@ -89,4 +91,25 @@ func indexOfRevision(list []*entry, s Spec) int {
 		}
 	}
 	return -1
+}
+
+// AdoptAgain gives healthy resources of a running group new revisions without stopping them. Update must follow, with specs that have
+// those revisions, and then requests starts that take the resources over. It replaces any other resource as usual.
+//
+// AdoptAgain returns false, and changes nothing, while a health check of one of the resources is in progress.
+func (r *Runner) AdoptAgain(revisions map[ids.Resource]uint64) bool {
+	var list []*entry
+	for _, e := range r.entries {
+		if _, ok := revisions[e.spec.ID]; !ok || e.run != runStarted || e.state != StateRunning || e.dropped {
+			continue
+		}
+		if e.op != nil {
+			return false
+		}
+		list = append(list, e)
+	}
+	for _, e := range list {
+		e.spec.Rev, e.run, e.adopt = revisions[e.spec.ID], runStopped, true
+	}
+	return true
 }

@@ -24,7 +24,7 @@ func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources
 		return false // The resources that an earlier process left running must first be adopted unchanged.
 	}
 	if phase == resources.PhaseRunning {
-		if o.isDrainingConnections(l) || !o.leaseAllowsStart(l) || !o.admitStart(l) {
+		if o.isDrainingConnections(l) || !o.leaseAllowsStart(l) || !o.admitStart(l) || !adoptServicesWithGainedDeadlines(l, g.Held) {
 			return false
 		}
 		l.startedAt = o.now

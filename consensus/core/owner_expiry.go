@@ -163,7 +163,10 @@ func hasExpiringResource(l *localGroup) bool {
 
 // endsByExpiry reports whether the group has an expiring resource, and every resource that it may be running
 // either expires or is harmless. A failover of such a group does not need this machine to be down.
-func endsByExpiry(l *localGroup) bool {
+func (o *owner) endsByExpiry(l *localGroup) bool {
+	if g := o.groupInLog(l); l.wasExposed || g != nil && g.IsExposed() {
+		return false
+	}
 	persists := func(r state.ResourceConfig) bool { return !r.Proof().NeedsOnlyTime() }
 	return hasExpiringResource(l) && !slices.ContainsFunc(l.held, persists) && !slices.ContainsFunc(l.dropped, persists)
 }

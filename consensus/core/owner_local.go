@@ -58,6 +58,9 @@ type localGroup struct {
 	plannedInterruption bool
 	// pausing is the resource whose stop may still be pausing clients, or "".
 	pausing ids.Resource
+	// wasExposed is true once this ownership has had a service that escapes a deadline which it needs. The other nodes may then be waiting
+	// for the watchdog.
+	wasExposed bool
 	// wasUnmanaged is true if recent health check failures were not reported because the group was unmanaged.
 	wasUnmanaged bool
 	// pendingFailures holds the failed health checks that have not been reported yet, at most one per resource.

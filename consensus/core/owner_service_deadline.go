@@ -3,6 +3,7 @@ package core
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -22,7 +23,7 @@ type SetServiceDeadline struct {
 
 func (SetServiceDeadline) action() {}
 
-// serviceDeadlines applies the deadline of the addresses to the services that ask for it, and reports which groups it covers
+// serviceDeadlines applies the deadline of the addresses to the services that have one, and reports which groups it covers
 // (rule 33).
 type serviceDeadlines struct {
 	*shared
@@ -135,20 +136,33 @@ func (s *serviceDeadlines) reportCoverage(l *localGroup, g *state.Group) {
 		return
 	}
 	report := state.ServicesCovered{Group: l.name, Inc: s.inc, Epoch: l.epoch, Applied: s.st.Index}
+	var gaps []string
 	for i := range l.held {
 		switch r, x := &l.held[i], s.byID[l.held[i].ID]; {
 		case !r.HasServiceDeadline():
 		case x == nil || !x.coverage.Checked:
 			return
-		case x.coverage.Gap != "" && report.Gap == "":
-			report.Gap = string(r.ID) + ": " + x.coverage.Gap
 		case x.coverage.Gap != "":
-			report.Gap += "; " + string(r.ID) + ": " + x.coverage.Gap
+			gaps = append(gaps, string(r.ID)+": "+x.coverage.Gap)
+			report.Exposed = report.Exposed || s.st.Has(state.RuleUncoveredNeedsFencing) && state.NeedsCoverage(l.held, r)
 		}
 	}
+	report.Gap, l.wasExposed = strings.Join(gaps, "; "), l.wasExposed || report.Exposed
 	if report.Changes(g) {
 		s.reports.enqueue("coverage/"+string(l.name), report)
 	}
+}
+
+// adoptServicesWithGainedDeadlines makes the runner take over the running services that only gain a deadline in the list now, as it does
+// after a restart of the daemon. That attaches their filters. It returns false, and does nothing, while one of them is busy.
+func adoptServicesWithGainedDeadlines(l *localGroup, now []state.ResourceConfig) bool {
+	revisions := map[ids.Resource]uint64{}
+	for i, r := range state.WithGainedDeadlines(l.held, now) {
+		if r.NetworkLife != l.held[i].NetworkLife {
+			revisions[r.ID] = paramsHash(r)
+		}
+	}
+	return l.runner.AdoptAgain(revisions)
 }
 
 // areSilent reports whether the services of a running group are past their deadline.

@@ -152,7 +152,7 @@ func (o *owner) updateServing(l *localGroup) {
 	s.owned, s.lifetime = g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.LapseAt == 0, 0
 	if s.owned {
 		s.lifetime = g.Proof().Lifetime
-		if len(g.Dropped) > 0 || g.MayBeKept {
+		if len(g.Dropped) > 0 || g.MayBeKept || g.Coverage.Exposed {
 			s.lifetime = shorterLifetime(s.lifetime, (&state.GroupConfig{Resources: g.Held}).Proof().Lifetime)
 		}
 	}
@@ -225,7 +225,7 @@ func (o *owner) awaitsRestart(l *localGroup, g *state.Group) bool {
 	if o.st.IsUnmanaged(g) {
 		return false
 	}
-	return g.RestartAt > l.lastRestart || g.HeldAt > l.heldAt && slices.ContainsFunc(state.ResourcesToStop(l.held, g.Held),
+	return g.RestartAt > l.lastRestart || g.HeldAt > l.heldAt && slices.ContainsFunc(state.ResourcesToStop(state.WithGainedDeadlines(l.held, g.Held), g.Held),
 		func(old state.ResourceConfig) bool {
 			return !old.IsCheck() && slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.ID == old.ID })
 		})

@@ -66,7 +66,7 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 // isAwaitedBeyondLease reports whether the other nodes need this machine to be down if the group does not stop. Only such a group
 // can cause a reset (rule 22).
 func (o *owner) isAwaitedBeyondLease(l *localGroup) bool {
-	return l.state != localStray && !endsByExpiry(l) && !l.keep.allowed && !o.hasLostOwnership(l)
+	return l.state != localStray && !o.endsByExpiry(l) && !l.keep.allowed && !o.hasLostOwnership(l)
 }
 
 // expediteStop hastens a stop whose lease is ending. It cancels a start that the stop would wait for (rule 6). If a watchdog is
@@ -204,7 +204,7 @@ func (o *owner) resetDeadline(l *localGroup) time.Duration {
 // expiry, or "" if there is none.
 func (o *owner) firstUnleasedGroup() ids.Group {
 	for _, l := range o.sortedGroups() {
-		if g := o.st.Group(l.name); !l.isStopped() && !endsByExpiry(l) && o.isLeaseExpired(l) && (g == nil || !o.st.IsUnmanaged(g)) {
+		if g := o.st.Group(l.name); !l.isStopped() && !o.endsByExpiry(l) && o.isLeaseExpired(l) && (g == nil || !o.st.IsUnmanaged(g)) {
 			return l.name
 		}
 	}

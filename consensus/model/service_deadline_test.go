@@ -20,6 +20,7 @@ const (
 	reportAfterChanges  = "the owner reports only after it has applied a change"
 	frozenByLapse       = "the owner does not move a deadline after it has applied the Lapse"
 	liftAfterStop       = "the owner lifts a deadline only after a verified stop"
+	reportExposure      = "the owner reports that a service with data escapes"
 )
 
 // serviceWorld is a state of the model of rule 33. It has one group, whose owner lags behind the log. Any start of the group's service
@@ -37,9 +38,11 @@ type serviceFacts struct {
 	// filtered is true if the service has a deadline, and late if that comes from a renewal after the Lapse.
 	filtered, late bool
 	seenFiltered   bool // what the owner believes
-	report         state.ServicesCovered
-	events         int // the number of restarts and configuration changes
-	reports        int
+	// knownToEscape is true if the log has recorded that the service has no filter, and it has not been started again.
+	knownToEscape bool
+	report        state.ServicesCovered
+	events        int // the number of restarts and configuration changes
+	reports       int
 }
 
 type serviceModel struct {
@@ -59,7 +62,10 @@ func (m serviceModel) commit(w serviceWorld, text string, cmd state.Command, yie
 
 func (m serviceModel) logSteps(w serviceWorld, yield func(string, serviceWorld)) {
 	g, n := w.head().Group("web"), w.head().Node("n1")
-	m.commit(w, "the report is committed", w.report, yield)
+	m.commit(w, "the report is committed", w.report, func(text string, next serviceWorld) {
+		next.knownToEscape = w.report.Gap != "" && !w.filtered && w.report.Applied >= w.startedFor
+		yield(text, next)
+	})
 	m.commit(w, "the group lapses", state.Lapse{Group: g.Name, Epoch: g.Epoch}, yield)
 	if w.events++; w.events > 2 {
 		return
@@ -97,6 +103,7 @@ func (m serviceModel) ownerSteps(w serviceWorld, yield func(string, serviceWorld
 		for _, attaches := range []bool{true, false} {
 			step(fmt.Sprint("the service is started; the filter can be attached: ", attaches), func(n *serviceWorld) {
 				n.startedFor, n.filtered = due, attaches && slices.ContainsFunc(g.Held, state.ResourceConfig.HasServiceDeadline)
+				n.knownToEscape = n.knownToEscape && !attaches && slices.ContainsFunc(g.Held, state.ResourceConfig.HasServiceDeadline)
 				if m.without != checkAfterEachStart {
 					n.seenFiltered = n.filtered
 				}
@@ -112,16 +119,20 @@ func (m serviceModel) ownerSteps(w serviceWorld, yield func(string, serviceWorld
 	}
 	report := state.ServicesCovered{Group: g.Name, Inc: w.inc, Epoch: g.Epoch, Applied: w.log[0].Index}
 	if !w.seenFiltered {
-		report.Gap = "no filter"
+		report.Gap, report.Exposed = "no filter", m.without != reportExposure && state.NeedsCoverage(g.Held, &g.Held[1])
 	}
 	if g.AcceptsCoverage() && report.Changes(g) && w.reports < 2 {
 		step("the owner reports the coverage", func(n *serviceWorld) { n.report, n.reports = report, n.reports+1 })
 	}
 }
 
-// isBad reports whether the log can record a former owner as silenced although its service can use the network.
+// isBad reports whether the log can record a former owner as silenced although its service can use the network, or can
+// end an ownership although it has recorded that a service with data escapes.
 func (m serviceModel) isBad(w serviceWorld) bool {
 	g := w.head().Group("web")
+	if g.LapseAt != 0 && w.knownToEscape && slices.ContainsFunc(g.Held, state.ResourceConfig.ReservesDisk) {
+		return true
+	}
 	if g.LapseAt == 0 || w.filtered && !w.late {
 		return false
 	}
@@ -141,9 +152,38 @@ func (w serviceWorld) key() string {
 // TestEveryScheduleOfServiceDeadline checks that a former owner which the log records as silenced is silent, and that it need not be if a
 // part of rule 33 is removed.
 func TestEveryScheduleOfServiceDeadline(t *testing.T) {
+	check := newServiceCheck(t, "ip1^")
+	for _, rule := range []string{"", checkAfterEachStart, reportAfterChanges, frozenByLapse, liftAfterStop} {
+		check(rule, state.Apply)
+	}
+	check("a delayed report is refused", bypassCheck(func(s *state.State, cmd state.ServicesCovered) state.Command {
+		cmd.Applied = s.Index
+		return cmd
+	}))
+	check("a restart withdraws the report", keepCoverageAcross[state.Started]())
+	check("a configuration change withdraws the report", keepCoverageAcross[state.ConfigSet]())
+	check("an announcement withdraws the report", keepCoverageAcross[state.NodeUp]())
+}
+
+// TestEveryScheduleOfEscapingService checks that a group with data does not lapse after its service is known to escape.
+func TestEveryScheduleOfEscapingService(t *testing.T) {
+	check := newServiceCheck(t, "/srv@/dev/sdb^")
+	check("", state.Apply)
+	check(reportExposure, state.Apply)
+	check("an escape outlasts a restart", wrapApply(func(*state.State, state.GroupRestart) func(*state.State) {
+		return func(s *state.State) {
+			s.Groups = slices.Clone(s.Groups)
+			s.Groups[0].Coverage.Exposed = false
+		}
+	}))
+}
+
+// newServiceCheck returns a function that searches the schedules of a group with the given expiring resource and a service. It expects a
+// counterexample unless name, which is that of the missing rule, is empty.
+func newServiceCheck(t *testing.T, expiring string) func(name string, apply applyFunc) {
 	var configs []state.Config
 	for _, service := range []string{"svc^^", "svc^"} {
-		c, err := scenario.ParseConfig("node n1\ngroup web n1 ip1^," + service)
+		c, err := scenario.ParseConfig("node n1\ngroup web n1 " + expiring + "," + service)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +191,7 @@ func TestEveryScheduleOfServiceDeadline(t *testing.T) {
 	}
 	s := stateWithRunningGroup(t, configs[0])
 	start := serviceWorld{[]state.State{s}, serviceFacts{inc: s.Nodes[0].Up, startedFor: s.Index, filtered: true, seenFiltered: true}}
-	check := func(name string, apply applyFunc) {
+	return func(name string, apply applyFunc) {
 		t.Run(cmp.Or(name, "all rules"), func(t *testing.T) {
 			m, seed := serviceModel{apply, configs, name}, maphash.MakeSeed()
 			stats, path := search.Graph[serviceWorld, string]{
@@ -172,16 +212,6 @@ func TestEveryScheduleOfServiceDeadline(t *testing.T) {
 			}
 		})
 	}
-	for _, rule := range []string{"", checkAfterEachStart, reportAfterChanges, frozenByLapse, liftAfterStop} {
-		check(rule, state.Apply)
-	}
-	check("a delayed report is refused", bypassCheck(func(s *state.State, cmd state.ServicesCovered) state.Command {
-		cmd.Applied = s.Index
-		return cmd
-	}))
-	check("a restart withdraws the report", keepCoverageAcross[state.Started]())
-	check("a configuration change withdraws the report", keepCoverageAcross[state.ConfigSet]())
-	check("an announcement withdraws the report", keepCoverageAcross[state.NodeUp]())
 }
 
 // keepCoverageAcross returns a state machine in which a command of type T leaves the owner's report valid.

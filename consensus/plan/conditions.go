@@ -58,7 +58,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, 
 			add(name, x.restrictionReason(&f, r, nil))
 		}
 	}
-	for _, c := range deviceConditions(s, f, v) {
+	for _, c := range append(deviceConditions(s, f, v), exposedGroupConditions(s)...) {
 		// An open fence reports the same problem, with advice that fits a lost node.
 		same := func(x Condition) bool { return x.Subject == c.Subject && x.Reason.Code == c.Reason.Code }
 		if c.Reason.Code != reason.FenceNoDevice || !slices.ContainsFunc(out, same) {

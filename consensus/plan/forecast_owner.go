@@ -134,6 +134,7 @@ func (w *world) recordDeferredUpdate(g state.Group) {
 // describeResourceChanges describes the stops and starts that turn the running resources into those that the
 // group now holds. It returns "" if none are needed.
 func describeResourceChanges(runs []state.ResourceConfig, g state.Group) string {
+	runs = state.WithGainedDeadlines(runs, g.Held)
 	restarted := state.ResourcesToRestart(runs, g.Held, g.HeldParallel)
 	var actions []string
 	for _, x := range []struct {

@@ -112,3 +112,14 @@ func lapseWaitReason(f Facts, g *state.Group) reason.Reason {
 	return reason.New(reason.WaitsForLapse, "what", g.DescribeExpiring(), "node", string(g.Owner.Node), "waited", formatDuration(age),
 		"bound", formatDuration(g.LapseFor), "sum", g.LapseFormula(), "left", formatDuration(max(0, g.LapseFor-age)))
 }
+
+// exposedGroupConditions reports the groups that cannot rely on their 'proof' key, because a service escapes the deadline (rule 33).
+func exposedGroupConditions(s state.State) (out []Condition) {
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.IsExposed() && g.Coverage.Gap != "" { // The gap is empty between a restart and the next report.
+			why := reason.New(reason.ServiceUncovered, "group", string(g.Name), "node", string(g.Owner.Node), "why", g.Coverage.Gap)
+			out = append(out, Condition{string(g.Name), why})
+		}
+	}
+	return out
+}

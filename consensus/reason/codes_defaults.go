@@ -6,6 +6,8 @@ const (
 	ConfigUnsafe   Code = "CONFIG_UNSAFE"
 	NobodyAlerted  Code = "NOBODY_ALERTED"
 	ResourceUnsafe Code = "RESOURCE_UNSAFE"
+
+	ServiceUncovered Code = "SERVICE_UNCOVERED"
 )
 
 var unsafeSetupCatalogue = []definition{
@@ -21,4 +23,7 @@ var unsafeSetupCatalogue = []definition{
 	{ResourceUnsafe, Critical, Urgent,
 		"{resource} of group {group} is unsafe on {node}: {why}",
 		Remedy{Do("correct that on {node}")}},
+	{ServiceUncovered, Warning, NeedsRepair | Standing,
+		"group {group} can fail over only after {node} is fenced, because the deadline does not cover {why}",
+		Remedy{Do("remove the cause; see docs/concepts/service-deadline.md")}},
 }

@@ -256,6 +256,7 @@ func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	if !m.isOn() || m.boot != g.Owner.Boot {
 		return
 	}
+	w.checkNoKnownEscape(m, &old, g)
 	for _, r := range m.runningResources() {
 		if w.mayOutlive[ownedResource{r, m.running[r].epoch}] {
 			continue

@@ -33,6 +33,8 @@ var deadlineMutants = []mutant{
 		{"state/service_deadline.go", "if g.RestartAt != 0 || g.Coverage.At <= max(g.HeldAt, g.Owner.Gen) {", "if false {"}}, 300, caughtByAvailability},
 	{"deadline of services: a reload in maintenance mode lets it pass", []sourceEdit{
 		{"core/owner_service_deadline.go", "s.byID[r.ID] = &guardedService{group: l, lifetime: r.NetworkLife}", "_ = l"}}, 1000, caughtByAvailability},
+	{"deadline of services: a group fails over although its service escapes", []sourceEdit{
+		{"state/proof.go", " || g.IsExposed() {", " {"}}, 12, caughtByDeadline},
 	{"deadline: the wait does not allow for a slewed clock", []sourceEdit{
 		{"lease/deadline.go", "x := deadline*10/9 + packetAllowance", "x := deadline + packetAllowance"}}, 300, caughtByDeadline},
 	{"deadline: the health endpoint ignores the deadline", []sourceEdit{

@@ -1,11 +1,14 @@
 package sim
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -42,6 +45,22 @@ func (p *process) attachServiceFilter(a core.Run) {
 	if !p.m.w.chance(15) {
 		p.m.serviceFilters[a.Resource.ID] = at
 	}
+	if _, attached := p.m.serviceFilters[a.Resource.ID]; !attached {
+		p.m.w.hasEscaped[a.Request.Epoch] = true
+	}
+}
+
+// checkNoKnownEscape checks an ownership that has lapsed. A service with data must not be left on the network if its owner has said so.
+func (w *World) checkNoKnownEscape(m *machine, old *state.State, g *state.Group) {
+	hasData := slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.ReservesDisk() || r.ID == drbdMount })
+	for _, r := range g.Held {
+		_, attached := m.serviceFilters[r.ID]
+		servesData := r.ID == dataResource && m.db.primary != nil || r.Twice && hasData && m.running[r.ID] != nil
+		isKnown := g.Coverage.At > g.HeldAt && strings.Contains(g.Coverage.Gap, string(r.ID))
+		if servesData && r.HasServiceDeadline() && !r.MayEscape && !attached && isKnown && old.Has(state.RuleUncoveredNeedsFencing) {
+			w.violationf("rule 33: %s fails over although %s is known to serve its data on %s", g.Name, r.ID, m.name)
+		}
+	}
 }
 
 // coverageAfter returns the coverage that an operation with the given error reports.
@@ -69,6 +88,9 @@ func (w *World) checkServiceDeadlines(m *machine) {
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]
+		if g.IsExposed() && !w.hasEscaped[g.Epoch] {
+			w.violationf("rule 33: %s needs fencing, although none of its services has escaped", g.Name)
+		}
 		if g.Owner.Boot != m.boot || g.LapseAt != 0 || !g.VerifiedCoverage().Covered {
 			continue
 		}

@@ -95,6 +95,11 @@ func describeGroupChanges(old, g *GroupConfig, runs bool) []string {
 	}
 	var out []string
 	add := func(f string, a ...any) { out = append(out, fmt.Sprintf("group %s ", g.Name)+fmt.Sprintf(f, a...)) }
+	if gained := WithGainedDeadlines(old.Resources, g.Resources); !Untouched(gained, old.Resources) {
+		add("gains the service deadline, which cuts the services of a failed node off from the network")
+		withDeadlines := *old
+		withDeadlines.Resources, old = gained, &withDeadlines
+	}
 	switch {
 	case SameResources(old.Resources, g.Resources):
 	case !runs:

@@ -14,23 +14,28 @@ type ServicesCovered struct {
 	Applied uint64 `json:"applied"`
 	// Gap names what escapes the deadline. It is empty if every service is covered.
 	Gap string `json:"gap,omitempty"`
+	// Exposed is set if Gap includes a service that needs coverage (format 11).
+	Exposed bool `json:"exposed,omitempty"`
 }
 
 func (cmd ServicesCovered) apply(c applyContext) Result {
+	if cmd.Exposed && !c.has(RuleUncoveredNeedsFencing) {
+		return Result{Refused: c.s.MissingRuleReason("a report of an exposed service", RuleUncoveredNeedsFencing)}
+	}
 	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
 	if cmd.isReflected(c.s, c.s.Group(cmd.Group)) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
-	c.mutableGroup(cmd.Group).Coverage = ServiceCoverage{At: c.index, Covered: cmd.Gap == "", Gap: clip(cmd.Gap)}
+	c.mutableGroup(cmd.Group).Coverage = ServiceCoverage{At: c.index, Covered: cmd.Gap == "", Gap: clip(cmd.Gap), Exposed: cmd.Exposed}
 	return Result{}
 }
 
 // Changes reports whether the report differs from what the log records about g.
 func (cmd ServicesCovered) Changes(g *Group) bool {
 	now := g.VerifiedCoverage()
-	return now.Covered != (cmd.Gap == "") || now.Gap != clip(cmd.Gap)
+	return now.Covered != (cmd.Gap == "") || now.Gap != clip(cmd.Gap) || now.Exposed != cmd.Exposed
 }
 
 func (cmd ServicesCovered) describe() string { return "service deadline of group " + string(cmd.Group) }

@@ -230,9 +230,12 @@ type ResourceConfig struct {
 	// ProofLife is Timing.AddressLifetime if the resource is a synchronous primary that its standbys can fence (rule 28,
 	// format 9), and otherwise 0. It limits how long the owner's health endpoint relies on one lease renewal.
 	ProofLife time.Duration `json:"proof_life,omitempty"`
-	// NetworkLife is Timing.AddressLifetime if the resource is a service of a group with 'deadline_covers: services' (rule 33,
-	// format 10), and otherwise 0. It limits how long the service can use the network after one lease renewal.
+	// NetworkLife is Timing.AddressLifetime if the resource is a service of a group with a 'proof' key (rule 33, format 10),
+	// and otherwise 0. It limits how long the service can use the network after one lease renewal.
 	NetworkLife time.Duration `json:"network_life,omitempty"`
+	// MayEscape is set if the operator accepts a failover although the service escapes its deadline (format 11). It is set
+	// only where [NeedsCoverage] would otherwise be true.
+	MayEscape bool `json:"may_escape,omitempty"`
 	// Disks is set for a disk that the group reserves, and for a resource whose proof relies on those disks (format 10).
 	Disks *ReservedDisks `json:"disks,omitempty"`
 	// OnFail is the response to a failed health check, one of the OnFail constants. The value "" means

@@ -198,7 +198,10 @@ func RequiredFormat(c *Config) (format int, what string) {
 				needs(RuleReplicatedDisks, "'proof: replication' for DRBD")
 			}
 			if r.NetworkLife != 0 {
-				needs(RuleServiceDeadline, "deadline_covers")
+				needs(RuleServiceDeadline, "the service deadline")
+			}
+			if r.MayEscape {
+				needs(RuleUncoveredNeedsFencing, "'may_run_twice' for "+string(r.ID))
 			}
 			if r.MinStandbys != 0 {
 				needs(RuleMinStandbys, "min_standbys")

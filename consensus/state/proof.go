@@ -82,9 +82,9 @@ func (g *GroupConfig) Proof() RequiredProof { return combinedProof(g.Resources) 
 
 // Proof returns the proof that all resources that the group's owner may be running need together. It is ProofFencing if
 // the group has no owner, if the owner may keep it without a lease, if the owner has claimed a disk that would not reject
-// it after a failover, or if the configuration promises a single instance of one of the resources.
+// it after a failover, if a service would keep serving its data, or if the configuration promises a single instance of one of the resources.
 func (g *Group) Proof() RequiredProof {
-	if g.holdsPromisedResource() {
+	if g.holdsPromisedResource() || g.IsExposed() {
 		return RequiredProof{Kind: ProofFencing}
 	}
 	if g.Epoch == 0 || g.MayBeKept || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.hasExpiringReservation(d) }) {

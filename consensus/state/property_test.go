@@ -319,7 +319,8 @@ func (g generator) command() state.Command {
 		}
 		if i := slices.IndexFunc(g.s.Groups, func(x state.Group) bool { return x.AcceptsCoverage() }); i >= 0 && g.oneIn(2) {
 			x := g.s.Groups[i]
-			return state.ServicesCovered{Group: x.Name, Inc: x.Owner, Epoch: x.Epoch, Applied: pick(g, g.s.Index, 1), Gap: g.text()}
+			return state.ServicesCovered{Group: x.Name, Inc: x.Owner, Epoch: x.Epoch, Applied: pick(g, g.s.Index, 1), Gap: g.text(),
+				Exposed: g.s.Has(state.RuleUncoveredNeedsFencing) && g.oneIn(2)}
 		}
 		if len(g.s.FormerOwners) > 0 && g.oneIn(2) {
 			f := pick(g, g.s.FormerOwners...)

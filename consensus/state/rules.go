@@ -239,6 +239,8 @@ const (
 	RulePrivateReplication Rule = 11
 	// RuleDrillProvesIdentity lets a drill show that a fence device without a UUID controls its machine.
 	RuleDrillProvesIdentity Rule = 11
+	// RuleUncoveredNeedsFencing makes a group need fencing while a service that serves its data escapes the deadline.
+	RuleUncoveredNeedsFencing Rule = 11
 	// RuleRollbackKeepsModes makes an automatic rollback wait while it would end a mode or a ban that an operator has set.
 	RuleRollbackKeepsModes Rule = 11
 	// RuleBootstrapSecretExpires limits the time for which a bootstrap secret is valid.

@@ -86,7 +86,7 @@ func TestStatusShowsTimeout(t *testing.T) {
 	tc.runScenario("start-hangs", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/slow", script)
 		s.runPicket(s.owner, "group", "stop", cluster.WebGroup)
-		s.applyConfig(expiryClusterFile(address + "      - {script: /etc/picket/scripts/slow, start_timeout: 10m}\n"))
+		s.applyConfig(expiryClusterFile(address + "      - {script: /etc/picket/scripts/slow, start_timeout: 10m, may_run_twice: true}\n"))
 		s.runOn("node1", "touch", "/run/hang")
 		s.runPicket(s.owner, "group", "start", cluster.WebGroup)
 		s.awaitOutput("node2", "status", "this times out in 9m")

@@ -32,7 +32,7 @@ func TestBuiltInChecks(t *testing.T) {
 	)
 	mistyped := strings.Replace(health, "/health", "/helth", 1)
 	file := func(checks string) string {
-		return expiryClusterFile(ipResource(cluster.VIP+"/24") + "      - script: /etc/picket/scripts/site\n    checks:\n" + checks)
+		return expiryClusterFile(ipResource(cluster.VIP+"/24") + "      - script: /etc/picket/scripts/site\n        may_run_twice: true\n    checks:\n" + checks)
 	}
 	tc := newCluster(t, func(o *cluster.Options) { o.File = expiryClusterFile(ipResource(cluster.VIP + "/24")) })
 	starts := func(s *scenario) int { return strings.Count(s.readNodeFile(s.owner, "/run/site.starts"), "start") }

@@ -53,8 +53,8 @@ status) stat /run/master >/dev/null 2>&1 ;;
 esac
 `
 
-// TestKeepalivedImport checks that the imported configuration of a keepalived pair can be applied without
-// changes. The virtual IP must leave a node when its check fails, its daemon is killed or its service exits,
+// TestKeepalivedImport checks that the imported configuration of a keepalived pair can be applied once its
+// notify programs are declared harmless on two nodes. The virtual IP must leave a node when its check fails, its daemon is killed or its service exits,
 // and no node may be fenced.
 func TestKeepalivedImport(t *testing.T) {
 	script, err := os.ReadFile("../../packaging/keepalived.sh")
@@ -76,10 +76,11 @@ func TestKeepalivedImport(t *testing.T) {
 		out, err := s.PicketQuiet(s.ctx, "node1", "import", "keepalived", "--cluster", "demo", "/run/node1/keepalived.conf",
 			"/run/node2/keepalived.conf")
 		s.must(err)
-		if out.Code != 0 || !strings.Contains(out.Stderr, "VRRP has no quorum") || strings.Contains(out.Stdout+out.Stderr, "canary") {
+		if out.Code != 1 || !strings.Contains(out.Stderr, "add 'may_run_twice: true'") ||
+			!strings.Contains(out.Stderr, "VRRP has no quorum") || strings.Contains(out.Stdout+out.Stderr, "canary") {
 			s.Fatalf("exit %d: %s%s", out.Code, out.Stdout, out.Stderr)
 		}
-		s.must(s.Apply(s.ctx, out.Stdout))
+		s.must(s.Apply(s.ctx, strings.Replace(out.Stdout, "scripts/keepalived\n", "scripts/keepalived\n        may_run_twice: true\n", 1)))
 		awaitMaster := func(node string) {
 			s.Helper()
 			s.awaitStatus(node+" has it", func(st cluster.Status) bool {

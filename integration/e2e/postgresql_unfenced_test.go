@@ -39,9 +39,10 @@ func directWritersMain(servers []string) error {
 	return <-failed
 }
 
-// unfencedConfigFile returns a cluster configuration without fence devices, in which db has "proof: replication".
+// unfencedConfigFile returns a cluster configuration without fence devices, in which db has "proof: replication". The nodes have no
+// cgroups, so a former primary keeps its clients, and only its standbys prevent its commits.
 func (db *dbCluster) unfencedConfigFile() string {
-	_, group, _ := strings.Cut(db.configFile(""), "\n  db:\n")
+	_, group, _ := strings.Cut(db.configFile(", may_run_twice: true"), "\n  db:\n")
 	return expiryClusterFile(ipResource(cluster.VIP+"/24")) + "  db:\n    proof: replication\n" + group
 }
 

@@ -43,22 +43,30 @@ nft 'table ip ports {
 // serviceNodes also has a container, an unmanaged server, and a group of its own whose deadline covers only an address.
 type serviceCluster struct {
 	*testCluster
-	db     *dbCluster // nil without PostgreSQL
-	groups []string
-	key    string // coversServices or ""
+	db      *dbCluster // nil without PostgreSQL
+	groups  []string
+	covered bool // false if the nodes have no cgroups
 }
 
-func newServiceCluster(t *testing.T, key string, withDB bool) *serviceCluster {
+func newServiceCluster(t *testing.T, covered, withDB bool) *serviceCluster {
 	requirePrograms(t, "/usr/lib/ocf/resource.d/heartbeat/Dummy", "nsenter")
-	c := &serviceCluster{groups: []string{cluster.WebGroup}, key: key}
+	c := &serviceCluster{groups: []string{cluster.WebGroup}, covered: covered}
+	options := func(o *cluster.Options) {
+		withCgroups(o)
+		o.Lab.Cgroups = covered
+	}
 	if withDB {
-		c.db = newDBClusterWith(t, withCgroups, serviceNodes...)
+		c.db = newDBClusterWith(t, options, serviceNodes...)
 		c.testCluster, c.groups = c.db.testCluster, append(c.groups, "db")
 	} else {
-		c.testCluster = newCluster(t, withCgroups)
+		c.testCluster = newCluster(t, options)
 	}
-	c.requireServiceDeadline()
 	s := &scenario{Cluster: c.Cluster, T: t, ctx: t.Context()}
+	if covered {
+		c.requireServiceDeadline()
+	} else {
+		s.awaitArmedOn(serviceNodes)
+	}
 	s.installServers()
 	s.setFileOnAllNodes("ocf/lab/server", overlap.Script(observedServer, agentPort))
 	for _, n := range serviceNodes {
@@ -66,8 +74,7 @@ func newServiceCluster(t *testing.T, key string, withDB bool) *serviceCluster {
 		s.runOn(n, "sh", "-ec", "mount --bind /etc/picket/ocf /usr/lib/ocf/resource.d\n"+startContainer)
 	}
 	if withDB {
-		// The deadline covers only a server that picket has started.
-		c.database(s).runScript("node1", "as psql -c '"+overlap.CreateMarker+"'; pg_ctlcluster $V main stop")
+		c.database(s).runScript("node1", "as psql -c '"+overlap.CreateMarker+"'")
 	}
 	s.applyConfig(c.configFile())
 	return c
@@ -76,14 +83,14 @@ func newServiceCluster(t *testing.T, key string, withDB bool) *serviceCluster {
 func (c *serviceCluster) database(s *scenario) *dbScenario { return &dbScenario{scenario: s, db: c.db} }
 
 func (c *serviceCluster) configFile() string {
-	file := serviceClusterFile(scriptResource + "      - ocf: lab:server\n" + c.key)
+	file := serviceClusterFile(scriptResource + "      - ocf: lab:server\n        may_run_twice: true\n")
 	for i, n := range serviceNodes {
-		file += fmt.Sprintf("  only-%s:\n    nodes: [%[1]s]\n    proof: expiry\n    resources:\n      - script: /etc/picket/scripts/%[1]s\n", n) +
+		file += fmt.Sprintf("  only-%s:\n    nodes: [%[1]s]\n    proof: expiry\n    resources:\n      - {script: /etc/picket/scripts/%[1]s, clone: true}\n", n) +
 			ipResource(fmt.Sprintf("192.168.60.%d/24", 211+i))
 	}
 	if c.db != nil {
-		_, group, _ := strings.Cut(c.db.configFile(", pg_hba: [host postgres postgres samenet trust]"), "\n  db:\n")
-		file += "  db:\n    proof: replication\n" + c.key + group
+		_, group, _ := strings.Cut(c.db.configFile(", pg_hba: [host postgres postgres samenet trust], may_run_twice: "+fmt.Sprint(!c.covered)), "\n  db:\n")
+		file += "  db:\n    proof: replication\n" + group
 	}
 	return file
 }
@@ -99,7 +106,7 @@ func (c *serviceCluster) awaitReady(s *scenario) {
 			s.Errorf("acknowledged rows are missing: %v", lost)
 		}
 	}
-	if c.key != "" {
+	if c.covered {
 		s.awaitCovered(c.groups...)
 	}
 }

@@ -87,7 +87,7 @@ func TestServiceDeadlineFaults(t *testing.T) {
 	t.Parallel()
 	for stream, name := range []string{"stateless", "postgresql"} {
 		t.Run(name, func(t *testing.T) {
-			c := newServiceCluster(t, coversServices, name == "postgresql")
+			c := newServiceCluster(t, true, name == "postgresql")
 			rng := rand.New(rand.NewPCG(*serviceSeed, uint64(stream)))
 			var deck []int // ensures that even a short run has every fault
 			for i := 1; i <= *serviceFaults && !t.Failed(); i++ {
@@ -106,16 +106,16 @@ func TestServiceDeadlineFaults(t *testing.T) {
 // TestServiceDeadlineAftermath keeps the clients connected beyond the end of the block on translated packets, and long
 // enough for the closed sockets of the former owner to retransmit.
 func TestServiceDeadlineAftermath(t *testing.T) {
-	c := newServiceCluster(t, coversServices, true)
+	c := newServiceCluster(t, true, true)
 	for _, fault := range []ownerFault{killFault, freezeFault} {
 		c.runScenario(fault.name, func(s *scenario) { c.observeFailover(s, fault, time.Second, 30*time.Second).assertSilent(s) })
 	}
 }
 
-// TestServiceDeadlineNotEnabled is the control. Without the key, the same clients must hear the former owner at its own
+// TestServiceDeadlineUnavailable is the control. Without cgroups, the same clients must hear the former owner at its own
 // addresses, but never at a virtual IP.
-func TestServiceDeadlineNotEnabled(t *testing.T) {
-	c := newServiceCluster(t, "", true)
+func TestServiceDeadlineUnavailable(t *testing.T) {
+	c := newServiceCluster(t, false, true)
 	c.runScenario("freeze", func(s *scenario) {
 		f := c.observeFailover(s, freezeFault, 3*time.Second, 0)
 		for group, o := range f.observers {
@@ -144,7 +144,7 @@ func (s *scenario) outlastDeadline() {
 
 // TestServiceDeadlineSparesHealthyServices checks that routine operations lose no connection, and leave the services covered.
 func TestServiceDeadlineSparesHealthyServices(t *testing.T) {
-	c := newServiceCluster(t, coversServices, true)
+	c := newServiceCluster(t, true, true)
 	keepConnections := func(s *scenario, steps ...func(*scenario)) {
 		c.awaitReady(s)
 		observers := c.watchGroups(s, s.newServiceClients())
@@ -191,7 +191,7 @@ func TestServiceDeadlineSparesHealthyServices(t *testing.T) {
 // TestServiceDeadlineAfterRestart checks that the status names a service that was restarted by hand, and that
 // "picket group restart" brings it back under the deadline.
 func TestServiceDeadlineAfterRestart(t *testing.T) {
-	c := newServiceCluster(t, coversServices, true)
+	c := newServiceCluster(t, true, true)
 	c.runScenario("by-hand", func(s *scenario) {
 		c.awaitReady(s)
 		s.runPicket(s.owner, "group", "unmanage", cluster.WebGroup) // Otherwise a health check could restart the service first.

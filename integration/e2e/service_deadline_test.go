@@ -20,9 +20,8 @@ import (
 )
 
 const (
-	coversServices = "    deadline_covers: services\n"
 	observedServer = netlab.NodeLabDir + "/bin/overlap-server"
-	scriptResource = "      - script: /etc/picket/scripts/web\n"
+	scriptResource = "      - script: /etc/picket/scripts/web\n        may_run_twice: true\n"
 )
 
 // The ports of the observed servers.
@@ -126,7 +125,7 @@ func TestServiceDeadline(t *testing.T) {
 	tc.requireServiceDeadline()
 	tc.runScenario("frozen", func(s *scenario) {
 		s.installServers()
-		s.applyConfig(serviceClusterFile(scriptResource + coversServices))
+		s.applyConfig(serviceClusterFile(scriptResource))
 		s.awaitCovered(cluster.WebGroup)
 		client := s.clientOn(netlab.Client)
 		web, unmanaged := overlap.New(s), s.watchBystander(client, unmanagedPort)

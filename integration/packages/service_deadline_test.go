@@ -21,12 +21,11 @@ groups:
   web:
     nodes: [node1, node2]
     proof: expiry
-    deadline_covers: services
     resources:
       - {ip: 192.168.60.200/24, interface: eth0}
-      - systemd: plain.service
-      - systemd: web.service
-      - script: /etc/picket/scripts/server
+      - {systemd: plain.service, may_run_twice: true}
+      - {systemd: web.service, may_run_twice: true}
+      - {script: /etc/picket/scripts/server, may_run_twice: true}
 `
 
 const unitPort, containerPort, scriptPort, unmanagedPort = 8001, 8002, 8003, 8004

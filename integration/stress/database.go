@@ -18,9 +18,9 @@ import (
 var databaseAddress = netip.MustParseAddr("192.168.60.210")
 
 // databaseGroup returns the configuration of a PostgreSQL group that fails over without fencing, and therefore has an expiring
-// address.
+// address. The nodes have no cgroups, so no deadline covers the server.
 func databaseGroup(nodes []string, version string) string {
-	return fmt.Sprintf("  db:\n    nodes: [%s]\n    proof: replication\n    resources:\n      - {postgresql: %s/main, min_standbys: 0}\n"+
+	return fmt.Sprintf("  db:\n    nodes: [%s]\n    proof: replication\n    resources:\n      - {postgresql: %s/main, min_standbys: 0, may_run_twice: true}\n"+
 		"      - {ip: %s/24, interface: eth0}\n", strings.Join(nodes, ", "), version, databaseAddress)
 }
 

@@ -25,7 +25,7 @@ groups:
   nas:
     nodes: [node1]
     start_timeout: 2m
-    stop_timeout: 1m
+    stop_timeout: 3m
     resources:
       - ocf: heartbeat:LVM-activate
         params: {vgname: vg, vg_access_mode: system_id, activation_mode: exclusive}

@@ -30,7 +30,7 @@ func TestServiceDeadline(t *testing.T) {
 
 const (
 	observedScript  = "/etc/picket/scripts/web"
-	observedService = "      - script: " + observedScript + "\n    deadline_covers: services\n"
+	observedService = "      - script: " + observedScript + "\n        may_run_twice: true\n"
 	observerAddress = "192.168.60.240"
 
 	observedPort, unmanagedPort = 8001, 8002

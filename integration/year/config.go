@@ -55,8 +55,8 @@ const defaultMonitor = "monitor: {interval: 1s, timeout: 2s}"
 var scriptGroups = []groupSpec{
 	{
 		name: "web", address: "192.168.60.200", port: 8000, nodes: []string{"node1", "node2", "node3"},
-		script: "scripts/web", scriptTemplate: webScript,
-		resources: "ADDRESS, {script: /etc/picket/scripts/web, CHECKS}",
+		script: "scripts/httpd", scriptTemplate: webScript,
+		resources: "ADDRESS, {script: /etc/picket/scripts/httpd, CHECKS}",
 	},
 	{
 		name: "db", address: "192.168.60.201", port: 8001, nodes: []string{"node2", "node3", "node1"},

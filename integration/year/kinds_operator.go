@@ -52,7 +52,7 @@ func addGroupEdit(name, address, nic, extraResources string) func(*eventTask, *c
 // must have no effect.
 func applyInvalidConfig(t *eventTask) error {
 	typo := pickVariant(t, [2]string{"resources:", "resource:"}, [2]string{"  db:", " db:"}, [2]string{".201/", ".200/"},
-		[2]string{"after: db", "after: bd"}, [2]string{"eth0", "eht0"}, [2]string{"scripts/web", "scripts/wbe"})
+		[2]string{"after: db", "after: bd"}, [2]string{"eth0", "eht0"}, [2]string{"scripts/httpd", "scripts/htptd"})
 	text := strings.ReplaceAll(t.currentConfig().String(), typo[0], typo[1])
 	if err := t.applyConfigText(t.ctx, t.variant, text, ""); err == nil {
 		t.restoreConfig() // picket accepted it because it could not query some node.

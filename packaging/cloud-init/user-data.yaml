@@ -44,7 +44,6 @@ write_files:
         web:
           nodes: [node1, node2, node3]
           proof: expiry # needs no fence device; only for services without data of their own
-          deadline_covers: services # a failed node's kernel also cuts the services off from the network
           resources:
             - ip: 192.168.60.200/24
               interface: eth0

@@ -35,6 +35,13 @@ func (d *Database) Escape(context.Context) (string, error) {
 	return "picket did not start this server, so it runs outside picket's cgroup; use 'picket group restart'", nil
 }
 
+// mustRestartToBeCovered reports whether the running server needs its deadline, and only a restart can give it one. Moving its processes
+// would not, because each connection inherits the cgroup in which the listening socket was created.
+func (d *Database) mustRestartToBeCovered() bool {
+	programs, err := d.node.Programs()
+	return d.needsCoverage && err == nil && programs.CheckCgroups() == nil && !programs.IsInServiceCgroup(d.id, postmasterPID(d.processes()))
+}
+
 // leftoverTimeout limits the wait for the processes that outlive a server.
 const leftoverTimeout = 2 * time.Second
 

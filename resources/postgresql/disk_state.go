@@ -32,11 +32,11 @@ type instanceConfig struct {
 	id   ids.Resource
 	node kind.Node
 	layout
-	hasServiceDeadline bool
+	hasServiceDeadline, needsCoverage bool
 }
 
 func newInstanceConfig(c state.ResourceConfig, on kind.Node) (instanceConfig, error) {
-	p := instanceConfig{id: c.ID, node: on, hasServiceDeadline: c.HasServiceDeadline()}
+	p := instanceConfig{id: c.ID, node: on, hasServiceDeadline: c.HasServiceDeadline(), needsCoverage: state.NeedsCoverage(nil, &c)}
 	err := c.Other.DecodeOptions(&p.options)
 	p.layout = detectLayout(p.options, "/")
 	return p, err

@@ -84,6 +84,9 @@ func (d *Database) adoptExistingDatabase(ctx context.Context, v resources.View) 
 		if err != nil {
 			return err
 		}
+		if why == "" && d.mustRestartToBeCovered() {
+			why = "the service deadline"
+		}
 		restart = why != ""
 		if restart {
 			d.node.Log.Warn("restarting the database to apply its settings",

@@ -12,10 +12,18 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
+// CheckCgroups returns why the Supervisor cannot run services in cgroups, or nil.
+func (sv *Supervisor) CheckCgroups() error {
+	if sv.baseCgroup == "" {
+		return errors.New(sv.noCgroupReason)
+	}
+	return nil
+}
+
 // Confine implements resources.Confiner for the service of r.
 func (sv *Supervisor) Confine(r ids.Resource) (dir string, err error) {
-	if sv.baseCgroup == "" {
-		return "", errors.New(sv.noCgroupReason)
+	if err := sv.CheckCgroups(); err != nil {
+		return "", err
 	}
 	dir = sv.cgroupDir(r, classService)
 	return dir, createCgroup(dir)

@@ -169,7 +169,7 @@ func (u *Unit) findEscape() (string, error) {
 		sessions := u.scanForSessions(r.cgroup, r.mainPID, map[int]string{}, u.recordedSessions(r.name))
 		switch {
 		case r.cgroup != "" && !strings.HasPrefix(r.cgroup, inside):
-			return r.name + " runs outside " + u.confinement.slice + "; remove its own Slice= setting, and use 'picket group restart'", nil
+			return r.name + " runs outside " + u.confinement.slice + "; use 'picket group restart', after removing any Slice= setting of its own", nil
 		case len(sessions) > 0, err == nil && !strings.Contains(string(main), inside):
 			return "processes of " + r.name + " have left its cgroup; use User= instead of su, runuser or PAMName=", nil
 		}

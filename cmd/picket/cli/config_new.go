@@ -23,9 +23,9 @@ virtual IP is placed on the interface that has its subnet on this machine. Nothi
 until you run "picket apply".
 
 The group uses 'proof: expiry', so it needs no fence device. After a failure, UNIT may
-therefore run on two nodes for a while, although 'deadline_covers: services' cuts the old
-instance off from the network. Use this only for a stateless service, such as a proxy or a
-web server.`,
+therefore run on two nodes for a while, although the old instance is cut off from the
+network. UNIT must be a service that picket knows to be stateless, such as a proxy or a web
+server.`,
 		Example: "  picket config new 192.168.60.200 haproxy >cluster.yaml",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
@@ -123,7 +123,6 @@ func starterConfig(s control.Status, nets []subnet, address, unit string) (strin
   web:
     nodes: [%s] # the most preferred first
     proof: expiry # needs no fence device; only for services without data of their own
-    deadline_covers: services # a failed node's kernel also cuts the services off from the network
     resources: # started in this order, stopped in reverse
       - ip: %s/%d
         interface: %s

@@ -78,7 +78,8 @@ func specimens() []specimen {
 		clusterSpecimen(specimenNodes, 0, "connectivity:", "  interface: eth0", "  interval: 200ms", "  timeout: 600ms", "  damping: 1s",
 			"  ping:", "    - name: gw", "      any: [10.0.0.1, 10.0.0.2]"),
 		groupSpecimen("nodes: [node1, node2]", "failback: true", "start: true", "parallel: false", "start_timeout: 30s", "stop_timeout: 30s",
-			"restarts: 3 in 10m", "on_stop_fail: block", "connection_drain: 5s", "connectivity: ignore", "proof: expiry", "deadline_covers: services"),
+			"restarts: 3 in 10m", "on_stop_fail: block", "connection_drain: 5s", "connectivity: ignore"),
+		groupSpecimen("nodes: [node1, node2]", "proof: expiry", "deadline_covers: services"),
 		clusterSpecimen(specimenNodes+"groups:\n  db:\n    nodes: [node1, node2]\n    resources: [{postgresql: 15/main, min_standbys: 0}]\n", 4, "proof: replication"),
 		groupSpecimen("nodes: [node1, node2]", "with: [db]", "after: [db]", "beside: [dns]"),
 		clusterSpecimen(specimenNodes+"groups:\n  db: {nodes: [node1, node2], resources: [{postgresql: 17/main, min_standbys: 0}]}\n"+
@@ -103,7 +104,7 @@ func specimens() []specimen {
 		resourceSpecimen("- follow: /etc/picket/scripts/leads"),
 		resourceSpecimen("- pgbouncer: 192.168.60.50:6432", "  databases: [shop]", "  user: admin", "  password_file: /etc/picket/pool",
 			"  ca: /etc/picket/ca.pem", "  insecure: false", "  pause_timeout: 2s", "  max_pause: 20s"),
-		resourceSpecimen("- ocf: heartbeat:mysql", "  name: db2", "  params:", "    user: mysql", "    test_passwd:", "      file: /etc/picket/db",
+		resourceSpecimen("- ocf: heartbeat:mysql", "  name: db2", "  data: external", "  may_run_twice: false", "  params:", "    user: mysql", "    test_passwd:", "      file: /etc/picket/db",
 			"  monitor:", "    interval: 10s", "    timeout: 5s", "    depth:", "      - depth: 10", "        interval: 1m"),
 		resourceSpecimen("- ocf: pacemaker:Stateful", "  promote: true"),
 		resourceSpecimen("- drbd: r0"),

@@ -50,6 +50,7 @@ type Cluster struct {
 	fileName      string
 	positions     map[string]position // keyed like clusterReader.astNodes
 	unsetTimeouts map[ids.Group]unsetTimeouts
+	declarations  map[ids.Resource]declarations
 }
 
 // Secret is a password written inline in a cluster configuration. Its formatting, logging and encoding methods
@@ -125,7 +126,7 @@ func parseCluster(name string, data []byte, stored bool, storedLines map[string]
 		return Cluster{}, &Errors{Diags: r.unsafes}
 	}
 	out := Cluster{Config: r.cfg, Secrets: r.secrets, Unsafe: r.unsafes, fileName: name, positions: r.collectPositions(), unsetTimeouts: r.unsetTimeouts}
-	out.GroupsOmitted = !r.hasGroupsValue
+	out.GroupsOmitted, out.declarations = !r.hasGroupsValue, r.declarations
 	sortByPosition(r.warns)
 	for _, w := range r.warns {
 		out.Warnings = append(out.Warnings, w.OneLine())
@@ -139,6 +140,7 @@ func readCluster(name string, data []byte, stored bool, storedLines map[string]b
 		document:          &document{file: name, wasInUse: stored, storedLines: storedLines},
 		astNodes:          map[string]ast.Node{},
 		unsetTimeouts:     map[ids.Group]unsetTimeouts{},
+		declarations:      map[ids.Resource]declarations{},
 		maxTotalResources: MaxTotalResources,
 		maxConstraintRefs: MaxConstraintRefs,
 	}
@@ -155,7 +157,7 @@ func readCluster(name string, data []byte, stored bool, storedLines map[string]b
 	}
 	r.readTopLevel(root)
 	if len(r.errs) == 0 {
-		r.warnUnwatchedInterfaces() // This comes first, so that the warnings about each group cannot displace it.
+		r.rejectUnwatchedInterfaces()
 		r.applyExpiryProof()
 		r.checkDiskEntries()
 		r.rejectUnsafeKeep()
@@ -215,7 +217,8 @@ type clusterReader struct {
 	totalResources, constraintRefs, maxTotalResources, maxConstraintRefs int
 	clientChecks                                                         int // number of groups with a client check
 	// proofs holds the value of each group's "proof" key.
-	proofs map[ids.Group]string
+	proofs       map[ids.Group]string
+	declarations map[ids.Resource]declarations
 }
 
 // nodeRef is one entry in a group's list of nodes.

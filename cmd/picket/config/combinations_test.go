@@ -36,9 +36,10 @@ var sampleResources = []combination{
 	{label: "`lvm`", resource: "lvm: shared"},
 	{label: "`lvm` after `disk`", resource: "lvm: shared", before: "{" + sampleDisk + "}"},
 	{label: "`systemd`, stateless", resource: "systemd: haproxy"},
-	{label: "`systemd: mariadb`", resource: "systemd: mariadb"},
+	{label: "`systemd: mariadb` with `data: external`", resource: "systemd: mariadb, data: external"},
 	{label: "`systemd: mariadb` after `disk`, `lvm` and `filesystem`", resource: "systemd: mariadb", before: sampleVolume},
-	{label: "`script`, stateless", resource: "script: /etc/init.d/proxy"},
+	{label: "`script`, unknown", resource: "script: /etc/init.d/app"},
+	{label: "`script` with `may_run_twice: true`", resource: "script: /etc/init.d/app, may_run_twice: true"},
 	{label: "`ocf`, stateless", resource: "ocf: 'heartbeat:nginx'"},
 	{label: "`ocf` with `promote: true`", resource: "ocf: 'heartbeat:redis', promote: true"},
 	{label: "`postgresql`", resource: "postgresql: 17/main"},
@@ -132,8 +133,8 @@ The group has a virtual IP and the [resource](resources.md). In the last column,
 that proof requires unless the group uses DRBD.
 
 %s
-MariaDB stands for any unit, script or agent that picket recognizes by its name as storing data. **picket treats a program that it does
-not know as stateless**, so you must decide whether it can safely run on two nodes.
+MariaDB stands for any unit, script or agent that picket recognizes by its name as storing data. [Stateless and stateful
+services](resources.md#stateless-and-stateful-services) lists the names that it knows.
 
 ## Resource types and settings
 
@@ -178,7 +179,7 @@ func TestCombinations(t *testing.T) {
 	}
 	watchdog := combination{label: "A watchdog", node: "fence: [{watchdog: {timeout: 10s}}]"}
 	further := []combination{
-		groupSetting("deadline_covers: services"), resourceSetting("min_standbys: 1"), watchdog,
+		resourceSetting("min_standbys: 1"), watchdog,
 		combination{label: "A watchdog and " + keep.label}.with(watchdog).with(keep),
 	}
 	got := fmt.Sprintf(combinationsPage,

@@ -37,6 +37,7 @@ func (r *clusterReader) crossCheck() {
 	r.crossCheckResourceKinds()
 	r.rejectSharedResources()
 	r.checkPingTargetsAreNotVIPs()
+	r.rejectDataThatStaysBehind()
 	r.warnUnfencedNodes()
 }
 

@@ -54,13 +54,6 @@ const EventsOld = OldEventsFile
 // Deprecated: Use [RequiredTimes] instead.
 type Least = RequiredTimes
 
-// Allow is the former name of [Cluster.ApplyRequiredTimes].
-//
-// Deprecated: Use [Cluster.ApplyRequiredTimes] instead.
-func (c *Cluster) Allow(required map[ids.Resource]RequiredTimes) []string {
-	return c.ApplyRequiredTimes(required)
-}
-
 // Unroomy is the former name of [RemoveKillMargin].
 //
 // Deprecated: Use [RemoveKillMargin] instead.

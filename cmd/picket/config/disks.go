@@ -64,17 +64,3 @@ func (r *clusterReader) checkDiskEntries() {
 func (r *clusterReader) failIgnoredCoverage(id ids.Resource) {
 	r.fail(r.astNodes["id/"+string(id)], "remove 'on_fail'", "the failures of %s cannot be ignored, because its health check verifies that the data is protected", id)
 }
-
-// describeStackLimits returns the part of a warning that says what the group's reserved disks require of the administrator.
-func describeStackLimits(g *state.GroupConfig) (text string) {
-	if slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool { return res.OCF != nil && res.Disks != nil }) {
-		text = "; no deadline covers the kernel's NFS or iSCSI server, which can serve outdated reads on a failed node, " +
-			"so clients must use only the virtual IP"
-	}
-	if slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {
-		return res.Kind() == state.VolumeGroupKind && len(res.CoveringDisks()) > 1
-	}) {
-		text += "; an LVM snapshot, a mirror or pvmove stops the group"
-	}
-	return text
-}

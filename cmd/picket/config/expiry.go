@@ -1,8 +1,6 @@
 package config
 
 import (
-	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -39,18 +37,19 @@ func (r *clusterReader) applyExpiryProof() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
 		at := r.astNodes["proof/"+string(g.Name)]
-		if at == nil {
-			r.warnOfDeadlineWithoutProof(g.Name)
-		}
 		if at == nil || r.rejectProofWithoutPrimary(g) || !g.Proof().NeedsFencing() { // A group that has only clones needs no proof.
 			continue
 		}
-		protected, disks := describeProtectedStorage(g), reservedDevices(g)
-		var overlapping, stateful []string
+		protected, disks := hasProtectedStorage(g), reservedDevices(g)
 		expiring := 0
 		g.Resources = slices.Clone(g.Resources)
 		for j := range g.Resources {
 			res := &g.Resources[j]
+			if protected && res.IsService() && programNameHasPrefix(res, kernelNFSServers) && !r.declarations[res.ID].mayRunTwice {
+				r.unsafe(r.astNodes["id/"+string(res.ID)],
+					"if all clients mount the virtual IP, add 'may_run_twice: true' to it; otherwise remove 'proof' and configure fencing",
+					"no deadline covers the kernel's NFS server, so %s can serve outdated reads at the own address of a failed node", res.ID)
+			}
 			switch {
 			case res.RunsEverywhere(), res.IsCheck(), res.PausesClients():
 			case res.Copies == state.Promoted:
@@ -65,44 +64,23 @@ func (r *clusterReader) applyExpiryProof() {
 				res.Filesystem, expiring = &fs, expiring+1
 			case len(disks) > 0 && r.coverByDisks(g, j, disks), r.coverByDRBD(g, j):
 				expiring++
-			case res.IsStorage() || usesDiskDirectly(res) || protected == "" && storesData(res):
+			case res.IsStorage() || usesDiskDirectly(res):
 				r.failUnsafeOverlap(g.Name, res)
 			default:
 				res.Twice = true
-				if storesData(res) {
-					stateful = append(stateful, string(res.ID))
+				if !protected {
+					r.requirePermissionToRunTwice(g.Name, res)
 				}
-				overlapping = append(overlapping, string(res.ID))
 			}
 		}
-		coverage := r.applyServiceDeadline(g) + describeStackLimits(g)
-		switch overlap := describeOverlap(overlapping, stateful, protected) + coverage; {
-		case slices.ContainsFunc(g.Resources, state.ResourceConfig.IsReplicatedDisk):
-			r.warn(at, "see docs/how-to/drbd.md",
-				"group %s has 'proof: replication', so after a failover the old primary may still serve outdated reads, and "+
-					"resets itself to discard its suspended writes%s", g.Name, overlap)
-		case r.proofs[g.Name] == proofReplication && r.coversServices(g.Name):
-			r.warn(at, "see docs/how-to/postgresql-without-fencing.md",
-				"group %s has 'proof: replication', so a failover can lose commits that do not wait for a standby%s", g.Name, overlap)
-		case r.proofs[g.Name] == proofReplication:
-			r.warn(at, "see docs/how-to/postgresql-without-fencing.md",
-				"group %s has 'proof: replication', so after a failover the old primary may still serve outdated reads, and "+
-					"commits that do not wait for a standby%s", g.Name, overlap)
-		case expiring == 0:
+		if expiring == 0 && r.proofs[g.Name] == proofExpiry {
 			r.fail(at, "remove the line, or add the virtual IP that clients use",
 				"group %s has 'proof: expiry', but no virtual IP that could expire", g.Name)
 			continue
-		default:
-			r.warn(at, "",
-				"group %s has 'proof: expiry', so a paused virtual machine keeps the group's virtual IPs for up to %s after it resumes%s",
-				g.Name, r.cfg.Timing.AddressLifetime(), overlap)
 		}
-		if i := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.IP != nil && !res.AnnouncedWithARP() }); i >= 0 {
-			r.warn(at, "", "duplicate address detection is unavailable with 'announce: %s', so nothing detects a failed node of group %s "+
-				"whose kernel hangs and keeps %s", g.Resources[i].IP.Announce, g.Name, g.Resources[i].IP.Prefix.Addr())
-		}
+		r.applyServiceDeadline(g)
 		if g.OnStopFail != "" && g.Proof().NeedsOnlyTime() {
-			r.warn(at, "remove 'on_stop_fail', or remove 'proof' and configure fencing",
+			r.unsafe(at, "remove 'on_stop_fail' if that is acceptable, or remove 'proof' and configure fencing",
 				"group %s has 'proof: expiry', so it fails over after a failed stop in spite of 'on_stop_fail: %s'", g.Name, g.OnStopFail)
 		}
 		r.warnIfLeaseOutlastsVIPs(g.Name)
@@ -133,72 +111,21 @@ func (r *clusterReader) failUnsafeOverlap(g ids.Group, res *state.ResourceConfig
 		"group %s has 'proof: %s', but %s stores data that would be destroyed if it ran on two nodes", g, r.proofs[g], res.ID)
 }
 
-// describeProtectedStorage names the storage of g to which a former active node cannot write, or returns "" if there is none.
-func describeProtectedStorage(g *state.GroupConfig) string {
-	switch {
-	case slices.ContainsFunc(g.Resources, state.ResourceConfig.ReservesDisk):
-		return "the group's reserved file system"
-	case slices.ContainsFunc(g.Resources, isDRBD):
-		return "the group's DRBD devices"
+// requirePermissionToRunTwice refuses a service that may run on two nodes, unless that is known or declared to be harmless.
+func (r *clusterReader) requirePermissionToRunTwice(g ids.Group, res *state.ResourceConfig) {
+	switch at, declared := r.astNodes["id/"+string(res.ID)], r.declarations[res.ID]; {
+	case storesData(res) && (declared.data != dataDisposable || !declared.mayRunTwice):
+		r.unsafe(at, "remove 'proof', configure fencing, and "+storageAdvice(res)+"; if it is only a cache, add 'data: disposable' and 'may_run_twice: true' to it",
+			"group %s has 'proof: %s', but %s stores data that would be destroyed if it ran on two nodes", g, r.proofs[g], res.ID)
+	case !isStateless(res) && !declared.mayRunTwice:
+		r.unsafe(at,
+			"if it keeps no data and a second instance does no harm, add 'may_run_twice: true' to it; otherwise remove 'proof', "+
+				"configure fencing, and put any data on shared storage (docs/how-to/shared-storage.md)",
+			"group %s has 'proof: %s', so %s can run on two nodes at once, and picket does not know it to be stateless", g, r.proofs[g], res.ID)
 	}
-	return ""
 }
 
-// describeOverlap returns the part of a warning that lists the resources that may briefly run on two nodes, and
-// the restriction that they must obey. stateful is the subset that stores data, and protected is the result of
-// describeProtectedStorage.
-func describeOverlap(overlapping, stateful []string, protected string) string {
-	if len(overlapping) == 0 {
-		return ""
-	}
-	list := func(l []string) string { return clip(strings.Join(l, ", ")) }
-	restriction := "must not write to shared storage"
-	if protected != "" {
-		restriction = "must not write to shared storage other than " + protected
-	}
-	if len(stateful) > 0 {
-		restriction = "all data of " + list(stateful) + " must be stored on " + protected
-	}
-	return fmt.Sprintf("; %s may briefly run on two nodes at once, and %s", list(overlapping), restriction)
-}
-
-// directDiskPrograms are name prefixes of programs that use disks, addresses or virtual machines directly. A
-// reservation on the group's file system does not prevent the previous active node from using those.
-var directDiskPrograms = []string{
-	"filesystem", "lvm", "zfs", "drbd", "mdraid", "raid", "iscsi", "scst", "tgt", "virtualdomain", "libvirt", "qemu", "vdo",
-}
-
-// statefulPrograms are prefixes of the unit, script and agent names of programs that store data.
-var statefulPrograms = []string{
-	"postgres", "pgsql", "mysql", "mariadb", "galera", "oracle", "oralsnr", "db2", "sybase", "informix", "sap", "mongod",
-	"redis", "valkey", "etcd", "consul", "influx", "clickhouse", "elasticsearch", "opensearch", "cassandra", "couchdb", "neo4j",
-	"rabbitmq", "kafka", "zookeeper", "minio", "slapd", "openldap", "nfs", "exportfs", "samba", "smb", "dovecot", "cyrus",
-	"postfix", "exim", "gitlab", "prometheus", "victoria",
-}
-
-// storesData reports whether a resource is known to write persistent data.
-func storesData(r *state.ResourceConfig) bool {
-	return r.IsStorage() || usesDiskDirectly(r) || programNameHasPrefix(r, statefulPrograms)
-}
-
-// usesDiskDirectly reports whether a resource is known to use a device of its own or to be one of
-// directDiskPrograms.
-func usesDiskDirectly(r *state.ResourceConfig) bool {
-	return r.Device() != "" || programNameHasPrefix(r, directDiskPrograms)
-}
-
-// programNameHasPrefix reports whether the name of a resource's unit, script or agent starts with one of the
-// lowercase prefixes, ignoring case.
-func programNameHasPrefix(r *state.ResourceConfig, prefixes []string) bool {
-	name := ""
-	switch {
-	case r.Systemd != nil:
-		name = r.Systemd.Unit
-	case r.Script != nil:
-		name = path.Base(r.Script.Path)
-	case r.OCF != nil:
-		name = r.OCF.Agent
-	}
-	name = strings.ToLower(name)
-	return slices.ContainsFunc(prefixes, func(s string) bool { return strings.HasPrefix(name, s) })
+// hasProtectedStorage reports whether g has storage to which a former active node cannot write.
+func hasProtectedStorage(g *state.GroupConfig) bool {
+	return slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool { return res.ReservesDisk() || isDRBD(res) })
 }

@@ -23,10 +23,9 @@ func TestProofByReservation(t *testing.T) {
 		proof           bool
 		want            string // part of the expected error or warning
 	}{
-		{"a reserved disk and a database", disk + ", " + ip + ", " + sql, true,
-			"all data of systemd:postgresql.service must be stored on the group's reserved file system"},
+		{"a reserved disk and a database", disk + ", " + ip + ", " + sql, true, ""},
 		{"without an address", disk, true, ""},
-		{"with a service that has no data", disk + ", {systemd: nginx}", true, "other than the group's reserved"},
+		{"with a service that has no data", disk + ", {systemd: nginx}", true, ""},
 		{"without proof", disk + ", " + sql, false, ""},
 		{"a disk that is not reserved", plain + ", " + ip, true, "add 'reserve: true'"},
 		{"a second disk that is not", disk + ", {filesystem: /srv/x, device: /dev/sdc, type: ext4}", true, "filesystem:/srv/x stores data"},
@@ -100,9 +99,9 @@ func TestAddressDeadline(t *testing.T) {
 	}
 }
 
-// TestStopFailurePolicyWithProof checks that there is a warning exactly if the group's proof makes on_stop_fail ineffective.
+// TestStopFailurePolicyWithProof checks that the file is refused exactly if the group's proof makes on_stop_fail ineffective.
 func TestStopFailurePolicyWithProof(t *testing.T) {
-	service, database := resourcesLine(vipResource, "{systemd: web}"), resourcesLine("{postgresql: 15/main, min_standbys: 0}", vipResource)
+	service, database := resourcesLine(vipResource, "{systemd: nginx}"), resourcesLine("{postgresql: 15/main, min_standbys: 0}", vipResource)
 	for group, want := range map[string]bool{
 		service + "    proof: expiry\n    on_stop_fail: block\n":       true,
 		service + "    proof: expiry\n    on_stop_fail: fence\n":       true,
@@ -110,9 +109,9 @@ func TestStopFailurePolicyWithProof(t *testing.T) {
 		service + "    on_stop_fail: block\n":                          false,
 		database + "    proof: replication\n    on_stop_fail: block\n": false,
 	} {
-		_, warnings := parseValid(t, replicatedPreamble+group)
-		if strings.Contains(strings.Join(warnings, "\n"), "on_stop_fail") != want {
-			t.Errorf("%s gives the warnings %q", group, warnings)
+		_, err := ParseCluster("c.yaml", []byte(replicatedPreamble+group))
+		if (err != nil) != want || want && !strings.Contains(err.Error(), "remove 'on_stop_fail'") {
+			t.Errorf("%s gives the error %v", group, err)
 		}
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// warnUnwatchedInterfaces warns if the virtual IPs use more interfaces than a node can report on. A node watches the
+// rejectUnwatchedInterfaces refuses virtual IPs on more interfaces than a node can report on. A node watches the
 // first ones in the order of their names.
-func (r *clusterReader) warnUnwatchedInterfaces() {
+func (r *clusterReader) rejectUnwatchedInterfaces() {
 	firstUser := map[string]ids.Resource{}
 	for _, g := range r.cfg.Groups {
 		for _, res := range g.Resources {
@@ -23,7 +23,7 @@ func (r *clusterReader) warnUnwatchedInterfaces() {
 		return
 	}
 	unwatched := slices.Sorted(maps.Keys(firstUser))[linkmon.MaxInterfaces]
-	r.warn(r.astNodes["id/"+string(firstUser[unwatched])], "use fewer interfaces, or see docs/reference/limits.md",
+	r.unsafe(r.astNodes["id/"+string(firstUser[unwatched])], "move this virtual IP to another cluster, or use fewer interfaces",
 		"the virtual IPs use %d interfaces, but picket watches only %d, so a group does not move if %s or an interface "+
 			"whose name sorts after it loses its carrier", len(firstUser), linkmon.MaxInterfaces, unwatched)
 }

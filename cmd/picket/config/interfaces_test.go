@@ -2,16 +2,15 @@ package config
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 )
 
-// TestUnwatchedInterfaces checks the warning about interfaces whose carrier no node watches.
+// TestUnwatchedInterfaces checks the refusal of interfaces whose carrier no node watches.
 func TestUnwatchedInterfaces(t *testing.T) {
 	for _, c := range []struct {
 		interfaces int
-		want       string // part of the only warning about interfaces, or "" if there must be none
+		want       string // part of the error, or "" if there must be none
 	}{
 		{256, ""},
 		{257, "use 257 interfaces, but picket watches only 256, so a group does not move if vlan256 or"},
@@ -24,13 +23,9 @@ func TestUnwatchedInterfaces(t *testing.T) {
 				text += fmt.Sprintf("      - {ip: 10.%d.%d.9/24, interface: vlan%03d}\n", j, i, (399-2*i-j)%c.interfaces)
 			}
 		}
-		parsed, err := ParseCluster("c.yaml", []byte(text))
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := slices.DeleteFunc(parsed.Warnings, func(w string) bool { return !strings.Contains(w, "interfaces") })
-		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.Contains(got[0], c.want)) {
-			t.Errorf("%d interfaces: got %q, want %q", c.interfaces, got, c.want)
+		_, err := ParseCluster("c.yaml", []byte(text))
+		if (err != nil) != (c.want != "") || !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%d interfaces: got %v, want %q", c.interfaces, err, c.want)
 		}
 	}
 }

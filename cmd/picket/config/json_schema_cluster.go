@@ -75,8 +75,8 @@ func groupJSONSchema() *jsonSchema {
 			"succeeds. By default, the node is fenced if the group can then fail over.", state.OnStopFailFence, state.OnStopFailBlock),
 		"on_quorum_loss": jsonEnum("The response to a loss of quorum. 'keep' leaves the group running, and requires that it fails over "+
 			"only after its node is confirmed off.", quorumLossStop, quorumLossKeep).withDefault(quorumLossStop),
-		"deadline_covers": jsonEnum("What the kernel of a failed node cuts off from the network in a group with a 'proof' key: only the "+
-			"virtual IPs, or also the processes of the services.", coversAddresses, coversServices).withDefault(coversAddresses),
+		"deadline_covers": jsonEnum("The key is not needed: in a group with a 'proof' key, the kernel of a failed node always cuts the "+
+			"services off from the network.", coversServices).withDefault(coversServices),
 		"connectivity": jsonEnum("'ignore' prevents ping results and missing heartbeats on the client network from moving the group.",
 			state.ConnectivityIgnore),
 		"proof": jsonEnum("'expiry' allows failover without a fence device, after the group's virtual IPs and disk reservations have expired. "+

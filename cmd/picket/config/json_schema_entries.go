@@ -38,6 +38,10 @@ func resourceJSONSchema() *jsonSchema {
 		"on_fail": jsonEnum("The response to a failed health check.", state.OnFailRestart, state.OnFailMove, state.OnFailStop,
 			state.OnFailFence, state.OnFailIgnore).withDefault(state.OnFailRestart).named("on-fail"),
 		"clone": jsonBool("true runs the resource on every node of the group. It is valid for systemd, script and ocf.", false).named("clone"),
+		"may_run_twice": jsonBool("true accepts that the service runs on two nodes at once, and is reachable on both, in a group with a 'proof' key.",
+			false).named("may-run-twice"),
+		"data": jsonEnum("Admits a database to a group without storage or replication. 'disposable' accepts the loss of its data in a failover, "+
+			"and 'external' states that every node has the same data.", dataDisposable, dataExternal).named("data"),
 	}
 	resource := func(own jsonProperties, required ...string) *jsonSchema {
 		return jsonMapping("", mergeKeys(common, own), required...)

@@ -33,7 +33,7 @@ func TestReplicatedResourcesAreParsed(t *testing.T) {
 	if g.Proof().NeedsFencing() || g.Resources[0].Copies != state.Followed || g.Resources[0].Monitor != minMonitorInterval {
 		t.Errorf("%+v", g)
 	}
-	if len(warnings) != 1 || strings.Contains(warnings[0], "two nodes at once") {
+	if len(warnings) > 0 {
 		t.Errorf("warnings: %q", warnings)
 	}
 	_, warnings = parseValid(t, replicatedPreamble+resourcesLine(vipResource, promotedResource))

@@ -14,15 +14,16 @@ func TestProofByReplication(t *testing.T) {
 	for _, c := range []struct {
 		proof, nodes, resources string
 		valid                   bool
-		want                    string // part of the expected error or warning
+		want                    string // part of the expected error
 	}{
-		{"replication", both, db + ip, true, "outdated reads"},
-		{"replication", both, db, true, "outdated reads"},
-		{"replication", both, db + ", {systemd: pgbouncer}", true, "pgbouncer.service may briefly run on two nodes"},
+		{"replication", both, db + ip, true, ""},
+		{"replication", both, db, true, ""},
+		{"replication", both, db + ", {systemd: pgbouncer}", true, ""},
+		{"replication", both, db + ", {systemd: app}", false, "add 'may_run_twice: true'"},
 		{"replication", both, "{postgresql: 15/main, max_loss: 1MB}", false, "set 'max_loss: 0'"},
 		{"replication", "node1", db, false, "no node for a standby"},
 		{"replication", both, ip[2:], false, "no postgresql resource"},
-		{"replication", both, drbd + "}, {systemd: redis}" + ip, true, "redis.service must be stored on the group's DRBD devices"},
+		{"replication", both, drbd + "}, {systemd: redis}" + ip, true, ""},
 		{"replication", both, drbd + ", on_fail: ignore}", false, "cannot be ignored"},
 		{"replication", both, drbd + ", options: journal_path=/dev/sdb}", false, "journal_path"},
 		{"replication", both, drbd + "}, {filesystem: /y, device: /dev/sdb, type: ext4}", false, "/y is not a file system directly on a DRBD device"},
@@ -39,7 +40,7 @@ func TestProofByReplication(t *testing.T) {
 		if err != nil {
 			output = err.Error()
 		}
-		if (err == nil) != c.valid || !strings.Contains(output, c.want) || strings.Contains(output, "has no fence device") {
+		if (err == nil) != c.valid || !strings.Contains(output, c.want) || len(got.Warnings) > 0 {
 			t.Errorf("%+v: got %s", c, output)
 		}
 		if err == nil {

@@ -63,6 +63,7 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 	var res state.ResourceConfig
 	var kindFields []field
 	var clone *field
+	var declared declarations
 	kind, mixed := "", false
 	known := resourceKeys
 	known.suggestable = keysOfResource(mappingKeys(n))
@@ -82,7 +83,7 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 		case !r.checkKey(f, subject, known):
 		case f.name == "clone":
 			clone = &f
-		case r.readCommonResourceKey(subject, f, &res):
+		case r.readCommonResourceKey(subject, f, &res), r.readDeclaration(subject, f, &declared):
 		default:
 			if slices.Contains(resourceKindNames, f.name) {
 				if kind != "" {
@@ -118,6 +119,7 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 		r.fail(n, "write "+ipResourceExample+" or "+filesystemResourceExample, "%s does not specify its kind with one of the keys %s", subject,
 			strings.Join(resourceKindNames, ", "))
 	}
+	r.declarations[res.ID] = declared
 	return res, len(r.errs)+r.omittedErrs == errsBefore
 }
 
@@ -155,7 +157,7 @@ func (r *clusterReader) rejectMisusedFilesystemKey(fields []field) bool {
 const minMonitorInterval = 200 * time.Millisecond
 
 // commonResourceKeys are the keys that every kind of resource accepts.
-var commonResourceKeys = []string{"monitor", "start_timeout", "stop_timeout", "on_fail", "clone"}
+var commonResourceKeys = []string{"monitor", "start_timeout", "stop_timeout", "on_fail", "clone", "may_run_twice", "data"}
 
 const onFailChoices = "restart, move, stop, fence or ignore"
 
@@ -164,8 +166,8 @@ var monitorKeys = keySet{known: []string{"interval", "timeout", "depth"}}
 
 const monitorExample = "{interval: 10s, timeout: 5s}"
 
-// readCommonResourceKey reads f into res if f is one of commonResourceKeys other than "clone", and reports
-// whether it is.
+// readCommonResourceKey reads f into res if f sets a timeout, the health check or the response to a failure, and reports
+// whether it does.
 func (r *clusterReader) readCommonResourceKey(subject string, f field, res *state.ResourceConfig) bool {
 	switch f.name {
 	case "monitor":

@@ -8,31 +8,48 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-func TestDeadlineCovers(t *testing.T) {
-	const web = "resources: [{ip: 192.168.60.200/24, interface: eth0}, {systemd: dns, clone: true}, {systemd: web}]"
-	for _, c := range []struct{ group, wantCovered, wantText string }{
-		{"proof: expiry, deadline_covers: services, " + web, "systemd:web.service", "but not from Unix sockets"},
-		{"proof: replication, deadline_covers: services, resources: [{postgresql: 17/main, min_standbys: 0}]", "postgresql:17/main", "but not from Unix sockets"},
-		{"proof: expiry, deadline_covers: addresses, " + web, "", "can still use the network"},
-		{"proof: expiry, " + web, "", "can still use the network"},
-		{"deadline_covers: services, " + web, "", "has no effect"},
-		{"proof: expiry, deadline_covers: all, " + web, "", "use addresses or services"},
+// TestServiceDeadline checks which services get a deadline, which of them must not escape it, and the log format that this takes.
+func TestServiceDeadline(t *testing.T) {
+	const (
+		web  = "resources: [{ip: 192.168.60.200/24, interface: eth0}, {systemd: dns, clone: true}, {systemd: nginx}]"
+		disk = "proof: expiry, resources: [{disk: /dev/sdb}, {filesystem: /srv, device: /dev/sdb, type: xfs}, "
+		nfs  = "{systemd: nfsdcld}, {systemd: nfs-server, may_run_twice: true}"
+		db   = "proof: replication, resources: [{postgresql: 17/main, min_standbys: 0"
+	)
+	for group, want := range map[string]string{
+		"proof: expiry, " + web:                             "nginx.service; format 10",
+		"proof: expiry, deadline_covers: services, " + web:  "nginx.service; format 10",
+		"proof: expiry, deadline_covers: addresses, " + web: "keep serving clients on a failed node",
+		"proof: expiry, deadline_covers: all, " + web:       "use services",
+		"deadline_covers: services, " + web:                 "format 8",
+		db + "}]":                                           "17/main (required); format 10",
+		db + "}, {systemd: app, may_run_twice: true}]":      "17/main (required); app.service; format 10",
+		db + ", may_run_twice: true}]":                      "17/main; format 11",
+		disk + "{systemd: app}]":                            "app.service (required); format 10",
+		disk + "{systemd: app, may_run_twice: true}]":       "app.service; format 11",
+		disk + "{systemd: nfs-server}]":                     "if all clients mount the virtual IP",
+		disk + nfs + "]":                                    "format 10",
+		disk + nfs + ", {systemd: smbd}]":                   "nfsdcld.service (required); nfs-server.service; smbd.service (required); format 11",
+		"proof: replication, resources: [{drbd: r0}]":       "format 10",
 	} {
-		f, err := ParseCluster("c.yaml", []byte(specimenNodes+"groups:\n  web: {nodes: [node1, node2], "+c.group+"}\n"))
-		if text := fmt.Sprint(f.Warnings, err); !strings.Contains(text, c.wantText) {
-			t.Errorf("%s: %q lacks %q", c.group, text, c.wantText)
-		}
+		f, err := ParseCluster("c.yaml", []byte(specimenNodes+"groups:\n  web: {nodes: [node1, node2], "+group+"}\n"))
 		if err != nil {
+			if strings.Contains(want, "format") || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want %q", group, err, want)
+			}
 			continue
 		}
-		covered := ""
-		for _, r := range f.Config.Group("web").Resources {
-			if r.HasServiceDeadline() {
-				covered += string(r.ID)
+		got, list := "", f.Config.Group("web").Resources
+		for _, r := range list {
+			if _, name, _ := strings.Cut(string(r.ID), ":"); state.NeedsCoverage(list, &r) {
+				got += name + " (required); "
+			} else if r.HasServiceDeadline() {
+				got += name + "; "
 			}
 		}
-		if format, _ := state.RequiredFormat(&f.Config); covered != c.wantCovered || (format == 10) != (covered != "") {
-			t.Errorf("%s: %q is covered in format %d, want %q", c.group, covered, format, c.wantCovered)
+		format, _ := state.RequiredFormat(&f.Config)
+		if got += fmt.Sprint("format ", format); got != want {
+			t.Errorf("%s: got %q, want %q", group, got, want)
 		}
 	}
 }

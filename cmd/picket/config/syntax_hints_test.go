@@ -229,8 +229,8 @@ func TestRemedies(t *testing.T) {
 		{
 			"resource", "- ocf: heartbeat:mysql\n  params: {test_passwd: x}", "appears to be a secret",
 			"{file: /etc/picket/test_passwd}",
-			"- ocf: heartbeat:mysql\n  params: {test_passwd: {file: /etc/picket/test_passwd}}",
-			"- ocf: heartbeat:mysql\n  params:\n    test_passwd:\n      file: /etc/picket/test_passwd",
+			"- ocf: heartbeat:mysql\n  data: external\n  params: {test_passwd: {file: /etc/picket/test_passwd}}",
+			"- ocf: heartbeat:mysql\n  data: external\n  params:\n    test_passwd:\n      file: /etc/picket/test_passwd",
 		},
 		{"group", "start_timeout: 90", "not a duration", "90s", "start_timeout: 90s", "start_timeout: 1m30s"},
 		{"group", "start_timeout: 2 minutes", "not a duration", "write 2m", "start_timeout: 2m", "start_timeout: 120s"},

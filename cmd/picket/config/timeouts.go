@@ -32,9 +32,9 @@ type unsetTimeouts struct {
 }
 
 // ApplyRequiredTimes sets the timeouts and monitor intervals that the file omits to the values that the
-// resources require. Values that the file specifies are not changed, but the method returns a warning for each
-// timeout that is shorter than the resource's metadata recommends.
-func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (warnings []string) {
+// resources require. Values that the file specifies are not changed, but the method reports each timeout that is shorter than the
+// resource's metadata recommends. That is a danger if it would kill a service that is saving its data, and otherwise a warning.
+func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (warnings, dangers []string) {
 	for i := range c.Config.Groups {
 		g := &c.Config.Groups[i]
 		if o := c.unsetTimeouts[g.Name]; o.start || o.stop || len(o.monitor) > 0 {
@@ -43,12 +43,22 @@ func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (w
 		}
 		for _, r := range g.Resources {
 			if l := required[r.ID]; l.Asked {
-				warnings = append(warnings, c.warnIfTooShort(r, "start_timeout", effectiveTimeout(r.StartTimeout, g.StartTimeout), l.Start)...)
-				warnings = append(warnings, c.warnIfTooShort(r, "stop_timeout", effectiveTimeout(r.StopTimeout, g.StopTimeout), l.Stop)...)
+				warnings = append(warnings, c.describeIfTooShort(r, "start_timeout", effectiveTimeout(r.StartTimeout, g.StartTimeout), l.Start)...)
+				stop := c.describeIfTooShort(r, "stop_timeout", effectiveTimeout(r.StopTimeout, g.StopTimeout), l.Stop)
+				if c.mayLoseDataIfKilled(g, &r) {
+					dangers = append(dangers, stop...)
+				} else {
+					warnings = append(warnings, stop...)
+				}
 			}
 		}
 	}
-	return warnings
+	return warnings, dangers
+}
+
+// mayLoseDataIfKilled reports whether r belongs to a group with data, and is not known to keep none of its own.
+func (c *Cluster) mayLoseDataIfKilled(g *state.GroupConfig, r *state.ResourceConfig) bool {
+	return slices.ContainsFunc(g.Resources, HoldsData) && !isStateless(r) && c.declarations[r.ID].data != dataDisposable
 }
 
 // OmitsStopTimeout reports whether a resource has no stop timeout, and the file sets none for its group either.
@@ -69,7 +79,7 @@ func effectiveTimeout(d, group time.Duration) time.Duration {
 	return group
 }
 
-func (c *Cluster) warnIfTooShort(r state.ResourceConfig, key string, have, need time.Duration) []string {
+func (c *Cluster) describeIfTooShort(r state.ResourceConfig, key string, have, need time.Duration) []string {
 	if have >= need {
 		return nil
 	}

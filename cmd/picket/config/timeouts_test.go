@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ func TestApplyRequiredTimes(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, group, fs, pg string
+		data                string
 		start, stop         time.Duration // the group's timeouts
 		pgStop              time.Duration
 		warns               []string
@@ -44,6 +46,8 @@ func TestApplyRequiredTimes(t *testing.T) {
 			pgStop: 20 * time.Second,
 			warns:  []string{"the stop_timeout of ocf:heartbeat:pgsql is 20s"},
 		},
+		{name: "its data is disposable", group: "stop_timeout: 10s", data: dataDisposable, start: 200 * time.Second, stop: 10 * time.Second,
+			warns: []string{"the stop_timeout of ocf:heartbeat:pgsql is 10s"}},
 		{name: "nobody asked", group: "stop_timeout: 130s", fs: ", stop_timeout: 5s", start: 200 * time.Second, stop: 130 * time.Second},
 	} {
 		group := c.group
@@ -51,13 +55,19 @@ func TestApplyRequiredTimes(t *testing.T) {
 			group = "failback: false"
 		}
 		text := "cluster: demo\nnodes: {node1: {}, node2: {}}\ngroups:\n  db:\n    nodes: [node1, node2]\n    " + group +
-			"\n    resources:\n      - {ocf: 'heartbeat:pgsql'" + c.pg + "}\n      - {filesystem: /data, device: /dev/sdx, type: ext4" + c.fs + "}\n"
+			"\n    resources:\n      - {ocf: 'heartbeat:pgsql', data: " + cmp.Or(c.data, dataExternal) + c.pg + "}\n      - {filesystem: /data, device: /dev/sdx, type: ext4" + c.fs + "}\n"
 		f, err := ParseCluster("c.yaml", []byte(text))
 		if err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
 		before := f.Config.Groups[0].Resources[0]
-		warns := f.ApplyRequiredTimes(required)
+		harmless, warns := f.ApplyRequiredTimes(required)
+		if c.data == dataDisposable {
+			harmless, warns = warns, harmless
+		}
+		if len(harmless) > 0 {
+			t.Errorf("%s: these findings have the wrong severity: %q", c.name, harmless)
+		}
 		g := f.Config.Groups[0]
 		if g.StartTimeout != c.start || g.StopTimeout != c.stop || g.Resources[0].StopTimeout != c.pgStop {
 			t.Errorf("%s: got group start timeout %v, group stop timeout %v, database stop timeout %v", c.name, g.StartTimeout, g.StopTimeout,

@@ -105,8 +105,6 @@ func (r *clusterReader) readWatchdogEvidence(f field) {
 		return
 	}
 	r.cfg.WatchdogEvidence = s
-	r.warn(f.key, "use it only for testing, and fence virtual machines through their hypervisor",
-		"watchdog_evidence: any trusts software and virtual watchdogs, so a paused virtual machine or a hung kernel can resume, cause split brain and destroy data")
 }
 
 // checkWatchdogs checks each node's watchdog timeout against the timing settings, and warns about nodes that

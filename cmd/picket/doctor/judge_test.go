@@ -258,7 +258,7 @@ nodes: {node1: %[1]s, node2: %[1]s, node3: %[1]s}
 groups:
   web: {nodes: [node1, node2, node3], proof: expiry, resources: [{ip: 192.168.60.200/24, interface: eth0}]}
 %[2]s`
-	const db = "  db: {nodes: [node1, node2], resources: [{systemd: postgresql.service}]}\n"
+	const db = "  db: {nodes: [node1, node2], resources: [{systemd: postgresql.service, data: external}]}\n"
 	for name, c := range map[string]struct{ node, more, want string }{
 		"addresses that expire": {"{}", "", ""},
 		"a database beside":     {"{}", db, "single-points warn eth0, fence-devices bad node1, fence-devices bad node2"},

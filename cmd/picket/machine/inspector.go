@@ -139,11 +139,9 @@ func (insp *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *res
 		return obstacle
 	}
 	if insp, ok := x.(resources.Examiner); ok {
-		if obstacle := insp.Examine(ctx); obstacle != nil {
-			return withServiceDeadlineWarning(c, obstacle)
-		}
+		return insp.Examine(ctx)
 	}
-	return withServiceDeadlineWarning(c, nil)
+	return nil
 }
 
 // Probe tries a built-in health check once. It returns why the check fails, or "" if it passes or the result is

@@ -144,7 +144,7 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 	if err := claimBeforeStart(ctx, x.config, claim); err != nil {
 		return err
 	}
-	if err := r.opts.ServiceDeadlines.attach(ctx, req.Group, x.config, x.resource); err != nil {
+	if err := r.opts.ServiceDeadlines.attach(ctx, req.Group, x.config, x.resource, r.mustStartWithFilter(x.config, req)); err != nil {
 		return err
 	}
 	return x.resource.Start(ctx, req.Epoch, req.Adopt)

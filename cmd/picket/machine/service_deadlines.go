@@ -164,9 +164,9 @@ func (d *ServiceDeadlines) Close() (err error) {
 	return err
 }
 
-// attach applies the deadline to the cgroup in which a resource is about to start. If that is impossible, the resource starts without
-// a deadline, and checkCoverage gives the reason. d may be nil.
-func (d *ServiceDeadlines) attach(ctx context.Context, group ids.Group, c state.ResourceConfig, r resources.Resource) error {
+// attach applies the deadline to the cgroup in which a resource is about to start. If that is impossible and not required, the resource
+// starts without a deadline, and checkCoverage gives the reason. d may be nil.
+func (d *ServiceDeadlines) attach(ctx context.Context, group ids.Group, c state.ResourceConfig, r resources.Resource, required bool) error {
 	if d == nil || !c.HasServiceDeadline() {
 		return nil
 	}
@@ -188,6 +188,8 @@ func (d *ServiceDeadlines) attach(ctx context.Context, group ids.Group, c state.
 		s.filter, s.unadopted = f, nil
 	case s.unadopted != nil: // The stop that follows removes the cgroup, and the filter with it.
 		return fmt.Errorf("the packet filter of an earlier picket daemon blocks this service, and cannot be opened: %w", s.unadopted)
+	case required:
+		return fmt.Errorf("cannot apply the service deadline: %w", err)
 	}
 	s.group, s.unfiltered, s.checkedAt = group, err, time.Time{}
 	return nil
@@ -288,19 +290,30 @@ func (d *ServiceDeadlines) wasSilentSince(st state.State, group ids.Group, since
 	return false
 }
 
-// withServiceDeadlineWarning adds to a warning, which may be nil, that this machine cannot apply the deadline of a resource.
-func withServiceDeadlineWarning(c state.ResourceConfig, o *resources.Obstacle) *resources.Obstacle {
-	if !c.HasServiceDeadline() || o != nil && !o.Works {
-		return o
+// CheckServiceDeadline returns why this machine cannot apply a deadline to a resource, or nil.
+func (insp *Inspector) CheckServiceDeadline(c state.ResourceConfig) error {
+	if err := addrfilter.CheckCgroupSupport(); err != nil || c.Systemd != nil {
+		return err
 	}
-	err := addrfilter.CheckCgroupSupport()
-	if err == nil {
-		return o
+	programs, err := insp.programs.get(insp.opts)
+	if err != nil {
+		return err
 	}
-	text := fmt.Sprintf("the deadline does not cover %s, because %v", c.ID, err)
-	if o == nil {
-		return &resources.Obstacle{Text: text, Works: true}
+	return programs.CheckCgroups()
+}
+
+// mustStartWithFilter reports whether a start must fail if its filter cannot be attached, because the group would fail over until the log
+// records that. A service that is already running is not stopped for this, and neither is one on a machine that never had filters.
+func (r *Resources) mustStartWithFilter(c state.ResourceConfig, req resources.Request) bool {
+	if req.Adopt || !c.HasServiceDeadline() {
+		return false
 	}
-	o.Text += "; " + text
-	return o
+	s := r.opts.State()
+	g := s.Group(req.Group)
+	if g == nil {
+		return false
+	}
+	// An instance keeps the configuration from which it was created, so only the log has the current value of MayEscape.
+	isRequired := func(held state.ResourceConfig) bool { return held.ID == c.ID && state.NeedsCoverage(g.Held, &held) }
+	return slices.ContainsFunc(g.Held, isRequired) && r.CheckServiceDeadline(c) == nil
 }

@@ -42,7 +42,7 @@ func startConfined(t *testing.T, stateDir string, s confinedService, left time.D
 	d := NewServiceDeadlines(stateDir, "boot")
 	t.Cleanup(func() { d.Close() })
 	d.Set(core.SetServiceDeadline{Resource: confinedConfig.ID, At: deadline.Now() + left})
-	if err := d.attach(t.Context(), "web", confinedConfig, s); err != nil {
+	if err := d.attach(t.Context(), "web", confinedConfig, s, false); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -107,7 +107,7 @@ func TestFailingSearchEndsCoverage(t *testing.T) {
 	d := startConfined(t, t.TempDir(), s, time.Hour)
 	check := func() resources.Coverage {
 		d.byID[confinedConfig.ID].checkedAt = time.Time{}
-		return d.checkCoverage(t.Context(), confinedConfig, s)
+		return d.checkCoverage(t.Context(), confinedConfig, s, false)
 	}
 	for i := 1; i <= maxFailedSearches; i++ {
 		if got, isLast := check(), i == maxFailedSearches; got.Checked != isLast || (got.Gap != "") != isLast {
@@ -139,7 +139,7 @@ func TestLiftServiceDeadline(t *testing.T) {
 		if (f.Deadline() == addrfilter.Never) != c.wantLifted {
 			t.Errorf("%s: the deadline is %v", c.name, f.Deadline())
 		}
-		if d.attach(t.Context(), "web", confinedConfig, s) == nil {
+		if d.attach(t.Context(), "web", confinedConfig, s, false) == nil {
 			t.Errorf("%s: an abandoned start continues without a deadline", c.name)
 		}
 	}
@@ -153,7 +153,7 @@ func TestServiceCoverage(t *testing.T) {
 		if want == lost {
 			os.Remove(s.dir)
 		}
-		if got := d.checkCoverage(t.Context(), confinedConfig, s); !got.Checked || !strings.Contains(got.Gap, want) || (got.Gap == "") != (want == "") {
+		if got := d.checkCoverage(t.Context(), confinedConfig, s, false); !got.Checked || !strings.Contains(got.Gap, want) || (got.Gap == "") != (want == "") {
 			t.Errorf("got %+v, want the gap %q", got, want)
 		}
 	}
@@ -173,6 +173,18 @@ func TestSilencedServiceDoesNotFailItsCheck(t *testing.T) {
 			if err == nil || errors.Is(err, resources.ErrNotAsked) == wantCounted {
 				t.Errorf("with %v left (inherited: %t): %v", left, isInherited, err)
 			}
+		}
+	}
+}
+
+// TestStartWithoutFilter checks that only a service that needs its deadline fails to start without one.
+func TestStartWithoutFilter(t *testing.T) {
+	for _, required := range []bool{false, true} {
+		d := NewServiceDeadlines(t.TempDir(), "boot")
+		d.Set(core.SetServiceDeadline{Resource: confinedConfig.ID, At: deadline.Now() + time.Hour})
+		err := d.attach(t.Context(), "web", confinedConfig, confinedService{err: errors.New("no cgroup")}, required)
+		if (err != nil) != required {
+			t.Errorf("required: %t, but the start gives %v", required, err)
 		}
 	}
 }

@@ -50,6 +50,7 @@ type resourceInspector interface {
 	LeastTimes(ctx context.Context, c state.ResourceConfig) (config.RequiredTimes, bool)
 	Agent(ctx context.Context, c state.ResourceConfig) (ocf.Metadata, error)
 	Containment() string
+	CheckServiceDeadline(c state.ResourceConfig) error
 	ProbeService(ctx context.Context, a core.ProbeService) core.ServiceProbed
 	Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error)
 }

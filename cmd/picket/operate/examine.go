@@ -45,6 +45,8 @@ type ExaminerOptions struct {
 	ProbeService func(context.Context, core.ProbeService) core.ServiceProbed
 	// TryDisk takes one step of the test of whether a disk enforces reservations. It may be nil.
 	TryDisk func(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error)
+	// Deadline returns why this node cannot apply the service deadline to a resource. It may be nil.
+	Deadline func(state.ResourceConfig) error
 	// Alerts returns the problems that may keep this node's alerts from arriving, keyed by target ID.
 	Alerts func(context.Context, []state.AlertTarget) map[string]string
 	// Watchdog returns an error if this node cannot use the watchdog that a configuration assigns to it.
@@ -109,6 +111,9 @@ func buildExamineRequests(c, old state.Config, nodes []state.Node, all bool) map
 				case len(q.Resources) >= maxExaminedResources:
 				case needsCheck(name):
 					q.Resources = append(q.Resources, r)
+					if state.NeedsCoverage(g.Resources, &r) {
+						q.NeedCoverage = append(q.NeedCoverage, r.ID)
+					}
 				case checkIdentity:
 					q.Twins = append(q.Twins, r)
 				}

@@ -66,7 +66,7 @@ func (r *Examiner) testDisks(ctx context.Context, c config.Cluster, s state.Stat
 				owner = current.Owner.Node
 			}
 			enabled := enabledGroup(c.Config, g.Name) != nil
-			mayReserve := !dry && len(v.refusals) == 0 && enabled
+			mayReserve := !dry && len(v.refusals)+len(v.dangers) == 0 && enabled
 			verdict := testDisk(g.Nodes, otherMembers(s, g.Nodes), owner, mayReserve, func(nodes []ids.Node, step reservation.TrialStep) diskViews {
 				return r.queryDisk(ctx, s, nodes, diskRequest{res.Device(), step})
 			})
@@ -83,8 +83,10 @@ func (r *Examiner) testDisks(ctx context.Context, c config.Cluster, s state.Stat
 			case verdict.unsafe != "":
 				d.Text = fmt.Sprintf("%s does not enforce reservations: %s", res.Device(), verdict.unsafe)
 				d.Fix = "attach the disk to each node directly, for example with iSCSI, or use fencing instead"
-				if isNew {
+				if isNew && g.Proof().NeedsFencing() {
 					v.refusals = append(v.refusals, d.OneLine())
+				} else if isNew { // Nothing else would keep a former owner off the disk.
+					v.dangers = append(v.dangers, d.OneLine())
 				}
 				v.warnings = append(v.warnings, d.OneLine())
 			case verdict.untested != "":

@@ -34,6 +34,8 @@ const (
 // cluster configuration that the node is to check.
 type examineRequest struct {
 	Resources []state.ResourceConfig `json:"resources,omitempty"`
+	// NeedCoverage names those of the resources that must not escape their service deadline.
+	NeedCoverage []ids.Resource `json:"need_coverage,omitempty"`
 	// Twins lists additional resources for which only examineResponse.Twins is wanted.
 	Twins []state.ResourceConfig `json:"twins,omitempty"`
 	Fence []nodeFenceDevice      `json:"fence,omitempty"`
@@ -146,6 +148,9 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 		}
 		forEachResource(q.Resources, func(x state.ResourceConfig) {
 			o := r.Resources.Examine(ctx, x)
+			if slices.Contains(q.NeedCoverage, x.ID) {
+				o = r.examineCoverage(x, o)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if o != nil {

@@ -80,7 +80,7 @@ func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (lis
 	for n, q := range requests {
 		times := slices.DeleteFunc(q.Times, func(r state.ResourceConfig) bool { return !hasDefaultStop[r.ID] })
 		// A check needs no examination where it is already running.
-		requests[n] = examineRequest{Times: times, Resources: slices.DeleteFunc(q.Resources, func(r state.ResourceConfig) bool {
+		requests[n] = examineRequest{Times: times, NeedCoverage: q.NeedCoverage, Resources: slices.DeleteFunc(q.Resources, func(r state.ResourceConfig) bool {
 			if !r.IsCheck() {
 				return false
 			}

@@ -72,7 +72,8 @@ func (r *Examiner) applyRequiredTimes(ctx context.Context, c *config.Cluster, s 
 			v.refusals = append(v.refusals, d.OneLine())
 		}
 	}
-	v.warnings = append(v.warnings, c.ApplyRequiredTimes(required)...)
+	tooShort, dangerouslyShort := c.ApplyRequiredTimes(required)
+	v.warnings, v.dangers = append(v.warnings, tooShort...), append(v.dangers, dangerouslyShort...)
 }
 
 // resourcesWithDefaultStop returns the agents and units of the active configuration that have no stop timeout from either the

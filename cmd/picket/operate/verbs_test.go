@@ -24,7 +24,7 @@ func TestCheck(t *testing.T) {
 		{control.Operation{Kind: "group-move"}, "operation group-move requires the group argument"},
 		{control.Operation{Kind: "group-ban", Group: "web"}, "operation group-ban requires a node (--node)"},
 		{control.Operation{Kind: "config-rollback"}, "operation config-rollback requires a target revision"},
-		{control.Operation{Kind: "fence", Node: "n", For: time.Hour}, "operation fence does not accept --for, which applies only to apply-unconfirmed, token-create, web-token, node-standby, node-maintenance, group-move, group-ban, group-unmanage"},
+		{control.Operation{Kind: "fence", Node: "n", For: time.Hour}, "operation fence does not accept --for, which applies only to apply-unconfirmed, token-create, bootstrap-install, web-token, upgrade-postpone, node-standby, node-maintenance, group-move, group-ban, group-unmanage"},
 		{control.Operation{Kind: "fence-confirm", Node: "n", Confirm: "m", Reason: "r"},
 			"fence confirm requires the node's name a second time: add --confirm n"},
 		{control.Operation{Kind: "fence-confirm", Node: "n", Confirm: "n"},

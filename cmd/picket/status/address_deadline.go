@@ -42,7 +42,7 @@ func renderDeadlineCoverage(g *state.Group, conf *state.GroupConfig) *control.De
 	case !slices.ContainsFunc(conf.Resources, state.ResourceConfig.IsService):
 		out.Cause, out.Why = control.UncoveredNoServices, "the group has no services"
 	case !slices.ContainsFunc(conf.Resources, state.ResourceConfig.HasServiceDeadline):
-		out.Cause, out.Why = control.UncoveredNotEnabled, "the group does not have 'deadline_covers: services'"
+		out.Cause, out.Why = control.UncoveredNotEnabled, "the group's configuration gives its services no deadline"
 	case c.Gap != "":
 		out.Cause, out.Why = control.UncoveredEscapes, c.Gap
 	default:

@@ -12,7 +12,6 @@ import (
 	"github.com/goccy/go-yaml/parser"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
@@ -62,7 +61,7 @@ func CheckGolden(t *testing.T, dir string, r convert.Result, err error) error {
 	if err != nil {
 		return nil
 	}
-	c, err := config.ParseCluster("cluster.yaml", []byte(file))
+	c, err := Parse("cluster.yaml", []byte(file))
 	if len(c.Secrets) > 0 {
 		t.Error("the cluster configuration contains a password")
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -36,7 +36,7 @@ func TestLines(t *testing.T) {
 				return "error:\n" + err.Error() + "\n"
 			}
 			var b strings.Builder
-			if c, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil {
+			if c, err := converttest.Parse("x", []byte(r.ClusterFile())); err != nil {
 				b.WriteString("not complete:\n" + err.Error() + "\n")
 			} else {
 				writeSummary(&b, c.Config)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 	"github.com/picket-ha/picket/integration/tier"
 )
@@ -53,7 +52,7 @@ func TestRandomResourceLines(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, err, res.String())
 		}
-		if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil && !inheritedOrderError.MatchString(err.Error()) {
+		if _, err := converttest.Parse("x", []byte(r.ClusterFile())); err != nil && !inheritedOrderError.MatchString(err.Error()) {
 			t.Fatalf("seed %d: %v\n%s\n%s", seed, err, res.String(), r.ClusterFile())
 		}
 		findings := strings.ToLower(converttest.FormatFindings(r))

@@ -171,6 +171,7 @@ func (im *importer) addResources(g *group) {
 	if g == im.director {
 		g.resources = append(g.resources, convert.Resource{Keys: []convert.Pair{
 			{Key: "systemd", Value: "keepalived.service", Note: "runs LVS only (--check)"},
+			{Key: "may_run_twice", Value: "true", YAML: true},
 		}})
 	}
 	g.resources = append(g.resources, notifiers...)

@@ -27,7 +27,7 @@ var suggestionPlaces = []string{
 func checkValid(t *testing.T, r convert.Result) (suggestions []string) {
 	t.Helper()
 	file := r.ClusterFile()
-	if _, err := config.ParseCluster("x", []byte(file)); err != nil {
+	if _, err := converttest.Parse("x", []byte(file)); err != nil {
 		t.Errorf("the generated configuration is invalid: %v\n%s", err, file)
 	}
 	comments := regexp.MustCompile(`(?m)(^|\s)# .*`).FindAllString(file, -1)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 )
 
 // TestLines checks that realistic configurations become groups that behave as they did under Pacemaker. For
@@ -30,7 +30,7 @@ func TestLines(t *testing.T) {
 			}
 			_, out, _ := strings.Cut(r.ClusterFile(), "timing: default\n")
 			out = strings.Replace(out, "nodes:\n  a: {} # add a fence device\n  b: {} # add a fence device\n", "", 1)
-			if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil {
+			if _, err := converttest.Parse("x", []byte(r.ClusterFile())); err != nil {
 				out += "not complete:\n" + err.Error() + "\n"
 			}
 			for _, x := range r.Findings {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -38,7 +37,7 @@ func TestRandomConfigurations(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		c, err := config.ParseCluster("cluster.yaml", []byte(r.ClusterFile()))
+		c, err := converttest.Parse("cluster.yaml", []byte(r.ClusterFile()))
 		j := &importChecker{model: m, result: r, file: c.Config, seen: seen}
 		if err != nil {
 			j.fail("%v", err)

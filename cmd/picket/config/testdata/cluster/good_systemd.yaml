@@ -10,4 +10,5 @@ groups:
         interface: eth0
       - systemd: nginx.service
       - systemd: postgresql@15-main.service
+        data: external
         monitor: {interval: 30s}

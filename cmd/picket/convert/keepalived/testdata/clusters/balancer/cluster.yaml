@@ -19,3 +19,4 @@ groups:
       - ip: 192.168.60.200/32
         interface: eth0
       - systemd: keepalived.service # runs LVS only (--check)
+        may_run_twice: true

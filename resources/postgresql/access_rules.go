@@ -51,6 +51,7 @@ const (
 	// declaredRuleMarker ends with ownRuleMarker, so that these rules are replaced, and never copied, like picket's own.
 	declaredRuleMarker = " # from the cluster configuration" + ownRuleMarker
 	shieldRuleMarker   = " # this network is not in your listen_addresses" + ownRuleMarker
+	dormantRuleMarker  = " # you have not enabled ssl" + ownRuleMarker
 )
 
 // ownAccessRules returns the rules that picket itself needs in pg_hba.conf and pg_ident.conf, keyed by file

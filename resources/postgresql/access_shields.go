@@ -21,6 +21,9 @@ type networkRule struct {
 	needsNoPassword bool
 }
 
+// needsNoPassword includes ident, with which the client's machine vouches for itself.
+func needsNoPassword(method string) bool { return method == "trust" || method == "ident" }
+
 // parseNetworkRule returns false for any other line, and for a rule that names its hosts.
 func parseNetworkRule(line string) (r networkRule, ok bool) {
 	if strings.HasPrefix(strings.TrimSpace(line), "include") { // The other file may have any rule.
@@ -37,7 +40,7 @@ func parseNetworkRule(line string) (r networkRule, ok bool) {
 		r.clients, method = netip.PrefixFrom(a, bits), fields[5:]
 	}
 	r.selector, r.method = strings.Join(fields[:3], " "), strings.Join(method, " ")
-	r.needsNoPassword = method[0] == "trust" || method[0] == "ident" // With ident, the client's machine vouches for itself.
+	r.needsNoPassword = needsNoPassword(method[0])
 	return r, method[0] != "reject" && (r.clients.IsValid() || fields[3] == "all" || fields[3] == "samenet")
 }
 
@@ -96,6 +99,22 @@ func withShields(text string, shields []shield) string {
 		for _, s := range shields {
 			if ok && r.exceeds(s.subnet) && (s.isTotal || r.needsNoPassword) {
 				fmt.Fprintf(&b, "%s %s reject%s\n", r.selector, s.subnet, shieldRuleMarker)
+			}
+		}
+		b.WriteString(line)
+	}
+	return b.String()
+}
+
+// withoutTrustInTLS returns the text of pg_hba.conf with a reject above each hostssl rule that needs no password. Such a rule has
+// had no effect while the user kept TLS off, and must not get one because picket turns TLS on.
+func withoutTrustInTLS(text string) string {
+	var b strings.Builder
+	for line := range logicalLines(text) {
+		fields, _ := parseHBARule(strings.TrimSpace(continuation.Replace(line))) // An invalid rule has no fields.
+		if len(fields) > 0 && fields[0] == "hostssl" {
+			if method := 4 + slices.IndexFunc(fields[4:], func(f string) bool { return slices.Contains(hbaMethods, f) }); needsNoPassword(fields[method]) {
+				b.WriteString(strings.Join(fields[:method], " ") + " reject" + dormantRuleMarker + "\n")
 			}
 		}
 		b.WriteString(line)

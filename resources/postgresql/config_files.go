@@ -238,7 +238,11 @@ func (w *configWriter) writeAccessRules(v resources.View, primary map[string][]s
 			if standardName != hbaFile {
 				return mergeRules(old, own, nil, primary[standardName])
 			}
-			return withShields(mergeRules(cmp.Or(old, "local all postgres peer\n"), own, declared, primary[standardName]), w.planListening(v).shields)
+			text := mergeRules(cmp.Or(old, "local all postgres peer\n"), own, declared, primary[standardName])
+			if w.needsOwnCertificate() {
+				text = withoutTrustInTLS(text)
+			}
+			return withShields(text, w.planListening(v).shields)
 		})
 	}
 }

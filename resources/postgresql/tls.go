@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -148,19 +147,15 @@ func (s *diskState) unbindableCertificate() string {
 	return ""
 }
 
-// tlsObstacle refuses a server that its standbys could not verify, or that TLS would open to clients without a password.
+// tlsObstacle refuses a server that its standbys could not verify.
 func (s *diskState) tlsObstacle() *resources.Obstacle {
 	text := ""
-	isDormant := func(r networkRule) bool { return r.needsNoPassword && strings.HasPrefix(r.selector, "hostssl ") }
-	switch binding := s.channelBinding(); {
-	case binding == "":
+	switch s.channelBinding() {
+	case "":
 		text = s.programPath("postgres") + " was built without TLS, so replication is not encrypted: install a build with OpenSSL"
-	case binding == bindingImpossible:
+	case bindingImpossible:
 		text = "the signature algorithm of " + s.unbindableCertificate() + " does not support channel binding, so standbys cannot verify " +
 			"this server: use a certificate that is signed with RSA or ECDSA"
-	case s.needsOwnCertificate() && slices.ContainsFunc(s.usersNetworkRules(), isDormant):
-		text = s.configuredRulesFile(hbaFile) + " has a hostssl rule that needs no password, which takes effect because picket enables TLS: " +
-			"remove the rule, or move it under pg_hba in the cluster configuration"
 	default:
 		return nil
 	}

@@ -80,10 +80,10 @@ func TestReplicationWithEachCertificate(t *testing.T) {
 		a := p.a
 		p.awaitCertificate("") // Debian's snakeoil certificate, if the package has made one
 		a.appendToConf("ssl = off\nssl_ca_file = 'missing'")
+		p.sh("sed -i '1i hostssl all postgres 127.0.0.1 255.255.255.255 trust' " + a.db.configDir + "/pg_hba.conf")
 		p.awaitCertificate("picket")
-		p.sh("echo 'hostssl all all 192.0.2.0/24 trust' >>" + a.db.configDir + "/pg_hba.conf")
-		if o := a.db.Examine(p.ctx()); o == nil || !o.Unsafe || !strings.Contains(o.Text, "hostssl") {
-			p.Errorf("Examine: %+v", o)
+		if _, err := pgconn.Connect(p.ctx(), "host=127.0.0.1 sslmode=require user=postgres"); sqlState(err) != "28000" {
+			p.Errorf("a rule that had no effect without TLS: %v", err)
 		}
 		password, err := a.db.readPassword()
 		p.must(err)

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -32,6 +30,8 @@ type Database struct {
 	unlogged unloggedScan
 	// snapshot is a copy of the diskState at the last Tend or Halt, for use by Answer.
 	snapshot atomic.Pointer[diskState]
+	// allowsEmpty is set from RequestAllowEmpty until the first grant.
+	allowsEmpty atomic.Bool
 
 	// The following fields are used on a primary.
 	validHBA            atomic.Pointer[string] // the last text of pg_hba.conf that the server has parsed without an error
@@ -121,6 +121,7 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 	if !v.Founded {
 		return d.reportInitialData(ctx, v)
 	}
+	d.allowsEmpty.Store(false)
 	if d.needsInitialAdoption(v) {
 		return resources.ReplicaStatus{Is: state.CopyReady, Primary: d.isRunningPrimary(), RefusesClients: true}
 	}
@@ -189,11 +190,10 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 
 // reportInitialData reports which data this node has before the first grant. The origin includes the node's
 // name, so no two nodes report the same origin: only a primary can know that a standby has all its data. If no
-// node has data, the group's first node offers an empty cluster.
+// node has data, the group's first node offers an empty cluster, unless some node has had a database.
 func (d *Database) reportInitialData(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	if !d.node.Shadow {
-		// A record would belong to an earlier resource.
-		if err := os.Remove(d.recordFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := d.retireRecord(); err != nil {
 			return failedStatus(err)
 		}
 	}
@@ -213,6 +213,9 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 		return c
 	case d.control.system != "" && !d.hasNoUserData():
 		c.Primary = d.isRunningPrimary()
+	case !d.allowsEmpty.Load() && d.formerDatabase(v) != "": // The first node offers nothing while another one is ready.
+		c.Why, c.RefusesClients = "it has no data, but "+d.formerDatabase(v), true
+		return c
 	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(otherNodes(v), hasNoData)) > 0:
 		return busyStatus("the replica has no data yet")
 	case d.lacksCluster() && !v.Passive:

@@ -25,6 +25,9 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	if err := d.load(ctx); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: ctx.Err() == nil}
 	}
+	if o := d.misplacedDataObstacle(); o != nil {
+		return o
+	}
 	if !maps.Equal(d.declared.Parameters, d.applied.Parameters) {
 		if problem, _ := d.validateParameters(ctx, d.declared.Parameters); problem != "" { // The node checks again before it uses them.
 			return &resources.Obstacle{Text: "PostgreSQL rejects the parameters: " + problem, Works: true, Invalid: true}

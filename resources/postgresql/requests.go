@@ -53,7 +53,8 @@ var requestHandlers = map[string]requestHandler{
 	RequestCheckpoint: {operatorOnly: true, handle: func(_ *Database, ctx context.Context, r request) (any, error) {
 		return r.disk.checkpointAndSelect(ctx, "0")
 	}},
-	RequestRestart: {operatorOnly: true, args: 1, handle: (*Database).requestRestart},
+	RequestAllowEmpty: {operatorOnly: true, handle: (*Database).allowEmpty},
+	RequestRestart:    {operatorOnly: true, args: 1, handle: (*Database).requestRestart},
 
 	RequestRecover:          {operatorOnly: true, args: 1, handle: (*Database).requestRecovery},
 	RequestRecoveryStatus:   {handle: (*Database).recoveryStatus},

@@ -50,6 +50,7 @@ var changingCommands = []string{
 	"picket node undrain",
 	"picket postgresql accept-archive-gap",
 	"picket postgresql acknowledge-slots",
+	"picket postgresql create-empty",
 	"picket postgresql recover",
 	"picket postgresql reinit",
 	"picket postgresql restart",

@@ -22,6 +22,7 @@ func (r *runner) postgresqlCommand() *cobra.Command {
 		r.postgresqlRestartCommand(),
 		r.postgresqlReinitCommand(),
 		r.postgresqlRecoverCommand(),
+		r.postgresqlCreateEmptyCommand(),
 		r.postgresqlAcceptArchiveGapCommand(),
 		r.postgresqlAcknowledgeSlotsCommand(),
 	)

@@ -79,6 +79,9 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	if err := refuseOmittedGroups(&s, c, op); err != nil {
 		return control.Answer{}, err
 	}
+	if err := refuseReplacedDatabase(&s, &c.Config); err != nil {
+		return control.Answer{}, err
+	}
 	if err := r.checkAgentParams(ctx, c.Config, s); err != nil {
 		return control.Answer{}, err
 	}

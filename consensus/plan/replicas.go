@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -243,8 +242,12 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.Gr
 	lossID, cost := s.DataLoss(resource, choice)
 	args := []string{"group", string(p.group.Name), "resource", string(resource), "node", string(choice),
 		"loss", strconv.FormatUint(lossID, 10), "cost", cost}
+	isFirstStart := s.Replica(resource).Version == 0
+	if len(nodes)+len(unreported) == 0 && isFirstStart {
+		return state.GroupHeld, p.unknownInitialData(s, best, args)
+	}
 	if len(nodes)+len(unreported) == 0 {
-		return state.GroupHeld, reason.New(reason.DataUnknown, append(args, "why", p.describeUnknownData(s, resource)+caution)...)
+		return state.GroupHeld, reason.New(reason.DataUnknown, append(args, "why", "the last node with an in-sync replica was removed"+caution)...)
 	}
 	var misconfigured ids.Node
 	for _, n := range nodes {
@@ -280,6 +283,9 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.Gr
 	}
 	why := cmp.Or(describeExclusions(dataHolders), "the group's list of nodes does not include it") + caution
 	waits := reason.New(reason.WaitsForNewer, append(args, "nodes", state.JoinNodes(slices.Concat(nodes, unreported)), "why", why)...)
+	if isFirstStart && len(nodes) == 0 && !p.isKnownNewest(s, best) {
+		waits = withoutRecommendation(waits, lossID, waits.Remedy()[0])
+	}
 	if misconfigured != "" { // New settings are only the likely cause of a failed start, so the last resort is still named.
 		remedy := waits.Remedy()
 		remedy[0].Text = "first undo the new settings, which loses nothing if " + string(misconfigured) + " then starts"
@@ -327,36 +333,4 @@ func (p *placement) chosenByScore(s *state.State) bool {
 	return slices.ContainsFunc(p.verdicts, func(v Verdict) bool {
 		return v.Is == VerdictEligible && p.replicaScore(s, v.Node) < p.replicaScore(s, p.best.Node)
 	})
-}
-
-// describeUnknownData explains why no replica of resource r is known to have the authoritative data.
-func (p *placement) describeUnknownData(s *state.State, r ids.Resource) string {
-	if s.Replica(r).Version != 0 {
-		return "the last node with an in-sync replica was removed"
-	}
-	for _, a := range p.conf.Async {
-		if c := s.LatestReplicaReport(r, a.Node); c != nil && c.Origin != "" {
-			return "the asynchronous node " + string(a.Node) + " may have newer data; to keep that, list it under 'nodes'"
-		}
-	}
-	var claimants, async []ids.Node
-	for _, n := range p.conf.Nodes {
-		if c := s.LatestReplicaReport(r, n); c != nil && c.Origin != "" {
-			claimants = append(claimants, n)
-		} else if c != nil && c.Cause == state.CauseAsync {
-			async = append(async, n)
-		}
-	}
-	if len(claimants) == 0 && len(async) > 0 {
-		var losses []string
-		for _, n := range async {
-			_, cost := s.DataLoss(r, n)
-			losses = append(losses, string(n)+" has only an asynchronous replica, and promoting it would lose "+cost)
-		}
-		return strings.Join(losses, "; ")
-	}
-	if len(claimants) == 0 {
-		return "no node reports that it has any data"
-	}
-	return state.JoinNodes(claimants) + " have different data"
 }

@@ -71,7 +71,7 @@ func (p *placement) outdatedReplicaFallbacks(s *state.State, views nodeViews) (o
 		case c != nil && c.Origin != "" && c.Primary:
 			f.grade = gradePrimary
 		case c != nil && c.Origin != "":
-			f.grade = gradeClaimed
+			f.grade, f.position = gradeClaimed, c.Position
 		case c != nil && c.Cause == state.CauseAsync:
 			f.grade, f.position = gradeAsync, c.Position
 		case c != nil && f.available && !f.unreported && c.Is != state.CopyFailed && c.Is != state.CopyStopped:

@@ -414,7 +414,8 @@ func (s *pairTest) acceptLoss() {
 		command = regexp.MustCompile(`group accept-loss db --node \w+ --loss \d+`).FindString(strings.Join(strings.Fields(string(runPicket(s, s.ctx, m, "why", "db").Out)), " "))
 		return command != ""
 	})
-	s.mustPicket(m, strings.Fields(command)...)
+	// picket names no node for new disks, because it cannot tell whether one of them has data.
+	s.mustPicket(m, strings.Fields(strings.Replace(command, "NODE", s.l.Machines[0].Name, 1))...)
 }
 
 // isInSync reports whether a machine is in the in-sync set, according to the leader or another node with a

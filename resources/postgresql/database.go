@@ -28,6 +28,7 @@ type Database struct {
 	monitors monitors
 	warnings warnings
 	unlogged unloggedScan
+	lineage  lineageKeeper
 	// snapshot is a copy of the diskState at the last Tend or Halt, for use by Answer.
 	snapshot atomic.Pointer[diskState]
 	// allowsEmpty is set from RequestAllowEmpty until the first grant.
@@ -122,6 +123,7 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 		return d.reportInitialData(ctx, v)
 	}
 	d.allowsEmpty.Store(false)
+	d.lineage.stop()
 	if d.needsInitialAdoption(v) {
 		return resources.ReplicaStatus{Is: state.CopyReady, Primary: d.isRunningPrimary(), RefusesClients: true}
 	}
@@ -226,7 +228,8 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 	if d.control.system == "" {
 		return busyStatus(d.dataLossReason())
 	}
-	c.Origin, c.RefusesClients = d.control.system+" on "+string(v.Self), true
+	c.Origin, c.RefusesClients = "the database "+d.control.system+" on "+string(v.Self), true
+	d.addLineage(&c, v)
 	return c
 }
 
@@ -260,6 +263,7 @@ func (d *Database) Halt(ctx context.Context) error {
 func (d *Database) Close() error {
 	d.resetPrimaryState()
 	d.monitors.stop()
+	d.lineage.stop()
 	d.standby.reset()
 	d.recovery.cancel()
 	d.disconnect()

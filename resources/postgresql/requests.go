@@ -54,6 +54,7 @@ var requestHandlers = map[string]requestHandler{
 		return r.disk.checkpointAndSelect(ctx, "0")
 	}},
 	RequestAllowEmpty: {operatorOnly: true, handle: (*Database).allowEmpty},
+	requestLineage:    {handle: (*Database).answerLineage},
 	RequestRestart:    {operatorOnly: true, args: 1, handle: (*Database).requestRestart},
 
 	RequestRecover:          {operatorOnly: true, args: 1, handle: (*Database).requestRecovery},

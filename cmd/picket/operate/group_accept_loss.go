@@ -83,9 +83,25 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 				return control.Answer{}, unnecessaryLossError(v.Plan, s.Group(name), g, n.Name)
 			}
 		}
+		if err := refuseUnconfirmedWorseChoice(&s, v.Plan, accept); err != nil {
+			return control.Answer{}, err
+		}
 	}
 	text := fmt.Sprintf("group %s will use the data on %s; writes that exist only on other nodes will be overwritten", name, node)
 	return r.commit(ctx, op, accept, text)
+}
+
+// refuseUnconfirmedWorseChoice replaces the state machine's description of a loss if the status recommends another node, because that
+// description ends with a command for the node that the operator has named.
+func refuseUnconfirmedWorseChoice(s *state.State, p plan.Plan, accept state.ReplicaAccept) error {
+	held := findGroupView(p.Groups, accept.Group).Reason
+	best := held.Get("node")
+	_, res := state.Apply(*s, s.Index+1, state.Entry{Cmd: accept})
+	if res.Refused.Code != reason.RefusedLoss || held.Get("cost") == "" || best == string(accept.Node) {
+		return nil
+	}
+	return control.Refused(string(reason.RefusedLoss), res.Refused.Text()+"; the best replica that picket knows of is on "+best,
+		fmt.Sprintf("see: picket why %s; to choose %s anyway, repeat the command with --loss %s", accept.Group, accept.Node, res.Refused.Get("loss")))
 }
 
 // checkRestoredLoss refuses to choose restored data unless the group is stopped and no other resource would lose writes.

@@ -40,6 +40,8 @@ type roleConfig struct {
 	primaryRules map[string][]string // by file name; nil keeps the rules copied earlier
 	// recovery replaces the usual recovery settings while a rebuilt standby catches up from the archive.
 	recovery settings
+	// refusesClients puts refusalRules before the user's access rules.
+	refusesClients bool
 }
 
 // managedSettings returns the content of confFile: the parameters from the cluster configuration, and those that
@@ -72,7 +74,11 @@ func (d *dbServer) managedSettings(v resources.View, r roleConfig) settings {
 func (d *dbServer) configure(v resources.View, r roleConfig) error {
 	w := configWriter{dbServer: d}
 	w.writeCertificate()
-	w.writeAccessRules(v, r.primaryRules, d.applied.HBA)
+	declared := d.applied.HBA
+	if r.refusesClients {
+		declared = slices.Concat(refusalRules, declared)
+	}
+	w.writeAccessRules(v, r.primaryRules, declared)
 	set := d.managedSettings(v, r)
 	d.listener.allowAbsentAddresses()
 	w.writeManagedSettings(set)

@@ -150,6 +150,9 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 	slotsObserved := d.slots.observeSlots(ctx, st)
 	c := readyStatus()
 	switch {
+	case !v.Passive && d.canResume(v, st):
+		d.resetPrimaryState()
+		c = d.tendResumable(v)
 	case !st.primary:
 		d.resetPrimaryState()
 		if st.server != serverUnresponsive {

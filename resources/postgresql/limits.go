@@ -141,18 +141,11 @@ func (d *dbServer) loweredLimits(ctx context.Context, v resources.View) limits {
 // limits with those in pg_control only if hot_standby is on (CheckRequiredParameterValues in xlog.c).
 func (d *dbServer) startWithLoweredLimits(ctx context.Context, l limits) error {
 	d.disconnect()
-	options := settings{}
-	for name, value := range l {
-		options[name] = strconv.FormatInt(value, 10)
-	}
 	if err := d.createStandbySignal(); err != nil {
 		return err
 	}
-	if err := d.updateRecord(func(r *replicaRecord) {
-		r.Settings = settings{}
-		maps.Copy(r.Settings, d.rec.Settings)
-		maps.Copy(r.Settings, options)
-	}); err != nil {
+	options, err := d.recordLoweredLimits(l)
+	if err != nil {
 		return err
 	}
 	if d.Version < standbyDecodingVersion || len(d.logicalSlotsOnDisk()) == 0 {
@@ -161,6 +154,19 @@ func (d *dbServer) startWithLoweredLimits(ctx context.Context, l limits) error {
 		return err
 	}
 	return d.startServerWith(ctx, options)
+}
+
+// recordLoweredLimits replaces the inherited limits in the record with l, and returns l as settings.
+func (s *diskState) recordLoweredLimits(l limits) (settings, error) {
+	options := settings{}
+	for name, value := range l {
+		options[name] = strconv.FormatInt(value, 10)
+	}
+	return options, s.updateRecord(func(r *replicaRecord) {
+		r.Settings = settings{}
+		maps.Copy(r.Settings, s.rec.Settings)
+		maps.Copy(r.Settings, options)
+	})
 }
 
 // recordLimits writes the previous primary's new limits to pg_control by running it in single-user mode, in which no client can

@@ -125,7 +125,8 @@ func (d *Database) adoptExistingDatabase(ctx context.Context, v resources.View) 
 	})
 }
 
-// promote turns the standby into a primary. With synchronous replication, even its first commit waits for all
+// promote turns the standby into a primary, or lets a stopped primary resume.
+// With synchronous replication, even its first commit waits for all
 // other nodes of the in-sync set.
 func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoch, st serverStatus) error {
 	if !v.Node(v.Self).Complete {
@@ -147,10 +148,14 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 		}
 	}
 	d.slots.prepareSlotsForPromotion(ctx, v, st)
-	d.takeOverArchiveBacklog(v, st)
 	slotStandbys := withInSyncStandbys(names, d.cluster.View())
 	names = withMinStandbys(names, current)
-	if err := d.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err != nil {
+	role := roleConfig{syncStandbys: names, slotStandbys: slotStandbys}
+	if d.canResume(v, st) {
+		return d.resume(ctx, v, epoch, role)
+	}
+	d.takeOverArchiveBacklog(v, st)
+	if err := d.configure(v, role); err != nil {
 		return err
 	}
 	var err error

@@ -47,7 +47,7 @@ func (r *runner) postgresqlRestartCommand() *cobra.Command {
 		Long: `Restarts the standbys of GROUP and then its primary, and waits after each restart until all
 replicas are in sync again. To lower max_connections or a similar limit, it restarts the primary
 first. It refuses to begin if a server's configuration is invalid, and does not continue if a
-server fails to return. Like every promotion, a restart of the primary empties unlogged tables.
+server fails to return.
 
 If the command is interrupted, run it again with --pending.
 See docs/how-to/postgresql-settings.md.

@@ -96,6 +96,9 @@ func (w *world) reportReplica(gc state.GroupConfig, r state.ResourceConfig, n id
 		c.Origin = "assumed"
 	case c.Is == state.CopyStopped && !g.Stopped:
 		c.Is, c.Why = state.CopyReady, ""
+		if w.s.Replica(r.ID).Version == 0 && n == cmp.Or(g.MoveTo, gc.Nodes[0]) {
+			c.Origin = "assumed"
+		}
 	}
 	if g.LapseAt != 0 && r.Copies == state.Promoted && n != g.Owner.Node && canDetach(&w.s, r.ID, n) {
 		c.Detached = g.Epoch

@@ -159,6 +159,9 @@ func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 	if why := p.readWaitReason(); !why.IsZero() {
 		return why
 	}
+	if why := p.stoppedClaimantWaitReason(s); !why.IsZero() {
+		return why
+	}
 	if why := p.unreplicatedDataWaitReason(s); !why.IsZero() {
 		return why
 	}

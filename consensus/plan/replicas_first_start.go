@@ -24,6 +24,21 @@ func (p *placement) initialClaims(s *state.State, r ids.Resource) (claims []*sta
 	return claims
 }
 
+// stoppedClaimantWaitReason makes the first grant wait for an available node whose replica is still stopped. It has not looked at its
+// data yet, which may be newer than that of the first node to report.
+func (p *placement) stoppedClaimantWaitReason(s *state.State) reason.Reason {
+	for _, v := range p.verdicts {
+		if v.Reason.Code != reason.CopyBehind {
+			continue
+		}
+		r := ids.Resource(v.Reason.Get("resource"))
+		if c := s.LatestReplicaReport(r, v.Node); c != nil && c.Is == state.CopyStopped && s.Replica(r).Version == 0 {
+			return reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(r))
+		}
+	}
+	return reason.Reason{}
+}
+
 // isKnownNewest reports whether no replica is known or suspected to have data that the one of best lacks.
 func (p *placement) isKnownNewest(s *state.State, best *fallback) bool {
 	own := s.LatestReplicaReport(best.resource, best.behind.Node)

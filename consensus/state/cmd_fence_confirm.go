@@ -32,6 +32,7 @@ func (cmd FenceConfirm) apply(c applyContext) Result {
 	for _, name := range c.s.OwnedGroups(f.Target.Node, f.Target.Boot) {
 		g := c.s.Group(name)
 		c.markFencedByOwnFailure(f, g)
+		c.cancelInterruptedMove(g)
 		c.endOwnership(g, evidenceReason(f, ev))
 		c.dropIfUnconfigured(name)
 	}

@@ -38,6 +38,7 @@ func (cmd Lapsed) apply(c applyContext) Result {
 		r.Code = reason.ProvenDetached
 	}
 	c.recordFormerOwner(g)
+	c.cancelInterruptedMove(c.mutableGroup(cmd.Group))
 	c.endOwnership(c.mutableGroup(cmd.Group), r)
 	c.dropIfUnconfigured(cmd.Group)
 	c.reconcileHeldResources()

@@ -91,6 +91,14 @@ func (cmd Move) whyTargetRefused(s *State, gc *GroupConfig, n *Node) string {
 	return ""
 }
 
+// cancelInterruptedMove ends the pending move of a group with a primary, whose owner has failed. The target may lack writes
+// that another replica has, so the data must decide the failover, and a second outage for the move would follow at once.
+func (c applyContext) cancelInterruptedMove(g *Group) {
+	if c.has(RuleFailoverCancelsMove) && addsPromotable(nil, g.Held) && g.MoveTo != g.Owner.Node && g.MoveTerm.IsZero() {
+		g.MoveTo = ""
+	}
+}
+
 func (cmd Move) describe() string { return "move of group " + string(cmd.Group) }
 
 func (cmd Move) event(*State, uint64) Event {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/internal/scenario"
@@ -126,6 +127,42 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 			t.Errorf("only %d failovers were simulated, want at least 1000", grants)
 		case fault != "" && lost < 0:
 			t.Errorf("the model detected no lost write with the injected fault \"%s\"", fault)
+		}
+	}
+}
+
+// TestFailoverCancelsMove checks that the target of a move does not take precedence over newer replicas after the owner has failed.
+func TestFailoverCancelsMove(t *testing.T) {
+	for name, test := range map[string]struct {
+		format int
+		move   state.Move
+		want   ids.Node
+	}{
+		"move":             {state.Format, state.Move{Group: "db", To: "n2"}, ""},
+		"timed preference": {state.Format, state.Move{Group: "db", To: "n2", For: time.Hour}, "n2"},
+		"format 10":        {10, state.Move{Group: "db", To: "n2"}, "n2"},
+	} {
+		w := &replicationModel{t: t, s: scenario.NewState()}
+		w.s.Format = test.format
+		must := func(ok bool) {
+			t.Helper()
+			if !ok {
+				t.Fatalf("%s: entry %d was refused", name, w.s.Index)
+			}
+		}
+		for line := range strings.SplitSeq("admit n1 member eth0=10.0.0.1|mint a|mint b|admit n2 member eth0=10.0.0.2 tok=a|"+
+			"admit n3 member eth0=10.0.0.3 tok=b|up n1 boot=a|up n2 boot=a|up n3 boot=a", "|") {
+			must(w.applyLine("%s", line))
+		}
+		c, err := scenario.ParseConfig("node n1\nnode n2\nnode n3\ngroup db n1,n2 data1")
+		must(err == nil && w.apply(state.ConfigSet{Config: c}))
+		for _, n := range []ids.Node{"n1", "n2"} {
+			must(w.apply(state.ReplicaReport{Resource: "data1", Copy: state.Copy{Node: n, Boot: w.s.Node(n).Up.Boot, Is: state.CopyReady, Origin: "same"}}))
+		}
+		must(w.applyLine("grant db n1") && w.apply(test.move) && w.applyLine("intent n1 why=LOST_SILENT"))
+		must(w.applyLine("confirm n1 human=op reason=seen"))
+		if got := w.s.Group("db").MoveTo; got != test.want {
+			t.Errorf("%s: after the failure, the group moves to %q, want %q", name, got, test.want)
 		}
 	}
 }

@@ -249,6 +249,8 @@ const (
 	RuleFormerOwnersBindConfig Rule = 11
 	// RuleUnreplicatedData lets a primary report the data that a switchover would lose.
 	RuleUnreplicatedData Rule = 11
+	// RuleFailoverCancelsMove ends the pending move of a replicated resource when its owner fails.
+	RuleFailoverCancelsMove Rule = 11
 	// RuleStandbyByDefault makes the writes of three or more PostgreSQL replicas require a standby, and lets no minimum apply
 	// before the standbys have first been in sync.
 	RuleStandbyByDefault Rule = 11

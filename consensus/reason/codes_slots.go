@@ -2,17 +2,18 @@ package reason
 
 // The codes that concern the replication slots and subscriptions of a PostgreSQL resource.
 const (
-	DatabaseSlotAbandoned     Code = "DATABASE_SLOT_ABANDONED"
-	DatabaseSlotAcknowledged  Code = "DATABASE_SLOT_ACKNOWLEDGED"
-	DatabaseSlotAtRisk        Code = "DATABASE_SLOT_AT_RISK"
-	DatabaseSlotInvalid       Code = "DATABASE_SLOT_INVALID"
-	DatabaseSlotLags          Code = "DATABASE_SLOT_LAGS"
-	DatabaseSlotLost          Code = "DATABASE_SLOT_LOST"
-	DatabaseSlotNotSynced     Code = "DATABASE_SLOT_NOT_SYNCED"
-	DatabaseSlotRemoved       Code = "DATABASE_SLOT_REMOVED"
-	DatabaseSlotStale         Code = "DATABASE_SLOT_STALE"
-	DatabaseSubscriptionAsync Code = "DATABASE_SUBSCRIPTION_ASYNC"
-	RefusedSwitchoverLoss     Code = "REFUSED_SWITCHOVER_LOSS"
+	DatabaseSlotAbandoned       Code = "DATABASE_SLOT_ABANDONED"
+	DatabaseSlotAcknowledged    Code = "DATABASE_SLOT_ACKNOWLEDGED"
+	DatabaseSlotAtRisk          Code = "DATABASE_SLOT_AT_RISK"
+	DatabaseSlotInvalid         Code = "DATABASE_SLOT_INVALID"
+	DatabaseSlotLags            Code = "DATABASE_SLOT_LAGS"
+	DatabaseSlotLost            Code = "DATABASE_SLOT_LOST"
+	DatabaseSlotNotSynced       Code = "DATABASE_SLOT_NOT_SYNCED"
+	DatabaseSlotRemoved         Code = "DATABASE_SLOT_REMOVED"
+	DatabaseSlotStale           Code = "DATABASE_SLOT_STALE"
+	DatabaseSubscriptionAltered Code = "DATABASE_SUBSCRIPTION_ALTERED"
+	DatabaseSubscriptionAsync   Code = "DATABASE_SUBSCRIPTION_ASYNC"
+	RefusedSwitchoverLoss       Code = "REFUSED_SWITCHOVER_LOSS"
 )
 
 var slotCatalogue = []definition{
@@ -43,7 +44,9 @@ var slotCatalogue = []definition{
 	{DatabaseSlotStale, Warning, NeedsRepair | Standing,
 		"a promotion of {resource} has brought back the abandoned replication slots {slots} at their old positions",
 		Remedy{Run("drop the slots, or check that their consumers can handle repeated changes, then run", "picket postgresql acknowledge-slots {group}")}},
+	{DatabaseSubscriptionAltered, Info, Informs,
+		"picket has set synchronous_commit to on for the subscription {subscription} of {resource}, so that a failover loses none of its rows", nil},
 	{DatabaseSubscriptionAsync, Warning, NeedsRepair | Standing,
-		"a failover of {resource} could lose rows of the subscriptions {subscriptions}, because their commits do not wait for the standbys",
+		"a failover of {resource} could lose rows of the subscriptions {subscriptions}, because picket could not make their commits wait for the standbys",
 		Remedy{Run("run for each of them", "ALTER SUBSCRIPTION name SET (synchronous_commit = on)")}},
 }

@@ -40,7 +40,7 @@ type Database struct {
 	lastProbeAt         time.Time              // when Monitor last opened a new connection
 	monitorFailed       bool                   // the latest health check failed
 	stoppedAt           state.Position         // see StopPosition
-	subscriptions       subscriptionCheck
+	subscriptions       subscriptionKeeper
 }
 
 // dbServer queries and configures the local server, whatever its role. The parts of a Database share one, and a background
@@ -166,7 +166,7 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 	}
 	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
 	c.Unreplicated = d.unreplicatedData(v, st)
-	c.Conditions = slices.Concat(d.pollConditions(v, st), d.slots.tendSlots(ctx, v, st, slotsObserved), d.subscriptionConditions(ctx, v, st))
+	c.Conditions = slices.Concat(d.pollConditions(v, st), d.slots.tendSlots(ctx, v, st, slotsObserved), d.tendSubscriptions(ctx, v, st))
 	d.warnings = d.warnings.update(st, d.volumes())
 	d.warnings.replayBacklog = d.warnings.replayBacklog && v.Node(v.Self).Delay == 0
 	d.warnings.missingLocales, d.warnings.lacksSlots = d.monitors.configuration.result.own.MissingLocales, d.slots.lacksCopies

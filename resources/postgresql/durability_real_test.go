@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
@@ -290,5 +293,72 @@ func TestSnapshotAfterCrash(t *testing.T) {
 	b.promote()
 	if got := b.sql("select max(n) from public.t"); got != "2" {
 		t.Errorf("the last row is %s", got)
+	}
+}
+
+// TestWeakenedCommits checks the settings that picket's configuration file cannot override.
+func TestWeakenedCommits(t *testing.T) {
+	p := newPair(t)
+	if p == nil {
+		return
+	}
+	a, b := p.a, p.b
+	startUnsafe := func(m *testNode) {
+		p.must(errors.Join(m.db.load(p.ctx()), m.db.startServerWith(p.ctx(), settings{"fsync": "off", "synchronous_commit": "local"})))
+		_, err := m.db.awaitStatus(p.ctx(), serverStatus.isResponsive)
+		p.must(err)
+	}
+	const show = "select current_setting('fsync'), current_setting('full_page_writes'), current_setting('synchronous_commit')"
+	b.tend()
+	a.tend()
+	startUnsafe(a)
+	a.sql("create table public.t as select 1 as n")
+	if why, err := a.db.settingsNeedingRestart(p.ctx()); err != nil || !strings.Contains(why, "fsync, synchronous_commit") {
+		t.Errorf("the adoption would restart the server for %q (%v)", why, err)
+	}
+	p.updatePeer("a", func(a *resources.Peer) { a.Complete = true })
+	a.promote()
+	p.awaitInSync()
+	startUnsafe(b)
+	p.tendUntil("the standby is restarted", func() bool {
+		r, err := b.db.query(p.ctx(), show)
+		return err == nil && strings.Join(r[0], " ") == "on on on"
+	})
+	p.awaitInSync()
+
+	a.sql("alter system set fsync = off")
+	a.sql("alter system set work_mem = '7MB'")
+	a.sql("select pg_reload_conf()")
+	wait.Until(t, time.Minute, "the reload", func() bool { return a.sql("show work_mem") == "7MB" })
+	if got := a.sql(show); got != "on on on" {
+		t.Errorf("the primary has the settings %s", got)
+	}
+
+	for scope, isRefused := range map[string]bool{"DATABASE postgres": true, "ROLE ALL": true, "ROLE postgres": false} {
+		a.sql("alter " + scope + " set synchronous_commit = off")
+		if o := a.db.Examine(p.ctx()); (o != nil && o.Unsafe && strings.Contains(o.Text, "ALTER "+scope+" RESET")) != isRefused {
+			t.Errorf("with a setting for %s, Examine returns %+v", scope, o)
+		}
+		a.sql("alter " + scope + " reset synchronous_commit")
+	}
+}
+
+// TestConsumerWithNodeName checks that a logical client that PostgreSQL takes for a standby is reported.
+func TestConsumerWithNodeName(t *testing.T) {
+	p := newPair(t)
+	if p == nil {
+		return
+	}
+	p.a.appendToConf("wal_level = logical\n")
+	p.start(0)
+	p.a.sql("select pg_create_logical_replication_slot('feed', 'test_decoding')")
+	client, err := pgconn.Connect(p.ctx(), "host=/run/postgresql/a user="+localRole+" dbname=postgres replication=database application_name=b")
+	p.must(err)
+	defer client.Conn().Close()
+	client.Frontend().SendQuery(&pgproto3.Query{String: "START_REPLICATION SLOT feed LOGICAL 0/0"})
+	p.must(client.Frontend().Flush())
+	wait.Until(t, time.Minute, "the client streams", func() bool { return p.a.sql("select count(*) from pg_replication_slots where active") == "2" })
+	if o := p.a.db.Examine(p.ctx()); o == nil || !o.Unsafe || !strings.Contains(o.Text, "name of the node b") {
+		t.Errorf("Examine returns %+v", o)
 	}
 }

@@ -51,7 +51,10 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in through the Unix socket (%v): "+
 			"add 'local all postgres peer' as the first line of %s/pg_hba.conf", err, d.configDir)}
 	}
-	notes = slices.Concat(notes, d.missingProgramNotes(), d.subscriptionNotes(ctx), d.statementTimeoutNotes(ctx))
+	if o := d.durabilityObstacle(ctx); o != nil {
+		return o
+	}
+	notes = slices.Concat(notes, d.missingProgramNotes(), d.statementTimeoutNotes(ctx))
 	if len(notes) == 0 {
 		return nil
 	}
@@ -93,9 +96,7 @@ func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err
 		return nil, err
 	}
 	r, err := d.psql(ctx, `select current_setting('synchronous_standby_names') <> '',
-		current_setting('synchronous_commit') not in ('on', 'remote_apply'),
-		exists (select from pg_db_role_setting, unnest(setconfig) s
-			where s ~* '^synchronous_commit=' and s !~* '=(on|true|yes|1|remote_apply)$')`)
+		current_setting('synchronous_commit') not in ('on', 'remote_apply')`)
 	if err != nil {
 		return nil, err
 	}
@@ -109,8 +110,6 @@ func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err
 		"so after a crash this node would need a full base backup")
 	note(r[0][0] == "t", "picket will replace the current synchronous_standby_names")
 	note(r[0][1] == "t" && d.MaxLoss == 0, "picket will set synchronous_commit to on, unless you configure max_loss")
-	note(r[0][2] == "t" && d.MaxLoss == 0, `a role or database lowers synchronous_commit (see \drds in psql), `+
-		"so its commits may be lost in a failover")
 	required := requiredSettings(d.localSettings, nil, d.MaxLoss, 0)
 	overrides := slices.DeleteFunc(d.findOverrides(required), func(o Override) bool { return o.Name == "synchronous_commit" })
 	note(len(overrides) > 0, "picket will override "+joinOverrides(overrides))
@@ -123,6 +122,7 @@ func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err
 // replication, or "" if there are none.
 func (s *diskState) settingsNeedingRestart(ctx context.Context) (string, error) {
 	r, err := s.psql(ctx, `select string_agg(name, ', ' order by name) from pg_settings where case
+		when `+s.unsafeOptionCondition()+` then true
 		when name = 'listen_addresses' then setting !~ '`+wildcardAddress.String()+`'
 		when name = 'wal_level' then setting = 'minimal'
 		when name in ('max_wal_senders', 'max_replication_slots') then setting::int < 4 end`)

@@ -363,6 +363,7 @@ func (d *Database) Checks(context.Context) (every, timeout time.Duration) {
 func (d *Database) resetPrimaryState() {
 	d.inSync.reset()
 	d.promotionCheckpoint.stop()
+	d.subscriptions.reset()
 	d.slots.ledgerWrite.stop()
 	d.slots.ledgerWrite = nil
 }

@@ -135,7 +135,7 @@ func (s *diskState) startServerWith(ctx context.Context, overrides settings) err
 	}
 	env := []string{"HOME=" + u.HomeDir, "USER=postgres", "LOGNAME=postgres"} // Archive commands and ~/.pgpass depend on them.
 	_, err = s.runJob(ctx, process.Job{Resource: s.id, Action: "start", Service: true, Env: env},
-		append([]string{"/bin/sh", "-c", awaitPidFileScript, pidFile}, s.serverCommand(overrides)...)...)
+		append([]string{"/bin/sh", "-c", awaitPidFileScript, pidFile}, s.serverCommand(withSafeWrites(overrides))...)...)
 	if err != nil {
 		return fmt.Errorf("%w; %w", err, s.notRunningError())
 	}

@@ -4,6 +4,7 @@ package postgresql
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	osexec "os/exec"
 	"strings"
@@ -365,18 +366,22 @@ func TestStalledConsumer(t *testing.T) {
 	})
 }
 
-// TestSubscriber checks the warnings about a subscription of the pair, and that it continues after a failover.
+// TestSubscriber checks that picket makes the subscriptions of the pair synchronous, and that one continues after a failover.
 func TestSubscriber(t *testing.T) {
 	inBothLayouts(t, func(p *testPair) {
 		a, b := p.a, p.b
 		p.startThirdServer()
 		p.third("insert into t values (1); create publication numbers for table t")
 		p.sh(`as $B/psql -h /run/postgresql/a -c "create subscription inbound connection 'host=/run/third' publication numbers with (copy_data = off)"`)
+		a.sql(`create database "it's \ odd"`)
+		odd, err := a.db.connectTo(p.ctx(), `it's \ odd`, sessionOptions)
+		p.must(err)
+		_, err = execSQL(p.ctx(), odd, `create subscription "Not Yet" connection 'host=/run/third' publication numbers with (connect = false)`)
+		p.must(errors.Join(err, odd.Close(p.ctx())))
+		p.updatePeer("a", func(*resources.Peer) { p.view.Passive = true })
 		a.awaitSlotCondition(reason.DatabaseSubscriptionAsync, "inbound in database postgres")
-		if o := a.db.Examine(p.ctx()); o == nil || !o.Works || !strings.Contains(o.Text, "inbound") {
-			p.Errorf("Examine = %+v", o)
-		}
-		a.sql("alter subscription inbound set (synchronous_commit = on)")
+		p.updatePeer("a", func(*resources.Peer) { p.view.Passive = false })
+		p.tendUntil("both subscriptions are altered", func() bool { return b.sql("select subsynccommit from pg_subscription") == "on on" })
 		a.awaitSlotCondition(reason.DatabaseSubscriptionAsync, "")
 		const show = "show wal_receiver_timeout"
 		if got, c := a.sql(show)+" "+b.sql(show), p.compare(); got != "1min 5s" || len(c.Differences) > 0 {

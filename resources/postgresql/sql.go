@@ -59,12 +59,16 @@ func (s *diskState) connect(ctx context.Context) (*pgconn.PgConn, error) {
 }
 
 func (s *diskState) connectWith(ctx context.Context, options string) (*pgconn.PgConn, error) {
+	return s.connectTo(ctx, "postgres", options)
+}
+
+func (s *diskState) connectTo(ctx context.Context, database, options string) (*pgconn.PgConn, error) {
 	dir, port, err := s.socketDirAndPort()
 	if err != nil {
 		return nil, err
 	}
-	return pgconn.Connect(ctx, fmt.Sprintf("host='%s' port=%s user=%s password=none dbname=postgres application_name=picket options='%s'",
-		dir, port, localRole, options+s.noTimeouts()))
+	return pgconn.Connect(ctx, fmt.Sprintf("host='%s' port=%s user=%s password=none dbname='%s' application_name=picket options='%s'",
+		dir, port, localRole, strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(database), options+s.noTimeouts()))
 }
 
 // sqlState returns the SQLSTATE code of a server error, or "" for any other error.

@@ -302,6 +302,8 @@ func (sb *standby) needsRestart(ctx context.Context, v resources.View, st server
 		why = "the primary has raised max_connections or a similar limit"
 	case v.Owner != "" && v.Owner != v.Self && sb.rec.Epoch != v.Epoch && !st.streaming && sb.mayHavePartialSegments():
 		why = "it may have received only part of the first WAL segment of a timeline"
+	case checkSettings && sb.hasUnsafeOptions(ctx):
+		why = "it was started with options that can lose commits"
 	case checkSettings:
 		rows, _ := sb.query(ctx, "select min(name) from pg_settings where pending_restart and name in ('listen_addresses', 'port')")
 		if len(rows) > 0 && rows[0][0] != "" {

@@ -2,6 +2,8 @@
 # Replace the units and the disk (see docs/how-to/shared-storage.md) with your own.
 # picket apply rejects the file if no node has them.
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:

@@ -20,6 +20,8 @@
 #   node1# mkfs.ext4 /dev/drbd0
 # picket then adopts the running primary.
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:

@@ -7,6 +7,8 @@
 #   picket witness use disk:/dev/disk/by-id/wwn-0x5000c500a0b1c2d7
 # See "Prepare iSCSI clients" in docs/how-to/shared-storage.md.
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 nodes:
   node1: {}
   node2: {}

@@ -9,6 +9,8 @@
 # Use a third, blank LUN as the witness:
 #   picket witness use disk:/dev/disk/by-id/wwn-0x5000c500a0b1c2d7
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 nodes:
   node1: {}
   node2: {}

@@ -6,6 +6,8 @@
 #   mount /dev/disk/by-id/wwn-0x5000c500a0b1c2d4 /mnt && mkdir /mnt/export && umount /mnt
 # Clients mount 192.168.60.202:/srv/nfs/export.
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:

@@ -1,6 +1,8 @@
 # PostgreSQL on three nodes, with one virtual IP for writes and two for reads. Prepare the nodes as described in
 # postgresql-replicated.yaml, and see docs/how-to/postgresql-read-replicas.md.
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:

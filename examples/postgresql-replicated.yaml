@@ -4,6 +4,8 @@
 # Allow client connections on node1. picket copies the rule to the other nodes:
 #   node1# echo 'host all all 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/17/main/pg_hba.conf
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 nodes: # See docs/how-to/fencing.md for the fence devices.
   node1:
     fence:

@@ -15,6 +15,8 @@
 # This copies node1's databases, or the empty database that the package created. From now on, only picket mounts the
 # disk, so do not add it to /etc/fstab.
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 timing:
   profile: default
   drain: 5s # How long a failed node's writes can still reach the disk. This depends on your storage.

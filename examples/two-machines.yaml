@@ -2,6 +2,8 @@
 # docs/tutorials/postgresql.md. The comments in postgresql-replicated.yaml and drbd.yaml explain how to prepare the
 # database and the DRBD resource. Delete the group that you do not need.
 cluster: demo
+alerts: # Use your own addresses. See docs/how-to/monitoring.md for a mail relay and other targets.
+  - mail: {to: admin@example.org, from: picket@example.org}
 nodes:
   node1:
     fence:

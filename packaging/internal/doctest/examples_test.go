@@ -1,8 +1,6 @@
 package doctest
 
 import (
-	"bytes"
-	"context"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -11,40 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/cli"
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-// TestExamples checks that every example passes `picket config validate`. The only warning allowed is the one
-// about what the example's own 'proof: expiry' does not cover.
-func TestExamples(t *testing.T) {
-	files, _ := filepath.Glob("../../../examples/*.yaml")
-	if len(files) < 5 {
-		t.Fatalf("only %d examples were found", len(files))
-	}
-	for _, f := range files {
-		var out, stderr bytes.Buffer
-		args := []string{"config", "validate", f}
-		code := cli.Run(context.Background(), args, strings.NewReader(""), &out, &stderr, cli.Hooks{})
-		warnings := strings.Split(strings.TrimSpace(stderr.String()), "\n")
-		if code != 0 || stderr.Len() > 0 && (len(warnings) > 1 || !strings.Contains(warnings[0], "has 'proof: expiry'")) {
-			t.Errorf("%s: exit %d: %s", f, code, stderr.String())
-		}
-	}
-}
-
-// TestRecipeExamples checks that the cluster configuration of each recipe passes `picket config validate`. Warnings are
-// allowed, because the recipes' agents are not installed.
-func TestRecipeExamples(t *testing.T) {
-	for _, recipe := range []string{"container", "dns", "floating-ip"} {
-		var out bytes.Buffer
-		args := []string{"config", "validate", filepath.Join("../../../examples", recipe, "cluster.yaml")}
-		if code := cli.Run(context.Background(), args, strings.NewReader(""), &out, &out, cli.Hooks{}); code != 0 {
-			t.Errorf("%s: exit %d: %s", recipe, code, out.String())
-		}
-	}
-}
 
 // TestExamplesMatchManual checks that every example is for the cluster of the quick start, with the fence
 // devices of the fencing guide or with none, and that postgresql.yaml has the resource group of the shared

@@ -41,6 +41,12 @@ type Answerer interface {
 	Answer(ctx context.Context, from ids.Node, args []string) (out string, code int, err error)
 }
 
+// ClientServer is implemented by a Replica whose primary can be cut off from its clients when its node is isolated.
+type ClientServer interface {
+	// ClientPort returns the TCP port of the running server, or 0 if it is unknown. It may be called at any time, and must not block.
+	ClientPort() uint16
+}
+
 // StopReporter is implemented by a Replica that refuses a promotion if its data precedes View.Stop.
 type StopReporter interface {
 	// StopPosition is called after a successful Stop. It returns a position that every node in the in-sync set has durably

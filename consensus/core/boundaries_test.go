@@ -20,6 +20,7 @@ var components = map[string]string{
 	"watchdog":     "watchdog",
 	"deadline":     "addressDeadline",
 	"services":     "serviceDeadlines",
+	"isolation":    "isolation",
 	"exec":         "executor",
 	"lead":         "leader",
 	"connectivity": "connectivityTracker",

@@ -69,6 +69,7 @@ type Core struct {
 	reports      *reportQueue
 	lifecycle    *lifecycle
 	owner        *owner
+	isolation    *isolation
 	exec         *executor
 	lead         *leader
 	connectivity *connectivityTracker
@@ -91,6 +92,7 @@ func New(o Options) *Core {
 	c.replicas = &replicaRequests{shared: sh, reports: c.reports}
 	c.connectivity = newConnectivityTracker(sh, c.peers)
 	c.owner = newOwner(sh, c.reports)
+	c.isolation = &isolation{shared: sh, peers: c.peers, owner: c.owner}
 	c.clients = &clientChecks{shared: sh, owner: c.owner, latest: map[ids.Node]clientCheckReport{}}
 	c.exec = newExecutor(sh, c.peers, c.reports)
 	c.witness = newWitnessVoter(sh, c.peers, c.connectivity, c.owner)
@@ -301,6 +303,7 @@ func (c *Core) stepComponents() {
 	if c.resetting {
 		return
 	}
+	c.isolation.step()
 	c.exec.step()
 	c.connectivity.step()
 	c.clients.step()

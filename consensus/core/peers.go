@@ -85,6 +85,12 @@ func (p *peers) isReachable(n ids.Node) bool {
 	return peer.Ever && !peer.Silent
 }
 
+// isSilent reports whether n is another node that was silent at the latest step.
+func (p *peers) isSilent(n ids.Node) bool {
+	_, ok := p.silentSince[n]
+	return ok && n != p.opt.Self
+}
+
 func (p *peers) setPaths(list []heartbeat.Path) {
 	p.hasPath = map[ids.Node]bool{}
 	for _, x := range list {

@@ -59,6 +59,10 @@ func (d *Driver) execute(a core.Action) bool {
 		if d.opts.SetServiceDeadline != nil {
 			d.opts.SetServiceDeadline(a)
 		}
+	case core.SilencePrimaries:
+		if d.opts.SilencePrimaries != nil {
+			d.opts.SilencePrimaries(a)
+		}
 	case core.Run:
 		d.runResourceOp(a)
 	case core.Prepare:

@@ -29,7 +29,9 @@ type Options struct {
 	AddressFilter AddressFilter
 	// SetServiceDeadline must not block. It may be nil if no resource operation reports a coverage.
 	SetServiceDeadline func(core.SetServiceDeadline)
-	Logger             *slog.Logger
+	// SilencePrimaries must not block. It may be nil.
+	SilencePrimaries func(core.SilencePrimaries)
+	Logger           *slog.Logger
 	// Clock reads CLOCK_BOOTTIME.
 	Clock func() time.Duration
 	// Wall returns the wall-clock time in Unix milliseconds.

@@ -103,3 +103,10 @@ func TestConfirmedPosition(t *testing.T) {
 		})
 	}
 }
+
+// TestCanceledCommits checks that each rule for a commit whose wait is canceled is needed.
+func TestCanceledCommits(t *testing.T) {
+	for _, without := range []replica.Rule{replica.HoldCanceled, replica.EndUnconfirmed} {
+		checkReplicas(t, replica.Config{Nodes: 2, Writes: 1, Without: without}, replica.LostWrite)
+	}
+}

@@ -3,6 +3,7 @@ package reason
 // The codes that concern the configuration of a PostgreSQL resource.
 const (
 	DatabaseAsyncStalled      Code = "DATABASE_ASYNC_STALLED"
+	DatabaseCancelUnguarded   Code = "DATABASE_CANCEL_UNGUARDED"
 	DatabaseCommitsBlocked    Code = "DATABASE_COMMITS_BLOCKED"
 	DatabaseConfigInvalid     Code = "DATABASE_CONFIG_INVALID"
 	DatabaseFileChanged       Code = "DATABASE_FILE_CHANGED"
@@ -21,7 +22,6 @@ const (
 	DatabaseSettingRemoved    Code = "DATABASE_SETTING_REMOVED"
 	DatabaseSettingsRejected  Code = "DATABASE_SETTINGS_REJECTED"
 	DatabaseStandbyRestart    Code = "DATABASE_STANDBY_RESTART"
-	DatabaseStatementTimeout  Code = "DATABASE_STATEMENT_TIMEOUT"
 )
 
 var databaseCatalogue = []definition{
@@ -29,6 +29,9 @@ var databaseCatalogue = []definition{
 		"the asynchronous replica of {resource} on {node} is not receiving WAL; promoting it would lose {cost}",
 		Remedy{Run("to see the cause, or the progress of its base backup, run", "picket why {group}"),
 			Do("if the main site is lost, see docs/how-to/postgresql-second-site.md")}},
+	{DatabaseCancelUnguarded, Info, Informs,
+		"on {node}, {resource} can acknowledge a commit without the standbys if it is canceled in the first 50 ms of its wait, because {why}",
+		Remedy{Do("on {node}, meet the requirements under 'Canceled commits' in docs/how-to/postgresql.md")}},
 	{DatabaseCommitsBlocked, Critical, Urgent | DeniesService,
 		"commits to {resource} wait for a standby that has failed, because the primary on {node} does not load its new configuration",
 		Remedy{Do("on {node}, correct the error that 'select * from pg_file_settings' shows"),
@@ -85,8 +88,4 @@ var databaseCatalogue = []definition{
 		"{resource} keeps its previous settings on {node}, because PostgreSQL rejects those of the cluster configuration: {what}",
 		Remedy{Do("correct the cluster configuration, or install what is missing on {node}")}},
 	{DatabaseStandbyRestart, Info, Informs, "the standby of {resource} on {node} is being restarted, because {why}", nil},
-	{DatabaseStatementTimeout, Info, Informs,
-		"{resource} has a statement_timeout for {what}, so a COMMIT PREPARED or a commit in a procedure can succeed without the standbys, " +
-			"and be lost in a failover",
-		Remedy{Do("set statement_timeout to 0 in the sessions that finish prepared transactions, or that commit in CALL or DO")}},
 }

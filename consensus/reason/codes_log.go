@@ -14,6 +14,7 @@ const (
 	LogLinesDropped      Code = "LOG_LINES_DROPPED"
 	MachineUUIDUnknown   Code = "MACHINE_UUID_UNKNOWN"
 	MetricsExposed       Code = "METRICS_EXPOSED"
+	PrimarySilenced      Code = "PRIMARY_SILENCED"
 	RealtimeUnavailable  Code = "REALTIME_UNAVAILABLE"
 	ReloadFailed         Code = "RELOAD_FAILED"
 	ResetFailed          Code = "RESET_FAILED"

@@ -111,6 +111,8 @@ type primary struct {
 	promised int
 	// confirmedAt is when confirmPosition last returned a position.
 	confirmedAt time.Duration
+	// isolated is when the checker first found it isolated and answering, and when it last did.
+	isolated struct{ since, at time.Duration }
 }
 
 // standby is what a primary knows about another node.
@@ -145,8 +147,11 @@ func (w *World) runDatabaseRound() {
 	for _, m := range w.machines {
 		if p := m.db.primary; p != nil && m.isOn() && !m.frozen && !m.db.hung {
 			p.shipWrites()
-			p.acknowledgeReplicatedWrites()
-			p.maybeAcceptWrite()
+			if !p.isSilenced() {
+				p.checkIsolation()
+				p.acknowledgeReplicatedWrites()
+				p.maybeAcceptWrite()
+			}
 			if !slices.ContainsFunc(w.machines, p.replicatesTo) {
 				w.tracef("%s: the primary exits, because no disk has its data", m.name)
 				m.stopDatabase()

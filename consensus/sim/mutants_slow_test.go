@@ -88,7 +88,7 @@ func TestMutants(t *testing.T) {
 func (m mutant) dir() string {
 	switch m.suite {
 	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck,
-		caughtByReservedDisks, caughtByUnreached, caughtByStorageDrain, caughtByStalledNode, caughtByPool, caughtByAlerts, caughtByAvailability:
+		caughtByReservedDisks, caughtByUnreached, caughtByStorageDrain, caughtByIsolation, caughtByStalledNode, caughtByPool, caughtByAlerts, caughtByAvailability:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -148,6 +148,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		tries = [][]string{{"-test.run", "TestClientCheckFaults"}, {"-test.run", "TestClientCheck(Recovery|Seeds)", "-client-check-runs", fmt.Sprint(m.seeds)}}
 	case m.suite == caughtByStorageDrain:
 		tries = [][]string{{"-test.run", "TestStorageDrain$"}}
+	case m.suite == caughtByIsolation:
+		tries = [][]string{{"-test.run", "TestIsolatedPrimary"}}
 	case m.suite == caughtByStalledNode:
 		tries = [][]string{{"-test.run", "TestStalledNode"}}
 	case m.suite == caughtByPool:

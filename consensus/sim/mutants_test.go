@@ -48,6 +48,8 @@ const (
 	caughtByDrain testSuite = "drain"
 	// caughtByStorageDrain runs TestStorageDrain.
 	caughtByStorageDrain testSuite = "storage drain"
+	// caughtByIsolation runs the tests of isolated primaries.
+	caughtByIsolation testSuite = "isolation"
 	// caughtByStalledNode runs TestStalledNodeDoesNotTakeOverAFailover.
 	caughtByStalledNode testSuite = "stalled node"
 	// caughtByPool runs the tests of paused connection pools.
@@ -176,4 +178,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, availabilityMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, storageDrainMutants, poolMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, storageDrainMutants, isolationMutants, poolMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)

@@ -107,6 +107,8 @@ type Options struct {
 	// Durability makes primaries record their stop position. In a lasting world, it also lets the operator restore snapshots and
 	// change min_standbys.
 	Durability bool
+	// Silences lets the daemon cut a primary off from its clients, and checks that it does so in time (rule 34).
+	Silences bool
 	// SecondSite adds a distant node with the role replica, which is an asynchronous node of the database. In a lasting world, it also
 	// lets the operator make members asynchronous. Run does not support it.
 	SecondSite bool

@@ -40,6 +40,7 @@ type process struct {
 	filter         core.AddressFilterState
 	// serviceDeadlines holds the deadlines that the core has set, with or without a filter.
 	serviceDeadlines map[ids.Resource]time.Duration
+	silenced         []core.Primary // the primaries that it has cut off from their clients
 	ops              map[opID]*operation
 	claims           map[uint64]*pendingClaim
 	audit            processAudit
@@ -331,6 +332,8 @@ func (p *process) execute(a core.Action) {
 		p.enableAddressFilter(a)
 	case core.SetServiceDeadline:
 		p.setServiceDeadline(a)
+	case core.SilencePrimaries:
+		p.silenced = a.Primaries
 	case core.SetAddressDeadlines:
 		p.setAddressDeadlines(a)
 	case core.ExtendAddresses:

@@ -17,8 +17,7 @@ func TestPostgreSQLDurability(t *testing.T) {
 	db.runDBScenario("set-up", func(s *dbScenario) { s.must(s.Apply(s.ctx, db.configFile(""))) })
 	db.runDBScenario("strict-mode", func(s *dbScenario) {
 		started := s.serverStartTime(s.primary)
-		s.must(s.Apply(s.ctx, db.configFile(", min_standbys: 1, parameters: {statement_timeout: 1h}")))
-		s.awaitOutput("node3", "doctor", "statement_timeout for the server")
+		s.must(s.Apply(s.ctx, db.configFile(", min_standbys: 1")))
 		s.must(s.Lab.StopDaemon(s.ctx, s.standby))
 		s.Log(s.awaitOutput("node3", "status", "db is DOWN", "min_standbys is 1"))
 		s.awaitQueryResult("show synchronous_standby_names", `FIRST 1 ("picket: too few standbys")`)

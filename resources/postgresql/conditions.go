@@ -38,6 +38,7 @@ func (d *Database) pollConditions(v resources.View, st serverStatus) []reason.Re
 		d.configurationConditions(v, st),
 		d.listenConditions(v, st, time.Now()),
 		d.monitors.archive.archiveConditions(v, st),
+		d.commits.trapConditions(v),
 	)
 }
 
@@ -101,9 +102,6 @@ func (d *Database) configurationConditions(v resources.View, st serverStatus) (o
 		add(reason.DatabaseRestartPending, pending)
 	}
 	add(reason.DatabaseSettingRaised, check.own.Raised)
-	if len(withoutAsyncNodes(v).Nodes) > 1 {
-		add(reason.DatabaseStatementTimeout, check.own.StatementTimeouts)
-	}
 	add(reason.DatabaseNodesDiffer, check.lasting)
 	return out
 }

@@ -54,6 +54,9 @@ func (d *dbServer) managedSettings(v resources.View, r roleConfig) settings {
 	if list := d.planListening(v).value; list != d.localSettings[listenParameter] {
 		set[listenParameter] = list
 	}
+	if d.MaxLoss == 0 && hidesWarnings(d.localSettings["log_min_messages"]) {
+		set["log_min_messages"] = "warning"
+	}
 	if self := v.Node(v.Self); isAsync(self) && r.recovery == nil {
 		// Feedback would keep the primary from removing dead rows while the replica is delayed or unreachable.
 		set["recovery_min_apply_delay"], set["hot_standby_feedback"] = fmt.Sprintf("%dms", self.Delay.Milliseconds()), "off"

@@ -23,6 +23,7 @@ type Database struct {
 	dbServer
 	standby  standby
 	inSync   inSyncKeeper
+	commits  commitHolder
 	slots    slotKeeper
 	recovery recoveryRunner
 	monitors monitors
@@ -33,6 +34,7 @@ type Database struct {
 	snapshot atomic.Pointer[diskState]
 	// allowsEmpty is set from RequestAllowEmpty until the first grant.
 	allowsEmpty atomic.Bool
+	port        atomic.Uint32 // of the latest server
 
 	// The following fields are used on a primary.
 	validHBA            atomic.Pointer[string] // the last text of pg_hba.conf that the server has parsed without an error
@@ -61,7 +63,8 @@ func newDatabase(disk diskState, cluster resources.Cluster) *Database {
 	d := &Database{dbServer: dbServer{diskState: disk, cluster: cluster}}
 	server := &d.dbServer
 	d.standby = standby{dbServer: server, monitors: &d.monitors}
-	d.inSync = inSyncKeeper{dbServer: server, trackers: map[ids.Node]*standbyTracker{}}
+	d.commits = commitHolder{dbServer: server, held: map[int]*heldCommit{}}
+	d.inSync = inSyncKeeper{dbServer: server, commits: &d.commits, trackers: map[ids.Node]*standbyTracker{}}
 	d.slots = slotKeeper{dbServer: server}
 	d.recovery = recoveryRunner{dbServer: server}
 	d.monitors.archive = archiveKeeper{dbServer: server}
@@ -143,6 +146,12 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 	st := d.queryStatus(ctx)
 	if !st.isResponsive() { // Maintenance mode may have begun while the query was waiting.
 		v.Passive = v.Passive || d.cluster.View().Passive
+	}
+	if st.isResponsive() {
+		d.guardServer()
+	}
+	if st.primary {
+		d.commits.tendHeldCommits(ctx, v)
 	}
 	d.recordWorkingSettings(ctx, st)
 	d.applyDeclared(ctx, v, st)
@@ -246,8 +255,9 @@ func (d *Database) needsInitialAdoption(v resources.View) bool {
 
 // Halt stops the standby. It leaves a database running that picket has not taken over.
 func (d *Database) Halt(ctx context.Context) error {
-	_ = d.Close()
+	d.stopBackgroundWork()
 	defer d.publishSnapshot()
+	defer d.commits.closeTrap(0)
 	unknown := errors.Is(d.load(ctx), errRecordUnreadable)
 	if d.node.Shadow {
 		return nil
@@ -264,11 +274,16 @@ func (d *Database) Halt(ctx context.Context) error {
 
 // Close stops all background work and closes the connection. The server keeps running.
 func (d *Database) Close() error {
+	d.stopBackgroundWork()
+	d.commits.closeTrap(trapLinger)
+	return nil
+}
+
+func (d *Database) stopBackgroundWork() {
 	d.resetPrimaryState()
 	d.monitors.stop()
 	d.lineage.stop()
 	d.standby.reset()
 	d.recovery.cancel()
 	d.disconnect()
-	return nil
 }

@@ -45,7 +45,7 @@ func (m *testNode) beginBlockedCommit() <-chan error {
 }
 
 // TestDetachedStandbyFencesPrimary checks that a standby detaches even while its replay is paused, and stays detached
-// when it is started without picket. It also confirms the exceptions that the manual lists.
+// when it is started without picket. It also confirms the exception that the manual lists.
 func TestDetachedStandbyFencesPrimary(t *testing.T) {
 	inBothLayouts(t, func(p *testPair) {
 		p.b.sql("select pg_wal_replay_pause()")
@@ -65,11 +65,13 @@ func TestDetachedStandbyFencesPrimary(t *testing.T) {
 
 		p.a.sql(localCommit + "insert into public.t values (3)")
 		p.a.sql("select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'")
-		p.must(<-commit)
 
 		p.updatePeer("a", func(a *resources.Peer) { a.Up, p.view.Deposed, p.view.Leaving = false, false, false })
 		p.b.promote()
 		p.must(p.a.db.Stop(p.ctx()))
+		if <-commit == nil {
+			p.Error("the deposed primary has acknowledged a canceled commit")
+		}
 		p.a.boot()
 		p.awaitInSync()
 		if got := p.a.sql("select n from public.t"); got != "1 1" {

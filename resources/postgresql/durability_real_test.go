@@ -209,20 +209,15 @@ func TestReportedSettings(t *testing.T) {
 		return
 	}
 	a := p.a
-	a.appendToConf("max_prepared_transactions = 5\n" + originsLimit + " = 20\nstatement_timeout = '0s'\n")
+	a.appendToConf("max_prepared_transactions = 5\n" + originsLimit + " = 20\n")
 	p.start(0)
 	if got := p.b.sql("show " + originsLimit); got != "20" {
 		t.Errorf("the standby has room for %s origins", got)
 	}
-	a.sql("create role app; alter role app set statement_timeout = '1s'; alter database postgres set statement_timeout = 0")
-	a.awaitConditionText(reason.DatabaseStatementTimeout, "for role app, so")
 	a.sql("begin; insert into public.t values (2); prepare transaction 'x'")
 	a.sql("checkpoint")
-	p.declare(declaredSettings{Parameters: settings{"max_prepared_transactions": "0", "statement_timeout": "5s"}})
+	p.declare(declaredSettings{Parameters: settings{"max_prepared_transactions": "0"}})
 	a.awaitConditionText(reason.DatabaseSettingRaised, "max_prepared_transactions is raised from 0 to 1")
-	if o := a.db.Examine(p.ctx()); o == nil || !o.Works || !strings.Contains(o.Text, "for the server; role app, so") {
-		t.Errorf("Examine: %+v", o)
-	}
 }
 
 // TestSilentStandbyStaysInSync drops the heartbeats of a standby of an idle primary, and then suspends the standby too.

@@ -54,7 +54,7 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	if o := d.durabilityObstacle(ctx); o != nil {
 		return o
 	}
-	notes = slices.Concat(notes, d.missingProgramNotes(), d.statementTimeoutNotes(ctx))
+	notes = slices.Concat(notes, d.missingProgramNotes())
 	if len(notes) == 0 {
 		return nil
 	}

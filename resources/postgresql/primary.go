@@ -22,7 +22,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if d.node.Shadow {
 		return errors.New("picket does not promote replicas in shadow mode")
 	}
-	_ = d.Close()
+	d.stopBackgroundWork()
 	d.monitorFailed = false
 	if err := d.load(ctx); err != nil {
 		return err
@@ -51,6 +51,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		// Clients should not wait for pg_controldata. The next load reads the other fields.
 		d.control.state, d.control.raw = "in production", nil
 	}
+	d.guardServer()
 	// The promotion has removed standby.signal. The server reads the file only when it starts, so it can be
 	// restored now.
 	if err := d.createStandbySignal(); err != nil {
@@ -198,6 +199,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 // requestPromotion tells the server to end its recovery, and waits until it is a primary.
 func (d *Database) requestPromotion(ctx context.Context) error {
 	requested := false
+	d.guardServer()
 	_, err := d.awaitStatus(ctx, func(st serverStatus) bool {
 		var err error
 		switch {
@@ -263,6 +265,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 		_ = d.updateRecord(func(r *replicaRecord) { r.HandingOver = true })
 	}
 	defer d.dismissAsyncSenders(asyncSenders).stop()
+	d.commits.endSessions(func(int) bool { return true })
 	if err := d.stopServerWith(ctx, shutdownMode(d.rec, v, handover)); err != nil {
 		return err
 	}
@@ -362,6 +365,7 @@ func (d *Database) Checks(context.Context) (every, timeout time.Duration) {
 // resetPrimaryState discards the state that is kept for a primary, and stops its background tasks.
 func (d *Database) resetPrimaryState() {
 	d.inSync.reset()
+	d.commits.stopWatcher()
 	d.promotionCheckpoint.stop()
 	d.subscriptions.reset()
 	d.slots.ledgerWrite.stop()

@@ -59,6 +59,7 @@ func (d *Database) resume(ctx context.Context, v resources.View, epoch ids.Epoch
 	if err := d.startAsPrimary(ctx, limits); err != nil {
 		return err
 	}
+	d.guardServer()
 	if _, err := d.checkpointAndSelect(ctx, "0"); err != nil {
 		return err
 	}

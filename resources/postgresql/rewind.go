@@ -32,9 +32,9 @@ func shutdownMode(rec replicaRecord, v resources.View, isHandover bool) unix.Sig
 // Unlike a base backup, pg_rewind competes with the clients for max_connections, and they all reconnect after a failover.
 
 // freeConnectionsForRewind ends a few sessions of a full server whose commits wait for a standby, because they would never leave before
-// that standby has been rewound. Unlike a cancellation, a termination acknowledges nothing.
+// that standby has been rewound. A termination acknowledges nothing. The argument selects those sessions.
 const freeConnectionsForRewind = `select pg_terminate_backend(pid) from (
-	select pid from pg_stat_activity where wait_event = 'SyncRep' and backend_type = 'client backend' and (` + connectionsFullQuery + `)
+	select pid from pg_stat_activity where %s and backend_type = 'client backend' and (` + connectionsFullQuery + `)
 	order by backend_start desc limit 5) waiting`
 
 // rewindPatience returns how long a rewind waits for a connection. That is roughly the time that the alternative, a base

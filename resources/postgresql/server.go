@@ -295,6 +295,9 @@ func (s *diskState) terminateServer(ctx context.Context, mode unix.Signal) error
 			for _, p := range list {
 				if !signalled[p.pid] && (sig != unix.SIGINT || p.pid == postmasterPID) {
 					signalled[p.pid], _ = true, unix.Kill(p.pid, sig)
+					if sig == immediateShutdown && p.state == 'T' { // A session that commitHolder has suspended exits before it can answer.
+						_ = unix.Kill(p.pid, unix.SIGCONT)
+					}
 				}
 			}
 			if list, err = s.scanProcesses("/proc"); anyBusy(list) && sig == unix.SIGINT {

@@ -52,8 +52,6 @@ type ServerReport struct {
 	// Untried lists the settings with which the server has never started, and StartFailed is set if it fails to start now.
 	Untried     UntriedSettings `json:"untried,omitzero"`
 	StartFailed bool            `json:"start_failed,omitempty"`
-	// StatementTimeouts lists what has a statement_timeout, if commits wait for standbys.
-	StatementTimeouts []string `json:"statement_timeouts,omitempty"`
 	// ReadOnlyIn is the file that makes the sessions of a primary read-only, unless the cluster configuration asks for that.
 	ReadOnlyIn string `json:"read_only_in,omitempty"`
 	// Details is needed only by Compare, which removes it.
@@ -155,9 +153,6 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end`) {
 		r.ReplayPaused = row[4] == "t"
 		r.Primary, r.Version, r.StartedAt, r.Streaming = row[0] == "f", row[1], row[2], row[3] == "t"
-	}
-	if r.Primary && s.MaxLoss == 0 {
-		r.StatementTimeouts = statementTimeouts(s.localSettings, query(statementTimeoutsQuery))
 	}
 	if r.Primary && canonicalValue(s.applied.Parameters[readOnlyParameter]) != "on" {
 		for _, row := range query(readOnlyQuery) {

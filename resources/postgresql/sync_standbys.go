@@ -34,6 +34,7 @@ const (
 // inSyncKeeper maintains the in-sync set while the server is the primary.
 type inSyncKeeper struct {
 	*dbServer
+	commits  *commitHolder
 	trackers map[ids.Node]*standbyTracker
 	snapshot atomic.Pointer[primarySnapshot]
 	// awaitsInVain is set while commits wait for a standby that will not answer, because the server has not accepted a new list.
@@ -169,7 +170,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	}
 	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders, walMark{position, askedAt.UnixMilli()}, k.slotErr, k.listener.listenPlan})
 	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && !p.Async && reportsResync(p.Copy) }) {
-		_, _ = k.query(ctx, freeConnectionsForRewind) // The next call tries again.
+		_, _ = k.query(ctx, fmt.Sprintf(freeConnectionsForRewind, k.commits.waitingCondition())) // The next call tries again.
 	}
 	c := readyStatus()
 	c.Lag, c.Synchronous = map[ids.Node]int64{}, k.MaxLoss == 0

@@ -33,15 +33,7 @@ func setUpBaseCgroup(opt Options) (string, error) {
 			return base, nil
 		}
 	}
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil {
-		return "", fmt.Errorf("cannot read the mount table: %w", err)
-	}
-	own, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return "", fmt.Errorf("cannot read the daemon's cgroup: %w", err)
-	}
-	dir, err := ownCgroupDir(string(mounts), string(own))
+	dir, err := CgroupDirOf(os.Getpid())
 	if err != nil {
 		return "", err
 	}
@@ -53,6 +45,23 @@ func setUpBaseCgroup(opt Options) (string, error) {
 		return "", fmt.Errorf("cannot record the cgroup: %w", err)
 	}
 	return base, nil
+}
+
+// CgroupDirOf returns the directory of a process's cgroup v2.
+func CgroupDirOf(pid int) (string, error) {
+	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil {
+		return "", fmt.Errorf("cannot read the mount table: %w", err)
+	}
+	name := strconv.Itoa(pid)
+	if pid == os.Getpid() { // /proc may belong to another PID namespace.
+		name = "self"
+	}
+	own, err := os.ReadFile("/proc/" + name + "/cgroup")
+	if err != nil {
+		return "", fmt.Errorf("cannot read the cgroup of process %d: %w", pid, err)
+	}
+	return ownCgroupDir(string(mounts), string(own))
 }
 
 // chooseBaseCgroup returns the path of the base cgroup. It is below the services' own systemd unit if a

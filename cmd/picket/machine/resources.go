@@ -40,9 +40,10 @@ type ResourceOptions struct {
 	Ask cluster.CallFunc
 	// Shadow is true in shadow mode. It is passed to resources as kind.Node.Shadow.
 	Shadow bool
-	// Deadlines and ServiceDeadlines may be nil.
+	// Deadlines, ServiceDeadlines and Silenced may be nil.
 	Deadlines        *AddressDeadlines
 	ServiceDeadlines *ServiceDeadlines
+	Silenced         *SilencedPrimaries
 }
 
 // Resources runs the resources of this node. Unlike an Inspector, it keeps each resource that it creates and

@@ -168,7 +168,7 @@ func (r *Resources) monitor(ctx context.Context, x *instance, req resources.Requ
 	case err == nil && req.Unstarted: // Coverage is known only after a start.
 	case err == nil:
 		info.Coverage = services.checkCoverage(ctx, x.config, x.resource)
-	case !x.config.IsStorage() && services.wasSilentSince(r.opts.State(), req.Group, began):
+	case !x.config.IsStorage() && (services.wasSilentSince(r.opts.State(), req.Group, began) || r.opts.Silenced.wasSilentSince(req.Group, began)):
 		err = fmt.Errorf("%w while the lease renewal was overdue: %w", resources.ErrNotAsked, err)
 	}
 	return info, err

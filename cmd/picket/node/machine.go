@@ -64,6 +64,7 @@ type machineParts struct {
 	duplicates       *machine.DuplicateDetector // finds local duplicates of resources that other nodes own; nil in a shadow cluster
 	serviceDeadlines *machine.ServiceDeadlines  // nil in a shadow cluster
 	deadlines        *machine.AddressDeadlines  // nil in a shadow cluster
+	silenced         *machine.SilencedPrimaries // nil in a shadow cluster
 	realResources    *machine.Resources         // nil in a shadow cluster
 	failedActions    *machine.FailedActions     // nil in a shadow cluster
 	inherited        []core.RunEntry            // the groups that an earlier process may have left running
@@ -103,7 +104,7 @@ func (n *Node) createMachineComponents() {
 			n.log.Warn("the previous daemon ended during an operation that its lease limits; the kernel kills a daemon that stalls there",
 				"code", reason.EventLoopStalled)
 		}
-		o.Deadlines, o.ServiceDeadlines = n.deadlines, n.serviceDeadlines
+		o.Deadlines, o.ServiceDeadlines, o.Silenced = n.deadlines, n.serviceDeadlines, n.silenced
 		r := machine.NewResources(o)
 		n.failedActions = r.FailedActions
 		r.Inherit(n.inherited)

@@ -341,6 +341,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("output of failed actions", n.failedActions.Run)
 	run("address deadlines", n.deadlines.Run)
 	run("service deadlines", n.serviceDeadlines.Run)
+	run("silenced primaries", n.silenced.Run)
 	run("removed resources", n.realResources.RunRemovedResourceCleanup)
 	run("node prerequisite checks", n.examiner.Run)
 	runReporter("finalization of upgrades", n.finalizer.Run)

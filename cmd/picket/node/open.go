@@ -138,6 +138,8 @@ func (n *Node) openCore() error {
 		n.serviceDeadlines = machine.NewServiceDeadlines(n.opt.StateDir, n.host.Boot)
 		o.SetServiceDeadline, o.Core.InheritedServiceDeadlines = n.serviceDeadlines.Set, n.serviceDeadlines.Inherited()
 		n.lifecycle.OnStop("service filters", n.serviceDeadlines.Close)
+		n.silenced = machine.NewSilencedPrimaries(func(id ids.Resource) uint16 { return n.resourceReplicas.ClientPort(id) }, n.log)
+		o.SilencePrimaries = n.silenced.Set
 	}
 	n.driver = driver.New(o)
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -27,4 +28,12 @@ func (o ownerResource) withConfiner(ctx context.Context, call func(resources.Con
 		return err
 	})
 	return out, err
+}
+
+// ClientPort returns the TCP port of this node's replica of a resource, or 0. It never waits for the replica.
+func (r *Replicas) ClientPort(id ids.Resource) uint16 {
+	if s, ok := r.ensureReconciler(id).snapshot().Replica.(resources.ClientServer); ok {
+		return s.ClientPort()
+	}
+	return 0
 }

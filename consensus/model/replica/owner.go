@@ -5,6 +5,7 @@ func (m *model) ownerSteps(w world) {
 	o := w.log.owner
 	if w.role == primary {
 		m.writeSteps(w)
+		m.canceledCommitSteps(w)
 		m.demotionStep(w)
 		if m.Confirms {
 			m.confirmSteps(w)
@@ -93,6 +94,21 @@ func (m *model) writeSteps(w world) {
 		}
 		w.acked |= confirmed
 		m.emit(w, "%[1]s acknowledges what the awaited nodes have", o)
+	}
+}
+
+// canceledCommitSteps yields what a cancellation can do without its rules. With them, a canceled commit is like any other.
+func (m *model) canceledCommitSteps(w world) {
+	if w.acked.contains(w.primaryWrites) {
+		return
+	}
+	w.acked |= w.primaryWrites
+	switch {
+	case !m.enforces(HoldCanceled):
+		m.emit(w, "%[1]s acknowledges the commits whose wait was canceled", w.log.owner)
+	case !m.enforces(EndUnconfirmed):
+		m.stopPrimary(&w, standby)
+		m.emit(w, "%[1]s is demoted, and resumes the commits whose wait was canceled", w.log.owner)
 	}
 }
 

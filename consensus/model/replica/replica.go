@@ -52,6 +52,12 @@ const (
 // ExcludeBeforeAsync is the further rule for asynchronous nodes.
 const ExcludeBeforeAsync Rule = "the owner waits for a node that has become asynchronous until an Exclude is committed"
 
+// The rules for a client that cancels the wait of its commit.
+const (
+	HoldCanceled   Rule = "a canceled commit is acknowledged only when the awaited nodes have it"
+	EndUnconfirmed Rule = "a demotion disconnects the clients of canceled commits instead of resuming them"
+)
+
 // SeparateStorage is the condition on which a fence may omit the drain time (rule 11).
 const SeparateStorage Rule = "a node writes only to its own disk"
 

@@ -1,12 +1,10 @@
 package addrfilter
 
 import (
-	"errors"
-	"fmt"
 	"math"
-	"os"
-	"strings"
 	"time"
+
+	"github.com/picket-ha/picket/resources/deadline"
 )
 
 // clock converts this process's CLOCK_BOOTTIME to that of bpf_ktime_get_boot_ns, which ignores time namespaces.
@@ -15,20 +13,8 @@ type clock struct {
 }
 
 func readClock() (clock, error) {
-	text, err := os.ReadFile("/proc/self/timens_offsets")
-	if errors.Is(err, os.ErrNotExist) {
-		return clock{}, nil // the kernel has no time namespaces
-	}
-	if err != nil {
-		return clock{}, err
-	}
-	for line := range strings.Lines(string(text)) {
-		var sec, nsec time.Duration
-		if _, err := fmt.Sscanf(line, "boottime %d %d", &sec, &nsec); err == nil {
-			return clock{offset: sec*time.Second + nsec}, nil
-		}
-	}
-	return clock{}, fmt.Errorf("/proc/self/timens_offsets has no offset for the boot-time clock: %q", text)
+	offset, err := deadline.ClockOffset()
+	return clock{offset}, err
 }
 
 // toKernel saturates instead of overflowing.

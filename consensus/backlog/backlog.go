@@ -23,6 +23,14 @@ func NonBlockingLogger(l *slog.Logger) *slog.Logger {
 	return slog.New(handler{l.Handler(), &queue{root: l.Handler()}})
 }
 
+// Wrap returns a logger that shares the queue of l, which must come from NonBlockingLogger. Its records pass through the
+// handler that wrap returns, on their way from the queue to the destination.
+func Wrap(l *slog.Logger, wrap func(slog.Handler) slog.Handler) *slog.Logger {
+	h := l.Handler().(handler)
+	h.next = wrap(h.next)
+	return slog.New(h)
+}
+
 // Flush waits until all records that are queued for l have been written, or until the timeout has elapsed. It
 // does nothing if l did not come from Logger.
 func Flush(l *slog.Logger, timeout time.Duration) {

@@ -76,6 +76,10 @@ type Entry struct {
 	Int     func(f Field, what string, lo, hi int) int
 	RawText func(f Field, what, example string) (string, bool)
 	IsList  func(f Field) bool
+	// Arguments is like Texts, but an element may be {file: PATH}. It then yields the path, and fileArgs has its index.
+	Arguments func(f Field, what, example, each string) (args []string, fileArgs []int)
+	// IsLiteral reports whether the user has declared that a line which looks like a secret is none.
+	IsLiteral func(at Position) bool
 }
 
 // FailIfError calls Fail for err, with the fix that a *ValueError carries. It ignores a nil error.

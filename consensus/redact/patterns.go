@@ -38,14 +38,17 @@ const (
 var (
 	secretNamePattern = regexp.MustCompile(`(?i)` + secretNameExpr + `$`)
 	fileNamePattern   = regexp.MustCompile(`(?i)(file|path|script|dir|cred|credentials?|(private|ssh)[_-]?key)$`)
-	// nonSecretValuePattern matches values that are not secret despite their name: empty and boolean values,
-	// picket's {file: PATH} references, and the IDs of Proxmox API tokens.
-	nonSecretValuePattern = regexp.MustCompile(`(?i)^(|true|false|yes|no|on|off|none|null|\{(["']?file\b.*)?|[^\s@=]+@[^\s!=]+![^\s=]+)$`)
+	// nonSecretValuePattern matches values that are not secret despite their name: empty and boolean values, standard input,
+	// relative paths, picket's {file: PATH} references, the IDs of Proxmox API tokens, the next option, and the expansions of a shell.
+	nonSecretValuePattern = regexp.MustCompile(`(?i)^(|-|(~|\.\.?)/.*|true|false|yes|no|on|off|none|null|\{(["']?file\b.*)?|[^\s@=]+@[^\s!=]+![^\s=]+|` +
+		`(?-i:--[a-z][a-z-]*(=.*)?|\$[A-Z_][A-Z0-9_]*)|"?\$\(.*|\$\{\w+\}?)$`)
+	// aboutSecretPattern matches the names of settings that only concern a secret, such as password_encryption.
+	aboutSecretPattern = regexp.MustCompile(`(?i)[_.-](encryption|command|cmd|ttl|timeout|length|lifetime|expiry|type|method|prompt)$`)
 
 	// settingPatterns capture a name in their first group and its value in the second.
 	settingPatterns = []*regexp.Regexp{
 		regexp.MustCompile(`(?i)(` + secretNameExpr + `)\\?["']?[ \t]*[=:][ \t]*(?:(?:Bearer|Basic|Token) )?` + valueExpr),
-		regexp.MustCompile(`(?i)--[\w-]*?(` + secretNameExpr + `)[ \t]+` + valueExpr),
+		regexp.MustCompile(`(?i)(?:--[\w-]*?|(?:^|\s)-)(` + secretNameExpr + `)[ \t]+` + valueExpr),
 		regexp.MustCompile(`(?i)Environment=.*?"\w*?(` + secretNameExpr + `)=([^"\n]+)"`),
 	}
 	// secretPatterns capture a secret in their first group.
@@ -76,7 +79,8 @@ var (
 
 // IsSecret reports whether the name of a setting indicates that its value is a secret.
 func IsSecret(name, value string) bool {
-	return secretNamePattern.MatchString(name) && !IsSecretFile(name, value) && !nonSecretValuePattern.MatchString(value)
+	return secretNamePattern.MatchString(name) && !aboutSecretPattern.MatchString(name) && !IsSecretFile(name, value) &&
+		!nonSecretValuePattern.MatchString(value)
 }
 
 // IsSecretFile reports whether the name of a setting indicates that its value is the path of a file that

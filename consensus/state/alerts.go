@@ -108,6 +108,8 @@ type AlertProgram struct {
 	Recipient string        `json:"recipient,omitempty"`
 	Params    []Param       `json:"params,omitempty"` // environment variables, sorted by name
 	Timeout   time.Duration `json:"timeout"`
+	// RecipientInFile is set if Recipient is the path of a file, whose contents are passed instead (format 11).
+	RecipientInFile bool `json:"recipient_in_file,omitempty"`
 }
 
 // Wants reports whether item i should be sent to the target.

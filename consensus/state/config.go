@@ -371,6 +371,8 @@ type ScriptResource struct {
 	// Style is StyleLSB or StyleHeartbeat.
 	Style string   `json:"style"`
 	Args  []string `json:"args,omitempty"` // passed before the action; StyleHeartbeat only
+	// FileArgs lists the indexes of the Args that are paths of files, whose contents are passed instead (format 11).
+	FileArgs []int `json:"file_args,omitempty"`
 }
 
 // The values of ScriptResource.Style.

@@ -150,6 +150,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		if w := t.Webhook; w != nil && w.Format+w.RoutingKeyFile != "" {
 			needs(RuleAlertDetails, "the format of a webhook")
 		}
+		if t.Program != nil && t.Program.RecipientInFile {
+			needs(RuleArgumentFiles, "{file: PATH} in 'to'")
+		}
 		if t.Keepalive != 0 {
 			needs(RuleAlertKeepalive, "'keepalive'")
 		}
@@ -184,6 +187,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			}
 			if r.Disks != nil || r.IsStorage() && r.Other != nil {
 				needs(RuleStorageStacks, string(r.ID))
+			}
+			if r.Script != nil && len(r.Script.FileArgs) > 0 {
+				needs(RuleArgumentFiles, "{file: PATH} in 'args'")
 			}
 			if r.IsCheck() {
 				needs(RuleBuiltInChecks, "'checks'")

@@ -241,6 +241,8 @@ const (
 	RuleDrillProvesIdentity Rule = 11
 	// RuleUncoveredNeedsFencing makes a group need fencing while a service that serves its data escapes the deadline.
 	RuleUncoveredNeedsFencing Rule = 11
+	// RuleArgumentFiles lets a program receive an argument or a recipient from a file.
+	RuleArgumentFiles Rule = 11
 	// RuleRollbackKeepsModes makes an automatic rollback wait while it would end a mode or a ban that an operator has set.
 	RuleRollbackKeepsModes Rule = 11
 	// RuleBootstrapSecretExpires limits the time for which a bootstrap secret is valid.

@@ -5,6 +5,7 @@ package e2e
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -60,7 +61,11 @@ func alertReceiverMain() error {
 	if err != nil {
 		return err
 	}
-	receivers, err := net.Listen("tcp", ":8080")
+	cert, err := receiverCertificate()
+	if err != nil {
+		return err
+	}
+	receivers, err := tls.Listen("tcp", ":8443", &tls.Config{Certificates: []tls.Certificate{cert}})
 	if err != nil {
 		return err
 	}

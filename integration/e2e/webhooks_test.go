@@ -3,17 +3,26 @@
 package e2e
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"math/big"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/integration/hooksim"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
 const (
-	receiverURL = "http://192.168.60.250:8080"
+	receiverURL = "https://192.168.60.250:8443"
 	pageLink    = "https://picket.example.org/"
 )
 
@@ -23,19 +32,41 @@ alerts:
   - webhook: {url: "` + receiverURL + hooksim.PagerDuty + `", format: pagerduty, routing_key_file: /etc/picket/pagerduty.key}
     link: ` + pageLink + `
   - webhook: {url: "` + receiverURL + hooksim.Alertmanager + `", format: alertmanager}
-  - webhook: {url: "` + receiverURL + hooksim.Slack + `", format: slack}
-  - webhook: {url: "` + receiverURL + hooksim.Teams + `", format: teams}
-  - webhook: {url: "` + receiverURL + hooksim.Ntfy + `", format: ntfy}
+  - webhook: {url_file: /etc/picket/slack.url, format: slack}
+  - webhook: {url_file: /etc/picket/teams.url, format: teams}
+  - webhook: {url_file: /etc/picket/ntfy.url, format: ntfy}
 `
+
+// receiverCertificate returns the self-signed certificate of receiverURL. It is the same in the test and in the receiver's process.
+func receiverCertificate() (tls.Certificate, error) {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC),
+		IPAddresses: []net.IP{net.IPv4(192, 168, 60, 250)}}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
+}
 
 // TestWebhooks checks that a crashed node opens one incident, which the node's return resolves with the same
 // key. Every receiver must accept its payload, and "picket alerts test" must leave no incident open.
 func TestWebhooks(t *testing.T) {
-	tc := newCluster(t)
+	cert, err := receiverCertificate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	trusted := filepath.Join(t.TempDir(), "receiver.pem")
+	if err := os.WriteFile(trusted, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Env = append(o.Lab.Env, "SSL_CERT_FILE="+trusted) })
 	inbox := tc.startAlertReceiver()
 	for _, n := range tc.Nodes {
-		if err := os.WriteFile(filepath.Join(tc.Lab.Dir(), "nodes", n, "etc", "pagerduty.key"), []byte(hooksim.RoutingKey+"\n"), 0o600); err != nil {
-			t.Fatal(err)
+		for name, secret := range map[string]string{
+			"pagerduty.key": hooksim.RoutingKey, "slack.url": receiverURL + hooksim.Slack, "teams.url": receiverURL + hooksim.Teams,
+			"ntfy.url": receiverURL + hooksim.Ntfy,
+		} {
+			if err := os.WriteFile(filepath.Join(tc.Lab.Dir(), "nodes", n, "etc", name), []byte(secret+"\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 	if err := tc.Apply(t.Context(), clusterFile(tc.Nodes, "", "")+webhooksConfig); err != nil {

@@ -133,13 +133,14 @@ func (f *Follower) queryLeaderByScript(ctx context.Context) (notLeader string, e
 		Action:   "the leader check",
 		Path:     f.opt.Path,
 		Args:     f.opt.Args,
+		FileArgs: f.opt.FileArgs,
 		Env:      process.Environment(f.node.Name, 0),
 	})
 	switch {
 	case err != nil:
 		return "", err
 	case out.IsInterpreterFailure():
-		return "", fmt.Errorf("cannot run the leader check: %s", out.Summary())
+		return "", fmt.Errorf("cannot run the leader check: %s", process.MaskArguments(out.Summary(), f.opt.Args))
 	case out.Code != 0:
 		return fmt.Sprintf("the leader check exited with code %d", out.Code), nil
 	}
@@ -161,6 +162,9 @@ func (f *Follower) Examine(context.Context) *resources.Obstacle {
 	if f.opt.Path != "" {
 		err = process.CheckProgram(f.opt.Path, script.Dirs())
 	}
+	if err == nil {
+		_, _, err = process.ReadArguments(f.opt.Args, f.opt.FileArgs)
+	}
 	if err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true}
 	}
@@ -180,4 +184,4 @@ func (f *Follower) Halt(context.Context) error { return nil }
 func (f *Follower) Monitor(context.Context) error { return nil }
 
 // Describe returns a description of the check for use in messages.
-func (f *Follower) Describe() string { return "leader check " + f.opt.String() }
+func (f *Follower) Describe() string { return "leader check " + f.opt.URL + f.opt.Path }

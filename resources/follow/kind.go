@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -39,14 +38,12 @@ type options struct {
 	Path   string   `json:"path,omitempty"`
 	Args   []string `json:"args,omitempty"`
 	Expect string   `json:"expect,omitempty"`
+	// FileArgs lists the indexes of the Args that are paths of files, whose contents are passed instead.
+	FileArgs []int `json:"file_args,omitempty"`
 }
 
-func (o options) String() string {
-	return strings.Join(append([]string{o.URL + o.Path}, o.Args...), " ")
-}
-
-// secretPattern matches an argument or URL query that contains a secret, or an option that is followed by one.
-var secretPattern = regexp.MustCompile(`(?i)(password|passwd|secret|token)=|^--?(pass|password|passwd|secret|token)$`)
+// secretPattern matches a URL query that contains a secret.
+var secretPattern = regexp.MustCompile(`(?i)(password|passwd|secret|token)=`)
 
 const (
 	targetExample = "a URL such as http://127.0.0.1:8008/primary, or a script such as /etc/picket/scripts/leads"
@@ -64,7 +61,7 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 				o.URL, o.Path = parseTarget(e, f, s)
 			}
 		case "args":
-			o.Args = e.Texts(f, "args of "+e.What, "[6379], the script's arguments", "an argument of "+e.What)
+			o.Args, o.FileArgs = e.Arguments(f, "args of "+e.What, "[6379], the script's arguments", "an argument of "+e.What)
 		case "expect":
 			o.Expect, _ = e.Text(f, "expect", "text that the response contains only on the leader, such as role:master")
 		case "ca":
@@ -79,14 +76,14 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		e.Fail(at["ca"], "remove 'ca', or use an https:// URL", "'ca' applies only to an https:// URL")
 	case o.CA != "" && !filepath.IsAbs(o.CA):
 		e.Fail(at["ca"], "write the full path, such as /etc/picket/patroni-ca.pem", "'ca' is not an absolute path")
-	case slices.ContainsFunc(o.Args, secretPattern.MatchString):
-		e.Fail(at["args"], "have the script read the secret from a file with mode 0600", "an argument contains a secret, "+
-			"which would be visible to other users")
 	default:
 		e.FailIfError(at["args"], script.CheckArgs(state.StyleHeartbeat, o.Args))
 	}
 	res.ID = ids.Resource("follow:" + strings.Join(append([]string{o.URL + o.Path}, o.Args...), "::"))
 	res.Other, res.Copies = state.NewOther("follow", o), state.Followed
+	if len(o.FileArgs) > 0 {
+		res.Other.Format = state.RuleArgumentFiles.Format()
+	}
 	if res.Monitor == 0 {
 		res.Monitor = defaultInterval
 	}

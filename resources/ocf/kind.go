@@ -110,8 +110,9 @@ func parseParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 		if err := CheckParam(param); err != nil {
 			e.Fail(p.Key, "", "%s", err)
 		}
-		if param.File == "" && isSecretName(p.Name) {
-			e.Fail(p.Key, "write {file: /etc/picket/"+name+"}, and store the secret in that file on every node with mode 0600",
+		if param.File == "" && isSecretName(p.Name) && !e.IsLiteral(p.Key) {
+			e.Fail(p.Key, "write {file: /etc/picket/"+name+"}, and store the secret in that file on every node with mode 0600; "+
+				"if it is not a secret, end the line with '# picket: literal'",
 				"the parameter '%s' appears to be a secret, which anyone with access to the configuration could read",
 				name)
 		}

@@ -3,6 +3,7 @@ package process
 import (
 	"bufio"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/consensus/redact"
 )
 
 // keeperName is argv[0] of a keeper. A keeper is this same binary, run as the parent of a program and of every
@@ -29,7 +31,16 @@ const keeperStartTimeout = 30 * time.Second
 const maxLaunchRequest = 4 << 20
 
 func keeperArgs(space string, r ids.Resource, c jobClass) []string {
-	return []string{keeperName, space, string(r), string(c)}
+	return []string{keeperName, space, keeperLabel(r, c), string(c)}
+}
+
+// keeperLabel identifies a resource in the command line of its keepers. Every user can read that, and a program that searches
+// the process list for its service must not find the keeper, so arguments and the names of checks are replaced by a digest.
+func keeperLabel(r ids.Resource, c jobClass) string {
+	if _, hasArguments := redact.WithoutArguments(r); hasArguments || c == classProbe {
+		return fmt.Sprintf("%x", sha256.Sum256([]byte(r)))[:32]
+	}
+	return string(r)
 }
 
 // keeperMessage is a report from a keeper to the daemon. The first message carries the PID of the program or an

@@ -79,6 +79,7 @@ type Supervisor struct {
 	// inheritedKeepers are the PIDs of keepers that this process started before a reload replaced the daemon in
 	// place. They are still its children, and nothing else reaps them.
 	inheritedKeepers []int
+	lastArguments    sync.Map // maps the path of an argument's file to its last contents
 
 	mu           sync.Mutex
 	states       map[ids.Resource]*resourceState // guarded by mu
@@ -99,6 +100,8 @@ type Job struct {
 	Path string
 	Args []string
 	Env  []string
+	// FileArgs lists the indexes of the Args that are paths of files, whose secret contents are passed instead.
+	FileArgs []int
 	// Up, if not nil, asks the service's program whether the service is running. A start action that has not
 	// exited when its time is nearly over counts as successful if Up returns true.
 	Up func(context.Context) bool `json:"-"`
@@ -180,6 +183,10 @@ func (sv *Supervisor) Containment() string {
 // because it hangs in the kernel, it keeps blocking the resource: no other job of the same class (service or
 // probe) starts until it has exited.
 func (sv *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
+	j, err := sv.withFileArgs(j)
+	if err != nil {
+		return Outcome{}, err
+	}
 	for try := 1; ; try++ {
 		// Retrying is safe. Losing the launcher affects only a program that has not started yet or a probe,
 		// which leaves nothing behind. A keeper reports its result without the launcher.

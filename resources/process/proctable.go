@@ -150,12 +150,13 @@ func findProcsWithoutCgroups(space string, r ids.Resource, c jobClass) (procSet,
 	}
 	ours := map[int]bool{}
 	keepers := map[int]bool{}
-	self := os.Getpid()
+	self, label := os.Getpid(), keeperLabel(r, c)
 	want := []string{markSpace + space, markResource + string(r), markClass + string(c)}
 	for _, p := range all {
 		switch {
 		case p.PID == 1 || p.PID == self || p.isKernelThread:
-		case isKeeperProcess(p.PID, space, string(r), string(c)):
+		case isKeeperProcess(p.PID, space, label, string(c)),
+			label != string(r) && isKeeperProcess(p.PID, space, string(r), string(c)): // started by version 0.4
 			keepers[p.PID] = true
 		case hasEnv(p.PID, want):
 			ours[p.PID] = true

@@ -26,6 +26,9 @@ type Trace []string
 // runWithXtrace runs a job. If the program is a shell script, it is run with -x, so that out.Stderr contains
 // the trace, and ok is true.
 func (sv *Supervisor) runWithXtrace(ctx context.Context, j Job) (out Outcome, ok bool, err error) {
+	if j, err = sv.withFileArgs(j); err != nil {
+		return out, false, err
+	}
 	if shell := scriptShell(j.Path); len(shell) > 0 {
 		j.Args = slices.Concat(shell[1:], []string{"-x", j.Path}, j.Args)
 		j.Path, j.Keep, ok = shell[0], maxTraceSize, true

@@ -19,6 +19,9 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	if command := s.unconditionalHarmfulCommand(); command != "" {
 		return &resources.Obstacle{Text: s.unconditionalCommandError(command).Error(), Sure: true}
 	}
+	if _, _, err := process.ReadArguments(s.opt.Args, s.opt.FileArgs); err != nil {
+		return &resources.Obstacle{Text: err.Error(), Sure: true}
+	}
 	if s.opt.Supervisor.IsTracked(s.opt.ID) {
 		return nil
 	}

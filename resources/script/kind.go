@@ -37,7 +37,7 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 				e.Fail(f.Pos(), "", "%s", err)
 			}
 		case "args":
-			s.Args = e.Texts(f, "args of "+e.What, "[r0], the arguments that precede the action", "an argument of "+e.What)
+			s.Args, s.FileArgs = e.Arguments(f, "args of "+e.What, "[r0], the arguments that precede the action", "an argument of "+e.What)
 		}
 	}
 	if e.Bad() {
@@ -76,6 +76,7 @@ func fromConfig(c state.ResourceConfig, on kind.Node) (*Script, error) {
 		Path:       c.Script.Path,
 		Style:      c.Script.Style,
 		Args:       c.Script.Args,
+		FileArgs:   c.Script.FileArgs,
 		Node:       on.Name,
 		Shadow:     on.Shadow,
 		Supervisor: supervisor,

@@ -51,7 +51,9 @@ type Options struct {
 	Style string
 	// Args holds the arguments that precede the action. Only the Heartbeat style accepts them.
 	Args []string
-	Node ids.Node
+	// FileArgs lists the indexes of the Args that are paths of files, whose contents are passed instead.
+	FileArgs []int
+	Node     ids.Node
 	// Shadow is set if picket only monitors the service and another cluster manager starts it.
 	Shadow bool
 	// Supervisor runs the script.
@@ -121,24 +123,22 @@ func CheckArgs(style string, args []string) error {
 	case len(args) > maxArgs:
 		return clusterfile.NewValueError(fmt.Sprintf("use at most %d", maxArgs), "the script has too many arguments (%d)", len(args))
 	}
-	for _, a := range args {
+	for i, a := range args {
 		if a == "" || len(a) > maxArgBytes || strings.Contains(a, "::") || process.SanitizeLine(a) != a {
-			return fmt.Errorf("the argument '%s' must be 1 to %d printable bytes and must not contain '::'", process.SanitizeLine(a), maxArgBytes)
+			return fmt.Errorf("argument %d must be 1 to %d printable bytes and must not contain '::'", i+1, maxArgBytes)
 		}
 	}
 	return nil
 }
 
 // ID returns the resource ID of a script. It joins the path and the arguments with "::", as Heartbeat's
-// haresources file does.
+// haresources file does. See redact.Names for the name that is displayed.
 func ID(path string, args []string) ids.Resource {
 	return ids.Resource("script:" + strings.Join(append([]string{path}, args...), "::"))
 }
 
-// Describe returns a description such as "script /etc/ha.d/resource.d/drbddisk r0".
-func (s *Script) Describe() string {
-	return strings.Join(append([]string{"script " + s.opt.Path}, s.opt.Args...), " ")
-}
+// Describe returns a description such as "script /etc/ha.d/resource.d/drbddisk". Arguments may be secret.
+func (s *Script) Describe() string { return "script " + s.opt.Path }
 
 // Start runs the script's start action and waits until the service is running. If the status action shows that
 // the service is already running, Start takes it over instead, and logs a warning unless adopt is set. If the
@@ -342,7 +342,9 @@ func (s *Script) invoke(ctx context.Context, action string, service bool,
 	if command := s.unconditionalHarmfulCommand(); command != "" {
 		return process.Outcome{}, process.NotRunError{Err: s.unconditionalCommandError(command)}
 	}
-	return run(ctx, s.newJob(action, service))
+	out, err := run(ctx, s.newJob(action, service))
+	out.Stdout, out.Stderr = process.MaskArguments(out.Stdout, s.opt.Args), process.MaskArguments(out.Stderr, s.opt.Args)
+	return out, err
 }
 
 // newJob returns the supervisor job for an action. If service is set, the processes that the action leaves
@@ -366,6 +368,7 @@ func (s *Script) newJob(action string, service bool) process.Job {
 		Service:  service,
 		Path:     s.opt.Path,
 		Args:     append(slices.Clone(s.opt.Args), action),
+		FileArgs: s.opt.FileArgs,
 		Env:      env,
 		Closed:   s.currentAnalysis().actsOnUnknownAction,
 	}

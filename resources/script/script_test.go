@@ -112,7 +112,7 @@ start) echo "$HA_CURHOST $HA_RESOURCEDIR" >$D/env; : >$D/on ;;
 stop) rm $D/on; exit 1 ;;
 status) [ -e $D/on ] && { echo running; exit 5; }; echo "Not running"; exit 0 ;;
 esac`, "r0", "a b")
-	if sc.Describe() != "script "+s.dir+"/foo r0 a b" || string(sc.opt.ID) != "script:"+s.dir+"/foo::r0::a b" {
+	if sc.Describe() != "script "+s.dir+"/foo" || string(sc.opt.ID) != "script:"+s.dir+"/foo::r0::a b" {
 		t.Error(sc.Describe(), sc.opt.ID)
 	}
 	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")

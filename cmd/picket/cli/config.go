@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -259,14 +260,21 @@ func changesBetween(from, to diffSide) ([]string, error) {
 		return []string{}, err
 	}
 	var old *state.Config
+	names := redact.Names{}
 	if from.text != "" {
 		a, err := config.ParseStoredCluster(from.label, []byte(from.text))
 		if err != nil {
 			return []string{}, err
 		}
 		old = &a.Config
+		names.Add(old.Groups)
 	}
-	return append([]string{}, state.DescribeChanges(old, &b.Config)...), nil
+	names.Add(b.Config.Groups)
+	changes := []string{}
+	for _, c := range state.DescribeChanges(old, &b.Config) {
+		changes = append(changes, names.Hide(c))
+	}
+	return changes, nil
 }
 
 // parseRevision parses a revision number, or returns a usage error.

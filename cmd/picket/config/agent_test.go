@@ -146,15 +146,13 @@ func TestAgentConfigIsIndependentOfHost(t *testing.T) {
 	}
 }
 
-// TestAgentPasswordInComment checks that a password in a comment causes a warning, because the comment would be
+// TestAgentPasswordInComment checks that a password in a comment is refused, because the comment would be
 // copied to every node.
 func TestAgentPasswordInComment(t *testing.T) {
-	c, err := ParseCluster("f.yaml",
+	_, err := ParseCluster("f.yaml",
 		[]byte(agentFile("agent: fence_else\nparams: {ip: h, password_file: /x} # was passwd: canary")))
-	if s := strings.Join(c.Warnings, "\n"); err != nil ||
-		!strings.Contains(s, "this comment appears to contain a password") ||
-		strings.Contains(s, "canary") {
-		t.Errorf("%v, %s", err, s)
+	if err == nil || !strings.Contains(err.Error(), "this comment appears to contain a secret") || strings.Contains(err.Error(), "canary") {
+		t.Error(err)
 	}
 }
 

@@ -79,7 +79,7 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 	const subject = "an entry of alerts"
 	errsBefore := len(r.errs) + r.omittedErrs
 	var common state.AlertTarget
-	var to []string
+	var to []state.AlertProgram
 	byName := map[string]field{}
 	kind := ""
 	for _, k := range r.readMapping(n, subject, alertExample) {
@@ -117,9 +117,7 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 		common.Link = r.readAlertLink(k)
 	}
 	if k, has := byName["to"]; has {
-		for _, w := range r.readNames(k.val, "to", "[/var/log/alerts.log]", "a recipient") {
-			to = append(to, w.text)
-		}
+		to = r.readRecipients(k.val)
 	}
 	var list []state.AlertTarget
 	switch kind {
@@ -352,9 +350,27 @@ func (r *clusterReader) chooseMailTLS(f, tls field, m *state.AlertMail) {
 // isSecretName reports whether a parameter's name suggests that its value is a secret.
 func isSecretName(name string) bool { return secretParamPattern.MatchString(name + ": x") }
 
+// readRecipients reads the value of an alert program's key "to". Only the recipient is set in each result.
+func (r *clusterReader) readRecipients(n ast.Node) (out []state.AlertProgram) {
+	items := []ast.Node{n}
+	if list, ok := n.(*ast.SequenceNode); ok && slices.ContainsFunc(list.Values, isFileReference) {
+		items = list.Values
+	}
+	for _, it := range items {
+		if isFileReference(it) {
+			out = append(out, state.AlertProgram{Recipient: r.readFileReference(it, "a recipient"), RecipientInFile: true})
+			continue
+		}
+		for _, w := range r.readNames(it, "to", "[/var/log/alerts.log]", "a recipient") {
+			out = append(out, state.AlertProgram{Recipient: w.text})
+		}
+	}
+	return out
+}
+
 // readProgramTargets reads an entry of kind "program". It returns one target for each recipient in to, or a
 // single target without a recipient if to is empty.
-func (r *clusterReader) readProgramTargets(byName map[string]field, to []string) []state.AlertTarget {
+func (r *clusterReader) readProgramTargets(byName map[string]field, to []state.AlertProgram) []state.AlertTarget {
 	f := byName["program"]
 	path, ok := r.readText(f, "program", "the path of an alert agent")
 	if !ok || !r.checkAbsolutePath(f, "program", path, "/var/lib/pacemaker/alert_file.sh") {
@@ -368,10 +384,10 @@ func (r *clusterReader) readProgramTargets(byName map[string]field, to []string)
 		p.Params = r.readAlertParams(k)
 	}
 	var out []state.AlertTarget
-	for _, t := range append(to[:len(to):len(to)], "")[:max(len(to), 1)] {
+	for _, t := range append(to[:len(to):len(to)], p)[:max(len(to), 1)] {
 		one := p
-		one.Recipient = t
-		out = append(out, state.AlertTarget{ID: strings.TrimSpace("program:" + path + " " + t), Program: &one})
+		one.Recipient, one.RecipientInFile = t.Recipient, t.RecipientInFile
+		out = append(out, state.AlertTarget{ID: strings.TrimSpace("program:" + path + " " + t.Recipient), Program: &one})
 	}
 	return out
 }
@@ -388,8 +404,8 @@ func (r *clusterReader) readAlertParams(f field) (out []state.Param) {
 				}
 			}
 		} else if s, ok := r.readText(p, "the parameter '"+name+"'", "its value, or {file: /etc/picket/...} for a secret"); ok {
-			if param.Value = s; isSecretName(p.name) {
-				r.fail(p.key, "write {file: /etc/picket/"+name+"}, "+storeSecretAdvice,
+			if param.Value = s; isSecretName(p.name) && !r.isLiteral(p.key) {
+				r.fail(p.key, "write {file: /etc/picket/"+name+"}, "+storeSecretAdvice+literalAdvice,
 					"the parameter '%s' appears to be a secret, which everyone who can see the configuration could read",
 					name)
 			}

@@ -135,8 +135,8 @@ func (r *clusterReader) checkURLMatchesFormat(f field, w state.AlertWebhook) {
 	}
 }
 
-// checkWebhookSecrets checks a webhook URL that is written in the file. It warns if the URL itself is a secret,
-// and reports a secret header or routing key that would be sent unencrypted.
+// checkWebhookSecrets checks a webhook URL that is written in the file. It refuses a URL that is itself a secret,
+// and a secret header or routing key that would be sent unencrypted.
 func (r *clusterReader) checkWebhookSecrets(f field, w state.AlertWebhook) {
 	u := parseHTTPURL(w.URL)
 	if u == nil {
@@ -144,14 +144,15 @@ func (r *clusterReader) checkWebhookSecrets(f field, w state.AlertWebhook) {
 	}
 	// An ntfy topic that requires a token is closed to others, so its URL is not a secret.
 	if w.HasSecretURL() && (w.Format != state.HookNtfy || w.HeaderFile == "") {
-		r.warn(f.valueOrKey(), urlFileAdvice, "everyone who can see the cluster configuration can post to this URL")
+		line, col := positionOf(f.valueOrKey())
+		r.refuseSecret(line, col, urlFileAdvice, "everyone who can see the cluster configuration can post to this URL")
 	}
 	switch {
 	case u.Scheme == "https" || state.IsLoopback(u.Hostname()):
-	case w.HeaderFile != "" && !r.wasInUse:
-		r.fail(f.valueOrKey(), state.PlaintextHeaderRemedy, "the secret header would be sent to %s unencrypted", clip(u.Hostname()))
+	case w.HeaderFile != "":
+		r.unsafe(f.valueOrKey(), state.PlaintextHeaderRemedy, "the secret header would be sent to %s unencrypted", clip(u.Hostname()))
 	case w.RoutingKeyFile != "":
-		r.warn(f.valueOrKey(), state.PlaintextHeaderRemedy, "the routing key is sent to %s unencrypted", clip(u.Hostname()))
+		r.unsafe(f.valueOrKey(), state.PlaintextHeaderRemedy, "the routing key would be sent to %s unencrypted", clip(u.Hostname()))
 	}
 }
 

@@ -137,14 +137,13 @@ func TestCheckAdviceStaysValid(t *testing.T) {
 	}
 }
 
-// A password in a check causes a warning, and is known to the support bundle.
+// A password in a check is refused, and is known to the support bundle.
 func TestPasswordsInChecks(t *testing.T) {
 	for _, check := range []string{`{tcp: 'h:1', send: "AUTH canary\r\n"}`, "command: [redis-cli, -a, canary]", "command: mysql -pcanary", "command: curl -u a:canary h"} {
 		text := checkedGroup(checkedVIP, check)
-		c, err := ParseCluster("c.yaml", []byte(text))
-		warnings, found := strings.Join(c.Warnings, "\n"), FindSecrets(text).Values
-		if err != nil || !strings.Contains(warnings, "secret") || strings.Contains(warnings, "canary") || len(found) == 0 || found[0].Text != "canary" {
-			t.Errorf("%s: %v, the warnings %q and the secrets %v", check, err, warnings, found)
+		err, found := parseClusterText(text), FindSecrets(text).Values
+		if err == nil || !strings.Contains(err.Error(), "{file: /etc/picket/web.secret}") || strings.Contains(err.Error(), "canary") || len(found) == 0 || found[0].Text != "canary" {
+			t.Errorf("%s: %v, and the secrets %v", check, err, found)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func groupWithClientCheck(value string) string {
 func TestClientCheck(t *testing.T) {
 	const s = time.Second
 	for value, want := range map[string]state.ClientCheck{
-		"{http: 'http://192.168.60.200/health?key=1', status: 204}":                     {Target: "192.168.60.200/health", Interval: 2 * s, Timeout: 5 * s, Fall: 3, Rise: 1, Grace: 30 * s},
+		"{http: 'http://192.168.60.200/health?deep=1', status: 204}":                    {Target: "192.168.60.200/health", Interval: 2 * s, Timeout: 5 * s, Fall: 3, Rise: 1, Grace: 30 * s},
 		"{tcp: '[fd00::1]:25', interval: 1s, timeout: 2s, fall: 4, rise: 5, grace: 0s}": {Target: "[fd00::1]:25", Interval: s, Timeout: 2 * s, Fall: 4, Rise: 5},
 	} {
 		c, err := ParseCluster("c.yaml", []byte(groupWithClientCheck(value)))

@@ -12,6 +12,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/device"
 )
@@ -107,8 +108,8 @@ func ParseClusterUpdate(name string, data []byte, revisions ...string) (Cluster,
 }
 
 // ParseStoredCluster is like [ParseCluster], but for a configuration that is or was active in the cluster. It also
-// accepts what older versions allowed: unsafe settings, more resources, more group names in constraints, a secret
-// webhook header sent over plain HTTP, and values that look like part of a template.
+// accepts what older versions allowed: unsafe settings, more resources, more group names in constraints, and
+// values that look like part of a template.
 func ParseStoredCluster(name string, data []byte) (Cluster, error) {
 	return parseCluster(name, data, true, nil)
 }
@@ -119,8 +120,11 @@ func parseCluster(name string, data []byte, stored bool, storedLines map[string]
 		read := func(text string) *document { return readCluster(name, []byte(text), stored, storedLines).document }
 		r.replaceWithLayoutErrors(clusterSchema, read)
 		r.withdrawInvalidCorrections(read)
+		r.maskQuotedSecrets(r.errs)
 		return Cluster{}, r.err()
 	}
+	r.maskQuotedSecrets(r.unsafes)
+	r.maskQuotedSecrets(r.warns)
 	sortByPosition(r.unsafes)
 	if len(r.unsafes) > 0 && !stored {
 		return Cluster{}, &Errors{Diags: r.unsafes}
@@ -137,7 +141,7 @@ func parseCluster(name string, data []byte, stored bool, storedLines map[string]
 // readCluster reads a whole file and returns the reader, which holds the configuration or the errors.
 func readCluster(name string, data []byte, stored bool, storedLines map[string]bool) *clusterReader {
 	r := &clusterReader{
-		document:          &document{file: name, wasInUse: stored, storedLines: storedLines},
+		document:          &document{file: name, wasInUse: stored, storedLines: storedLines, names: redact.Names{}},
 		astNodes:          map[string]ast.Node{},
 		unsetTimeouts:     map[ids.Group]unsetTimeouts{},
 		declarations:      map[ids.Resource]declarations{},
@@ -164,8 +168,7 @@ func readCluster(name string, data []byte, stored bool, storedLines map[string]b
 	}
 	if len(r.errs) == 0 {
 		r.crossCheck()
-		r.warnPasswordsInComments()
-		r.warnInlineSecrets(root)
+		r.refuseInlineSecrets(root)
 	}
 	if len(r.errs) == 0 {
 		r.checkStateMachineAccepts()

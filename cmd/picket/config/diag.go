@@ -105,7 +105,7 @@ func (e *Errors) Short() string {
 
 // newDiag returns a diagnostic at the given position, with the redacted source line.
 func (d *document) newDiag(line, col int, text, fix string) Diag {
-	g := Diag{File: d.file, Line: line, Column: max(col, 1), Text: text, Fix: fix}
+	g := Diag{File: d.file, Line: line, Column: max(col, 1), Text: d.names.Hide(text), Fix: d.names.Hide(fix)}
 	if max(len(d.line(line)), len(d.line(line-1))) > maxLineLength {
 		return g
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -30,7 +31,8 @@ func (t Thing) String() string {
 	if t.Resource == "" {
 		return "group " + string(t.Group)
 	}
-	return fmt.Sprintf("resource %s of group %s", t.Resource, t.Group)
+	name, _ := redact.WithoutArguments(t.Resource)
+	return fmt.Sprintf("resource %s of group %s", name, t.Group)
 }
 
 // RemovedGroupsAndResources lists the groups that are in from but not in to, and the resources that are missing from groups

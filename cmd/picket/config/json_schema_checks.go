@@ -80,7 +80,7 @@ func probeJSONProperties() map[string]jsonProperties {
 			"tcp": jsonPattern("The host and port to connect to.", `.:[0-9]+$`, "HOST:PORT, such as 127.0.0.1:6379"),
 		}),
 		"command": mergeKeys(schedule, jsonProperties{
-			"command": jsonTexts("A shell command, or a list of a program and its arguments. It must exit with 0 if the service is healthy.", 1, 0),
+			"command": argumentsJSONSchema("A shell command, or a list of a program and its arguments. It must exit with 0 if the service is healthy.", 1),
 			"user":    jsonText("The user who runs the command, as USER or USER:GROUP. The default is root."),
 		}),
 	}

@@ -77,7 +77,7 @@ func resourceJSONSchema() *jsonSchema {
 			"script": jsonPath("An init script or a Heartbeat resource script, in /etc/init.d, /etc/rc.d/init.d, /etc/ha.d/resource.d or /etc/picket/scripts."),
 			"style": jsonEnum("'lsb' interprets the exit code of the status action, and 'heartbeat' its output. The default is 'heartbeat' "+
 				"in /etc/ha.d/resource.d, and 'lsb' elsewhere.", state.StyleLSB, state.StyleHeartbeat),
-			"args": jsonTexts("The arguments that precede the action, for the 'heartbeat' style.", 0, 0),
+			"args": argumentsJSONSchema("The arguments that precede the action, for the 'heartbeat' style.", 0),
 		}),
 		"ocf": resource(jsonProperties{
 			"ocf":     jsonPattern("An OCF resource agent, as PROVIDER:AGENT.", `.:.`, "PROVIDER:AGENT, such as heartbeat:apache"),
@@ -118,11 +118,21 @@ func resourceJSONSchema() *jsonSchema {
 		"follow": resource(jsonProperties{
 			"follow": jsonPattern("A URL or a script that succeeds only on the node where the group should run.", httpURLSyntax+`|^/`,
 				"an http:// or https:// URL, or the path of a script"),
-			"args":   jsonTexts("The arguments of the script. Do not put secrets here.", 0, 0),
+			"args":   argumentsJSONSchema("The arguments of the script.", 0),
 			"expect": jsonText("Text that the response or the script's output must also contain."),
 			"ca":     jsonPattern("A PEM file with the certificates to trust for https://.", `^(/|$)`, "an absolute path"),
 		}),
 	})
+}
+
+// argumentsJSONSchema returns the schema of what readArguments accepts.
+func argumentsJSONSchema(description string, minItems int) *jsonSchema {
+	item := jsonMapping("A value, or {file: PATH} for a secret.", jsonProperties{
+		"file": jsonPath("A file that contains the value. It must have mode 0600 and exist on every node."),
+	}, "file")
+	item.Type = append(item.Type, "string", "number")
+	return jsonList(description, item.orSpelled(jsonType("boolean", "null")).named("argument"), minItems, 0).
+		orSpelled(jsonType("string", "number", "boolean", "object"))
 }
 
 // paramsJSONSchema returns the schema of parameters that are passed to a program in its environment.
@@ -230,7 +240,7 @@ func alertJSONSchema() *jsonSchema {
 		"rcd": jsonMapping("", mergeKeys(common, jsonProperties{"rcd": jsonPath("The directory that contains a Heartbeat status script.")})),
 		"program": jsonMapping("", mergeKeys(common, jsonProperties{
 			"program": jsonPath("A Pacemaker-style alert agent, which must exist on every node."),
-			"to":      jsonTexts("The recipients, which the program receives in CRM_alert_recipient.", 0, 0),
+			"to":      argumentsJSONSchema("The recipients, which the program receives in CRM_alert_recipient.", 0),
 			"params":  paramsJSONSchema("Additional environment variables of the program."),
 			"timeout": jsonDuration("The time allowed for one run.", time.Second, 5*time.Minute).withDefault(DefaultAlertTimeout),
 		})),

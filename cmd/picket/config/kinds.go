@@ -114,6 +114,10 @@ func (r *clusterReader) newKindEntry(subject string, n ast.Node, all []field, ow
 		IsList: func(f clusterfile.Field) bool {
 			return describeValue(toNode(f.Val)) == "a list" || isMeantAsList(toNode(f.Val))
 		},
+		Arguments: func(f clusterfile.Field, what, example, each string) ([]string, []int) {
+			return r.readArguments(toNode(f.Val), what, example, each)
+		},
+		IsLiteral: func(at clusterfile.Position) bool { return r.isLiteral(toNode(at)) },
 		RawText: func(f clusterfile.Field, what, example string) (string, bool) {
 			switch v := f.Val.(type) {
 			case *ast.StringNode:

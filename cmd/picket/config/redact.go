@@ -2,6 +2,7 @@ package config
 
 import (
 	"regexp"
+	"strings"
 
 	"github.com/picket-ha/picket/consensus/redact"
 )
@@ -41,6 +42,33 @@ func redactLine(line, prev string) string {
 		return "***"
 	}
 	return printable(secretParamPattern.ReplaceAllString(passwordOptionPattern.ReplaceAllString(line, "${1}-P ***"), "${1}***"))
+}
+
+// entryLines is how far from its position a message may have found a value that it quotes.
+const entryLines = 8
+
+// maskQuotedSecrets masks the secrets of nearby lines in the text of each diagnostic. A password may be an ordinary word, so
+// it is masked only after the character that precedes it in the file, or after a hyphen, as in a suggested name.
+func (d *document) maskQuotedSecrets(list []Diag) {
+	for i := range list {
+		g := &list[i]
+		for n := g.Line - entryLines; n <= g.Line+entryLines; n++ {
+			line := d.line(n)
+			if len(line) > maxLineLength {
+				continue
+			}
+			found, _ := redact.InArguments(line)
+			for _, s := range found {
+				at := strings.Index(line, s.Text)
+				before := line[max(len(strings.TrimRight(line[:at], " "))-1, 0):at]
+				mask := strings.NewReplacer(before+s.Text, before+"***", "-"+s.Text, "-***")
+				g.Text, g.Fix = mask.Replace(g.Text), mask.Replace(g.Fix)
+				if right := strings.Join(g.Right, "\n"); mask.Replace(right) != right {
+					g.Right = nil
+				}
+			}
+		}
+	}
 }
 
 // redactAndClip prepares a word from the file for use in a message. After a missing quote, the "word" can be a

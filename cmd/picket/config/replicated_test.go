@@ -78,7 +78,7 @@ func TestInvalidReplicatedResourcesAreRejected(t *testing.T) {
 		{resourcesLine("{" + script + ", stop_timeout: 5s}"), "'stop_timeout' has no effect", resourcesLine("{" + script + "}")},
 		{resourcesLine("{" + script + ", clone: true}"), "without 'clone'", resourcesLine("{" + script + "}")},
 		{resourcesLine("{" + script + " 6379}"), "'args: [...]'", resourcesLine("{" + script + ", args: [6379]}")},
-		{resourcesLine("{" + script + ", args: [--password=x]}"), "contains a secret", resourcesLine("{" + script + ", args: [--password-file=/x]}")},
+		{resourcesLine("{" + script + ", args: [--password=x]}"), "appears to contain a secret", resourcesLine("{" + script + ", args: [--password-file=/x]}")},
 		{resourcesLine("{follow: redis-cli role}"), "wrap it in such a script", resourcesLine("{" + script + ", expect: master}")},
 		{resourcesLine("{follow: '127.0.0.1:8008/primary'}"), "an http:// or https:// URL", resourcesLine(followResource)},
 		{resourcesLine("{follow: 'http://me:canary@127.0.0.1/'}"), "contains credentials", resourcesLine("{" + script + "}")},

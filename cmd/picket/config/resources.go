@@ -9,6 +9,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/kinds"
@@ -34,6 +35,9 @@ func (r *clusterReader) readResources(subject string, f field) []state.ResourceC
 	var out []state.ResourceConfig
 	for _, it := range r.rejectStrayEntries(items) {
 		if res, ok := r.readResource("a resource of "+subject, it); ok {
+			if name, hasArguments := redact.WithoutArguments(res.ID); hasArguments {
+				r.names[string(res.ID)] = name
+			}
 			if first := r.astNodes["id/"+string(res.ID)]; first != nil {
 				line, _ := positionOf(first)
 				r.fail(it, "a resource can appear only once, in one group", "resource %s appears twice (first on line %d)", res.ID, line)

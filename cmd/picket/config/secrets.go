@@ -3,7 +3,6 @@ package config
 import (
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 
@@ -31,6 +30,8 @@ type SecretValue struct {
 	Address bool
 
 	at ast.Node
+	// element is the position of the value in its list, starting at 1, or 0 if it is not in a list.
+	element int
 }
 
 // ipmiPasswordFilePattern matches ipmitool's -f option and captures the path of the password file.
@@ -70,22 +71,40 @@ func (s *Secrets) collect(d *document, n ast.Node, keys []string) {
 			s.collect(d, f.val, append(slices.Clone(keys), f.name))
 		}
 	case *ast.SequenceNode:
-		var words []string
-		for _, item := range n.Values {
-			if text, ok := scalarText(item); ok {
-				words = append(words, text)
-			} else {
-				s.collect(d, item, keys)
-			}
-		}
-		// Join the items, because an option and its value are separate arguments.
-		s.collectScalar(n, keys, strings.Join(words, " "))
+		s.collectList(d, n.Values, keys)
 	case *ast.LiteralNode:
 		s.collectScalar(n, keys, n.Value.Value)
 	default:
 		text, _ := scalarText(n)
 		s.collectScalar(n, keys, text)
 	}
+}
+
+// collectList reads the texts in a list as one command line, because an option and its value are separate arguments.
+func (s *Secrets) collectList(d *document, items []ast.Node, keys []string) {
+	if len(keys) == 0 {
+		keys = []string{""} // The whole file is a list.
+	}
+	words, name := make([]string, len(items)), keys[len(keys)-1]
+	for i, item := range items {
+		text, isText := scalarText(item)
+		if words[i] = text; !isText || redact.IsSecret(name, text) || redact.IsSecretFile(name, text) {
+			words[i] = "$(" // A shell expansion takes the place of an option's value, and is no secret.
+			s.collect(d, item, keys)
+		}
+	}
+	found, files := redact.InArguments(words...)
+	s.Files = append(s.Files, files...)
+	for _, x := range found {
+		s.Values = append(s.Values, SecretValue{Keys: keys, Text: x.Text, at: items[x.Index], element: x.Index + 1})
+	}
+}
+
+// isFileKey reports whether the path of keys leads to the PATH in {file: PATH}.
+func isFileKey(keys []string) bool {
+	n := len(keys)
+	return n > 2 && keys[n-1] == "file" &&
+		(keys[n-3] == "params" || keys[n-3] == "headers" || slices.Contains([]string{"args", "command", "to"}, keys[n-2]))
 }
 
 func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
@@ -96,47 +115,25 @@ func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
 	if keys[0] == "alerts" && slices.Contains(keys, "webhook") && (name == "webhook" || name == "url") {
 		s.WebhookURLs = append(s.WebhookURLs, text)
 	}
-	switch {
-	case name == "file" && len(keys) > 2 && (keys[len(keys)-3] == "params" || keys[len(keys)-3] == "headers"), redact.IsSecretFile(name, text):
+	if isFileKey(keys) || redact.IsSecretFile(name, text) {
 		s.Files = append(s.Files, text)
+	}
+	switch {
 	case redact.IsSecret(name, text):
 		s.Values = append(s.Values, SecretValue{Keys: keys, Text: text, at: n})
 	case state.IsSecretURL(text):
 		s.Values = append(s.Values, SecretValue{Keys: keys, Text: text, Address: true, at: n})
 	default:
-		found, files := redact.FindByPattern(text)
+		if name == "ipmitool" {
+			text = name + " " + text
+		}
+		found, files := redact.InArguments(text)
 		s.Files = append(s.Files, files...)
 		if m := ipmiPasswordFilePattern.FindStringSubmatch(text); m != nil && name == "ipmitool" {
 			s.Files = append(s.Files, m[1]+m[2])
 		}
-		for _, m := range found {
-			// For programs other than ipmitool, -P is a port.
-			if m.What != redact.IPMIOption || strings.Contains(name+text, "ipmi") {
-				s.Values = append(s.Values, SecretValue{Keys: keys, Text: text[m.From:m.To], at: n})
-			}
+		for _, x := range found {
+			s.Values = append(s.Values, SecretValue{Keys: keys, Text: x.Text, at: n})
 		}
-	}
-}
-
-// warnInlineSecrets warns about apparent secrets in the values that picket passes to other programs.
-func (r *clusterReader) warnInlineSecrets(root ast.Node) {
-	if r.wasInUse {
-		return // The warnings of a stored configuration are never displayed.
-	}
-	var s Secrets
-	s.collect(r.document, root, nil)
-	r.warnCutPasswords(s.Values)
-	for _, v := range slices.CompactFunc(s.Values, func(a, b SecretValue) bool { return a.at == b.at }) {
-		name := v.Keys[len(v.Keys)-1]
-		fix := "have the program read it from a file of mode 0600"
-		switch {
-		case v.Keys[0] == "nodes" || slices.Contains(v.Keys, "webhook"):
-			continue // The readers of fence devices and webhooks check these values.
-		case name == "send":
-			fix = "probe something that needs no login, or let a 'command' check read the secret from a file of mode 0600"
-		case len(v.Keys) > 1 && v.Keys[len(v.Keys)-2] == "params":
-			fix = "write {file: /etc/picket/" + clip(name) + "}, and store the whole value in that file on every node with mode 0600"
-		}
-		r.warn(v.at, fix, "'%s' appears to contain a secret, which everyone who can see the cluster configuration or status can read", clip(name))
 	}
 }

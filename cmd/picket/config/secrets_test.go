@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +17,7 @@ import (
 func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface announce bgp_socket dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
-		drbd postgresql max_loss min_standbys data_dir config_dir bin_dir may_differ program rcd severity groups link keepalive to from server tls format
+		drbd postgresql max_loss min_standbys data_dir config_dir bin_dir may_differ program rcd severity groups link keepalive from server tls format
 		tcp method status expect_regex redirects server_name cert_file interval rise fall disk lvm pgbouncer databases pause_timeout max_pause
 		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)
 	examples := map[string][]string{
@@ -27,12 +28,13 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 		"restore_backup":   {"fetch --password=canary"},
 		"pg_hba":           {"['host all all all ldap ldapbindpasswd=canary']", "['host all all all radius radiussecrets=canary']"},
 		"options":          {"password=canary", "ro,credentials=/canary"},
-		"args":             {"[--token, canary]", "[--password-file, /canary]"},
+		"args":             {"[--token, canary]", "[--password-file, /canary]", "[a, {file: /canary}]"},
 		"follow":           {"https://a:canary@h/primary"},
 		"http":             {"https://a:canary@h/health"},
 		"headers":          {"{Authorization: {file: /canary}}", "{X-Site: {file: /canary}}", "{Authorization: Bearer canary}"},
 		"send":             {"password=canary"},
-		"command":          {"mysqladmin ping --password=canary", "[check, --token, canary]"},
+		"command":          {"mysqladmin ping --password=canary", "[check, --token, canary]", "[check, {file: /canary}]"},
+		"to":               {"['https://a:canary@h/']", "[{file: /canary}]"},
 		"key_file":         {"/canary"},
 		"mail":             {"{password_file: /canary}"},
 		"webhook":          {"https://hooks.slack.com/services/canary"},
@@ -63,8 +65,8 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	}
 }
 
-// TestSecretWebhookURLs checks that a secret webhook URL is accepted with a warning, and that it does not
-// appear in that warning, in an error or in the displayed target ID.
+// TestSecretWebhookURLs checks that a secret webhook URL is unsafe, and that it does not
+// appear in that finding, in an error or in the displayed target ID.
 func TestSecretWebhookURLs(t *testing.T) {
 	for address, secret := range map[string]bool{
 		"https://hooks.slack.com/triggers/canary":                                true,
@@ -79,11 +81,11 @@ func TestSecretWebhookURLs(t *testing.T) {
 		"{url: 'http://canary.example.org/api/v2/alerts', format: alertmanager}": false,
 	} {
 		entry := "\n  - webhook: " + address
-		c, err := ParseCluster("c.yaml", []byte(fillTemplate("top", "alerts:"+entry)))
+		c, err := ParseStoredCluster("c.yaml", []byte(fillTemplate("top", "alerts:"+entry)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		output := strings.Join(c.Warnings, "\n")
+		output := fmt.Sprint(c.Unsafe, c.Warnings)
 		if strings.Contains(output, "can post to this URL") != secret {
 			t.Errorf("%s: %s", address, output)
 		}
@@ -111,24 +113,6 @@ func TestSecretHeaderOverHTTP(t *testing.T) {
 	for _, address := range []string{"https://example.org/hook", "http://localhost:8080/hook", "http://[::1]/hook"} {
 		if _, err := ParseCluster("c.yaml", file(address)); err != nil {
 			t.Error(err)
-		}
-	}
-}
-
-// TestSecretsInResourceValues checks that an apparent secret in a resource's values causes a warning, and that
-// following the advice removes the warning.
-func TestSecretsInResourceValues(t *testing.T) {
-	for resource, advice := range map[string]string{
-		"- {ocf: 'heartbeat:Filesystem', params: {options: 'ro,password=canary'}}":        "write {file: /etc/picket/options}",
-		"- {ocf: 'heartbeat:Filesystem', params: {options: {file: /etc/picket/options}}}": "",
-		"- {ocf: 'heartbeat:Filesystem', params: {options: 'credentials=/etc/smb'}}":      "",
-		"- {script: /etc/ha.d/resource.d/db, args: [--password, canary]}":                 "read it from a file",
-		"- {script: /etc/ha.d/resource.d/db, args: [--password-file, /etc/db, -P, 3306]}": "",
-	} {
-		_, warnings := parseValid(t, fillTemplate("resource", resource))
-		output := strings.Join(warnings, "\n")
-		if strings.Contains(output, "appears to contain a secret") != (advice != "") || !strings.Contains(output, advice) || strings.Contains(output, "canary") {
-			t.Errorf("%s: %s", resource, output)
 		}
 	}
 }

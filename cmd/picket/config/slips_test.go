@@ -55,8 +55,8 @@ func TestCutPassword(t *testing.T) {
 		agent + "'canary' #old":          false,
 	} {
 		c, err := ParseCluster("f", []byte(file+"\n"))
-		got := fmt.Sprint(c.Warnings)
-		if err != nil || strings.Contains(got, "start of a comment") != want || strings.Contains(got, "canary") {
+		got := fmt.Sprint(c.Warnings, err)
+		if (err != nil) != want || strings.Contains(got, "start of a comment") != want || strings.Contains(got, "canary") {
 			t.Errorf("%s\nwarnings %s, error %v", file, got, err)
 		}
 	}

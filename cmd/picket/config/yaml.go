@@ -12,6 +12,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/picket-ha/picket/consensus/redact"
 )
 
 // document is a YAML file that is being parsed. It collects errors and warnings instead of stopping at the
@@ -23,6 +25,10 @@ type document struct {
 	warns []Diag
 	// unsafes holds the findings that make a new file invalid, but not a stored one.
 	unsafes []Diag
+	// hasInlineSecrets is set if a finding among unsafes is about a secret in the text.
+	hasInlineSecrets bool
+	// names holds the displayed names of the resources that have been read.
+	names redact.Names
 	// number of errors beyond maxErrors
 	omittedErrs int
 	// parseFailed is set if errors prevented the text from being parsed into a syntax tree.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -58,6 +59,10 @@ type Options struct {
 	// PeerOf identifies the peer of a connection. If it is nil, the server uses SO_PEERCRED. It is meant for
 	// tests.
 	PeerOf func(net.Conn) Peer
+	// Hide removes the arguments of programs from a text in a response. If it is nil, no resource is known by name.
+	Hide func(text string) string
+	// MaskConfig returns what users other than root may see of a cluster configuration. If it is nil, they see all of it.
+	MaskConfig func(source string) (string, error)
 }
 
 // Server serves the control API for a [Backend]. It checks permissions and enforces the limits for each user.
@@ -81,6 +86,9 @@ func NewServer(b Backend, log *slog.Logger, opt Options) *Server {
 	}
 	if opt.RequestTimeout <= 0 {
 		opt.RequestTimeout = 60 * time.Second
+	}
+	if opt.Hide == nil {
+		opt.Hide = redact.Names{}.Hide
 	}
 	if opt.PeerOf == nil {
 		opt.PeerOf = peerCredentials
@@ -154,7 +162,11 @@ func (s *Server) routes() http.Handler {
 		return list, err
 	}))
 	mux.HandleFunc("GET /v1/config", s.jsonHandler(withRevision(func(ctx context.Context, rev uint64) (ConfigText, error) {
-		return s.backend.Config(ctx, rev)
+		t, err := s.backend.Config(ctx, rev)
+		if err == nil && s.opt.MaskConfig != nil && !peerFromContext(ctx).MayRunAllOperations() {
+			t.Source, err = s.opt.MaskConfig(t.Source)
+		}
+		return t, err
 	})))
 	if b, ok := s.backend.(HistoryBackend); ok {
 		mux.HandleFunc("GET /v1/config-masked", s.jsonHandler(withRevision(b.MaskedConfig)))
@@ -370,7 +382,7 @@ func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 		if err := rc.SetWriteDeadline(time.Now().Add(s.opt.WriteTimeout)); err != nil {
 			return err
 		}
-		if _, err := w.Write(append(line, '\n')); err != nil {
+		if _, err := w.Write(append(redact.HideInJSON(line, s.opt.Hide), '\n')); err != nil {
 			return fmt.Errorf("%w: %w", ErrSlowClient, err)
 		}
 		if err := rc.Flush(); err != nil {
@@ -440,6 +452,9 @@ func (s *Server) writeJSON(w http.ResponseWriter, status int, v any) {
 		s.log.Error("failed to encode a control response", "code", reason.InternalError, "err", err)
 		http.Error(w, `{"error":{"class":"internal","text":"the response could not be encoded"}}`, http.StatusInternalServerError)
 		return
+	}
+	if _, isSource := v.(ConfigText); !isSource { // Its text must stay exactly as it was applied.
+		b = redact.HideInJSON(b, s.opt.Hide)
 	}
 	rc := http.NewResponseController(w)
 	_ = rc.SetWriteDeadline(time.Now().Add(s.opt.WriteTimeout + 5*time.Second))

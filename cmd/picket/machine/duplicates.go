@@ -330,7 +330,8 @@ func stopCommands(list []state.ResourceConfig) string {
 		case r.Systemd != nil:
 			out = append(out, "systemctl stop "+r.Systemd.Unit)
 		case r.Script != nil:
-			out = append(out, strings.Join(append(append([]string{r.Script.Path}, r.Script.Args...), "stop"), " "))
+			arguments := strings.Repeat(" ARGUMENT", len(r.Script.Args)) // They may be secret.
+			out = append(out, r.Script.Path+arguments+" stop")
 		default:
 			return ""
 		}

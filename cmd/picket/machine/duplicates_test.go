@@ -291,7 +291,7 @@ func TestStopCommands(t *testing.T) {
 		{Script: &state.ScriptResource{Path: "/etc/ha.d/resource.d/app", Args: []string{"blue"}}},
 		{Systemd: &state.SystemdResource{Unit: "nginx.service"}},
 	}
-	const want = "systemctl stop nginx.service; /etc/ha.d/resource.d/app blue stop; umount /data; ip address del fd00::9/64 dev eth0; ip address del 10.0.0.9 dev eth0"
+	const want = "systemctl stop nginx.service; /etc/ha.d/resource.d/app ARGUMENT stop; umount /data; ip address del fd00::9/64 dev eth0; ip address del 10.0.0.9 dev eth0"
 	if got := stopCommands(list); got != want {
 		t.Errorf("got %q", got)
 	}

@@ -237,5 +237,8 @@ func lastScreen(c state.ResourceConfig, output string) []string {
 	if c.OCF != nil {
 		params = c.OCF.Params
 	}
+	if c.Script != nil {
+		output = process.MaskArguments(output, c.Script.Args)
+	}
 	return process.LastScreen(output, params)
 }

@@ -84,9 +84,10 @@ type Options struct {
 // New initializes the first fields, and Start initializes the others from top to bottom. Each component is
 // built from those above it.
 type Node struct {
-	opt  Options
-	log  *slog.Logger
-	host Host
+	opt   Options
+	names *displayNames
+	log   *slog.Logger
+	host  Host
 	// machineBoot is the machine's real boot ID in a shadow cluster, where host contains a simulated one.
 	machineBoot ids.Boot
 	conf        config.Node
@@ -169,7 +170,9 @@ func New(o Options) (n *Node, err error) {
 	if o.Reset == nil || o.Fatal == nil || o.Logger == nil {
 		return nil, errors.New("node: Reset, Fatal and Logger are required")
 	}
-	o.Logger = backlog.NonBlockingLogger(o.Logger)
+	replica := &cluster.StateMachine{}
+	names := &displayNames{state: replica.State}
+	o.Logger = backlog.Wrap(backlog.NonBlockingLogger(o.Logger), func(h slog.Handler) slog.Handler { return hidingHandler{h, names.hide} })
 	if o.Again == nil {
 		o.Again = func() { o.Fatal(errors.New("no restart handler is configured")) }
 	}
@@ -187,6 +190,7 @@ func New(o Options) (n *Node, err error) {
 		o.Logger.Warn("failed to mark inherited file descriptors close-on-exec; services may inherit them",
 			"code", reason.DescriptorsInherited, "err", err)
 	}
+	replica.Self = f.ID.Node
 	n = &Node{
 		opt:          o,
 		log:          o.Logger,
@@ -200,7 +204,8 @@ func New(o Options) (n *Node, err error) {
 		events:       control.NewEventLog(control.DefaultEvents),
 		exited:       make(chan bool, 1),
 		stateChanged: make(chan struct{}, 1),
-		replica:      &cluster.StateMachine{Self: f.ID.Node},
+		replica:      replica,
+		names:        names,
 		handlers:     cluster.CallMux{},
 		meters:       status.NewMeters(Version),
 	}

@@ -112,7 +112,7 @@ func (n *Node) serveControl() error {
 		n.log.Warn("failed to give the operators group access to the control socket; operators must also belong to the socket's group",
 			"code", reason.SocketPermissions, "operators", operators, "group", group, "err", err)
 	}
-	srv := control.NewServer(n.backend(), n.log, control.Options{Operators: operators})
+	srv := control.NewServer(n.backend(), n.log, control.Options{Operators: operators, Hide: n.names.hide, MaskConfig: status.MaskForReaders})
 	n.lifecycle.Go("control socket", func(context.Context) error { return srv.Serve(ln) })
 	n.lifecycle.OnStop("control socket", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)

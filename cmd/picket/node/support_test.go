@@ -19,6 +19,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -36,12 +37,16 @@ import (
 	exam "github.com/picket-ha/picket/cmd/picket/doctor"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote/witness"
 	"github.com/picket-ha/picket/fencing/devices"
+	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/smtptest"
+	"github.com/picket-ha/picket/integration/testlog"
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/ocf"
@@ -81,8 +86,8 @@ type exposure int
 
 const (
 	exposedToNobody   exposure = iota // never shown
-	exposedInConfig                   // written in the cluster configuration, and shown only as part of it
-	exposedToPrograms                 // passed to a program like any other value, and shown if the program prints it
+	exposedInConfig                   // written in a stored cluster configuration, and shown only to root as part of it
+	exposedAsArgument                 // an argument that cannot be recognized, which is shown only as part of the configuration
 )
 
 // canary is a secret that the test plants and later searches for.
@@ -108,11 +113,57 @@ func (c canary) appearsIn(text []byte) bool {
 	return slices.ContainsFunc(c.encodings(), has) || slices.ContainsFunc(randomPartPattern.FindAllString(c.text, -1), has)
 }
 
+// mayAppearIn reports whether the named output may show the canary.
+func (c canary) mayAppearIn(output string) bool {
+	return c.exposure != exposedToNobody && output == "config" || c.exposure == exposedAsArgument && (output == "config show" || output == "the web UI's configuration")
+}
+
+// canarySubjects lists the groups and nodes whose explanations are searched.
+var canarySubjects = []string{"db", "app", "files", "plain", "leader", "checked", "disk", "node1"}
+
+// applyAsOlderVersion activates a configuration that this version would refuse as a new file.
+func (tc *testCluster) applyAsOlderVersion(text string) {
+	tc.t.Helper()
+	c, err := config.ParseStoredCluster("test.yaml", []byte(text))
+	if err != nil {
+		tc.t.Fatal(err)
+	}
+	member := tc.waitForLeader().runningNode().cluster
+	s := member.State()
+	set := state.ConfigSet{Base: s.Revision, Config: c.Config, Operator: "root", Summary: s.DescribeChanges(&c.Config)}
+	if _, err := member.Propose(timeoutContext(tc.t, waitTimeout), set); err != nil {
+		tc.t.Fatal(err)
+	}
+}
+
+// readWebUI logs in at page, and returns its configuration and all the other data that it shows.
+func readWebUI(t *testing.T, tc *testCluster, page string) (configuration, rest string) {
+	t.Helper()
+	token := tc.waitForLeader().mustOperate(control.Operation{Kind: operate.WebToken, For: time.Hour}).Token
+	v := newTestBrowser(t, tc.machines[0])
+	eventually(t, waitTimeout, "the login is taken", func() bool { return v.login(page+"/", token) == http.StatusOK })
+	get := func(path string) (text string) {
+		eventually(t, waitTimeout, path+" is answered", func() bool {
+			var code int
+			code, text = v.get(page + "/v1/" + path)
+			return code == http.StatusOK
+		})
+		return text
+	}
+	rest = get("status") + get("events") + get("alerts") + get("history")
+	for _, subject := range canarySubjects {
+		rest += get("why?subject=" + subject)
+	}
+	return get("config-masked"), rest
+}
+
 // canarySet creates canaries and keeps a list of them.
 type canarySet struct {
 	t    *testing.T
 	dir  string
 	list []canary
+	// received collects the bodies that webhooks receive.
+	received *testlog.Log
 }
 
 func (a *canarySet) add(place, text string, e exposure) string {
@@ -167,7 +218,7 @@ monitor) exit 7;;
 status) echo stopped; exit 3;;
 stop|validate-all) exit 0;;
 esac
-printf '%s\n' "error: talker has $(printf %s "$OCF_RESKEY_login$login" | base64) $OCF_RESKEY_login$login $OCF_RESKEY_community $OCF_RESKEY_options $*" >&2
+printf '%s\n' "error: talker has $(printf %s "$OCF_RESKEY_login$login" | base64) $OCF_RESKEY_login$login $OCF_RESKEY_community $OCF_RESKEY_options $CRM_alert_recipient ${2#*=} $*" >&2
 exit 1
 `
 
@@ -177,6 +228,10 @@ func (a *canarySet) clusterFile(tc *testCluster) string {
 	t := a.t
 	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
+		if r.URL.Path == "/accept" {
+			fmt.Fprintf(a.received, "%s\n", body)
+			return
+		}
 		head, _ := httputil.DumpRequest(r, false)
 		w.WriteHeader(http.StatusForbidden)
 		fmt.Fprintf(w, "echo %s %q", regexp.MustCompile(`"routing_key":"\w*"`).Find(body), head)
@@ -198,6 +253,8 @@ func (a *canarySet) clusterFile(tc *testCluster) string {
 	}
 	a.writeFile(ocf.Root+"/resource.d/test/Talker", leakyAgentScript, 0o755)
 	a.writeFile("/etc/init.d/talker", leakyAgentScript, 0o755)
+	a.writeFile("/etc/init.d/reader", leakyAgentScript, 0o755)
+	a.writeFile("/etc/init.d/quiet", "#!/bin/sh\nfor action; do :; done\n[ $action = stop ] || { echo stopped; exit 3; }\n", 0o755)
 	a.writeFile(a.dir+"/tls/clientkey.pem", a.privateKeyCanary("libvirt pkipath"), 0o600)
 	basic := func(place string) string {
 		return base64.StdEncoding.EncodeToString([]byte("picket:" + a.specialCharCanary(place, exposedToNobody)))
@@ -236,11 +293,25 @@ groups:
     resources:
       - script: /etc/init.d/talker
         style: heartbeat
-        args: [--password, ` + a.plainCanary("script --password", exposedToPrograms) + `, api_key=` + a.plainCanary("script api_key=", exposedToPrograms) + `]
+        args: [--password, ` + a.plainCanary("script --password", exposedInConfig) + `, api_key=` + a.plainCanary("script api_key=", exposedInConfig) + `]
+  files:
+    nodes: [node1]
+    resources:
+      - script: /etc/init.d/reader
+        style: heartbeat
+        args: [{file: ` + line("script {file}") + `}, {file: ` + a.secretFile("--pin="+a.plainCanary("script {file} with an option", exposedToNobody)) + `}, from-files]
+  plain:
+    nodes: [node1]
+    resources:
+      - {script: /etc/init.d/quiet, style: heartbeat, args: ["two ` + a.plainCanary("script, an argument with a space", exposedAsArgument) + `"]}
+  leader:
+    nodes: [node1]
+    resources:
+      - {follow: /etc/init.d/quiet, args: [` + a.plainCanary("follow, an argument", exposedAsArgument) + `, {file: ` + line("follow {file}") + `}]}
   disk:
     nodes: [node1]
     resources:
-      - {filesystem: /mnt/picket-test, device: /dev/picket-none, type: ext4, options: "noatime,pass=` + a.plainCanary("filesystem options", exposedToPrograms) + `"}
+      - {filesystem: /mnt/picket-test, device: /dev/picket-none, type: ext4, options: "noatime,pass=` + a.plainCanary("filesystem options", exposedInConfig) + `"}
       - systemd: picket-none.service
   checked:
     nodes: [node1]
@@ -255,6 +326,7 @@ groups:
       - {command: [/nonexistent/redis-cli, -a, ` + a.plainCanary("check redis-cli -a", exposedInConfig) + `], clone: true}
       - {http: "https://127.0.0.1:9", cert_file: ` + a.dir + `/none.pem, key_file: ` + a.secretFile(a.privateKeyCanary("check key_file")) + `, clone: true}
       - {tcp: "127.0.0.1:9", clone: true}
+      - {command: [/etc/init.d/reader, {file: ` + line("check {file}") + `}], clone: true}
       - {command: [/etc/init.d/talker, --password, ` + a.plainCanary("check --password", exposedInConfig) + `], clone: true}
   copies: # these kinds take no secret in the cluster file
     nodes: [node1]
@@ -268,6 +340,7 @@ groups:
       - {pgbouncer: 192.0.2.1, databases: [none], password_file: /nonexistent/pgbouncer.password, insecure: true}
 # the BMC of node2: admin / ` + "\x00" + `
 alerts:
+  - webhook: ` + echo.URL + `/accept
   - mail: {to: ann@example.org, from: picket@example.org, server: "` + ln.Addr().String() + `", user: picket, password_file: ` + mailFile + `}
   - webhook: ` + echo.URL + `/services/T0/B0/` + a.plainCanary("webhook, its path", exposedInConfig) + `
   - webhook: ` + echo.URL + `/hook?code=` + a.plainCanary("webhook, its query", exposedInConfig) + `
@@ -279,7 +352,7 @@ alerts:
   - webhook: {url: "` + echo.URL + `/basic", header_file: ` + a.secretFile("Authorization: Basic "+basic("header_file, Basic")+"\n") + `}
   - webhook: {url: "` + echo.URL + `/v2/enqueue", format: pagerduty, routing_key_file: ` + a.secretFile(a.add("routing_key_file", rand.Text()+"012345", exposedToNobody)) + `}
   - program: ` + a.writeFile(a.dir+"/talker", leakyAgentScript, 0o755) + `
-    to: ["https://app:` + a.plainCanary("program, a recipient with a login", exposedToPrograms) + `@example.org/"]
+    to: ["https://app:` + a.plainCanary("program, a recipient with a login", exposedInConfig) + `@example.org/", {file: ` + line("program, a recipient in a file") + `}]
     params: {login: {file: ` + line("program {file}") + `}, passphrase: ` + a.plainCanary("program passphrase", exposedInConfig) + `}
 `
 }
@@ -296,12 +369,17 @@ func TestSupport(t *testing.T) {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		t.Fatal(err)
 	}
-	a := &canarySet{t: t, dir: t.TempDir()}
+	a := &canarySet{t: t, dir: t.TempDir(), received: &testlog.Log{}}
 	tc := newTestCluster(t, 3)
 	file := a.clusterFile(tc)
 	tc.form("prod")
+	page := netip.AddrPortFrom(tc.machines[2].addr, freeport.Find(t))
+	tc.machines[2].crash()
+	tc.machines[2].editNodeConfig(func(c *config.Node) { c.Web = page })
+	tc.machines[2].start()
+	tc.waitForVoters(3)
 	a.add("the BMCs' password", bmcSecret, exposedToNobody)
-	tc.apply(tc.clusterFile("prod", "web") + "alerts:\n  - webhook: {url_file: " + a.secretFile("http://127.0.0.1:9/"+a.plainCanary("url_file of an older revision", exposedToNobody)) + "}\n" +
+	tc.applyAsOlderVersion(tc.clusterFile("prod", "web") + "alerts:\n  - webhook: {url_file: " + a.secretFile("http://127.0.0.1:9/"+a.plainCanary("url_file of an older revision", exposedToNobody)) + "}\n" +
 		"  - webhook: http://127.0.0.1:9/" + a.plainCanary("webhook of an older revision", exposedInConfig) + "\n" +
 		"# ipmitool -I lanplus -k " + a.plainCanary("-k in an older revision", exposedInConfig) + " -y " + a.plainCanary("-y in an older revision", exposedInConfig) + "\n")
 	a.plantWitnessSecret(tc)
@@ -310,7 +388,17 @@ func TestSupport(t *testing.T) {
 	unmarked := []canary{{"a comment of the cluster file", rand.Text(), exposedInConfig}, {"a comment of node.yaml", rand.Text(), exposedToNobody},
 		{"a comment of the unit", rand.Text(), exposedToNobody}}
 	file = strings.Replace(file, "\x00", unmarked[0].text, 1)
-	warnings := tc.waitForLeader().mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: file, Force: true}).Warnings
+	_, refusal := tc.waitForLeader().operate(control.Operation{Kind: "apply", File: "test.yaml", Text: file, Force: true})
+	if !strings.Contains(fmt.Sprint(refusal), "appears to contain a secret") {
+		t.Errorf("applying the file as a new one: got %v, want a refusal", refusal)
+	}
+	tc.applyAsOlderVersion(file)
+	// With the override, the nodes examine the same resources, and the answer reports their findings.
+	overridden := regexp.MustCompile(`(?m)$`).ReplaceAllString(strings.Replace(file, "/quiet", "/absent", 1), " "+plaintext.LiteralComment)
+	checked, _ := json.Marshal(tc.waitForLeader().mustOperate(control.Operation{Kind: operate.ApplyCheck, Text: overridden, Force: true}))
+	if !strings.Contains(string(checked), "script:/etc/init.d/absent") {
+		t.Errorf("a dry run does not name the new script: %s", checked)
+	}
 	for _, k := range devices.All {
 		if !strings.Contains(file, k.Name+": ") {
 			t.Errorf("no fence device of the kind %s has a canary", k.Name)
@@ -332,7 +420,8 @@ func TestSupport(t *testing.T) {
 	}
 	eventually(t, waitTimeout, "agents and receivers have talked", func() bool {
 		events := m.unprivilegedOutput(t)["events"]
-		return strings.Contains(events, "vers=3") && strings.Contains(events, "api_key=") &&
+		return strings.Contains(events, "vers=3") && strings.Contains(events, "api_key=") && strings.Contains(events, "*** *** from-files") &&
+			strings.Contains(a.received.String(), "script:/etc/init.d/quiet") &&
 			slices.ContainsFunc(tc.machines, func(x *testMachine) bool { return strings.Contains(x.logText(), "403 Forbidden: echo") })
 	})
 	token := strings.Split(m.mustOperate(control.Operation{Kind: "token-create"}).Token, ".")[1]
@@ -355,7 +444,12 @@ func TestSupport(t *testing.T) {
 	all := slices.Concat(a.list, unmarked, shaped)
 
 	seen := m.unprivilegedOutput(t)
-	seen["the answers to apply and alerts test"] = strings.Join(warnings, "\n") + tested
+	seen["the answers to apply and alerts test"] = fmt.Sprint(refusal) + string(checked) + tested
+	seen["the alerts that a webhook received"] = a.received.String()
+	seen["the web UI's configuration"], seen["the web UI"] = readWebUI(t, tc, "https://"+page.String())
+	if seen["config show"], err = status.MaskForReaders(file); err != nil || !strings.Contains(seen["config show"], "[--password, REDACTED,") {
+		t.Errorf("a reader sees this configuration: %s, %v", seen["config show"], err)
+	}
 	for _, x := range tc.machines {
 		seen["the log of "+x.name] = x.logText()
 	}
@@ -366,22 +460,19 @@ func TestSupport(t *testing.T) {
 			if !c.appearsIn([]byte(seen[name])) {
 				continue
 			}
-			if where = append(where, name); c.exposure == exposedToNobody || c.exposure == exposedInConfig && name != "config" {
+			if where = append(where, name); !c.mayAppearIn(name) {
 				t.Errorf("%s shows %s", name, c.location)
 			}
 		}
 		if shown[c.exposure]++; c.exposure != exposedToNobody && !slices.Contains(where, "config") {
 			t.Errorf("%s is not in the cluster configuration", c.location)
 		}
-		if c.exposure == exposedToPrograms {
-			t.Logf("%s is shown by: %s", c.location, strings.Join(where, ", "))
-		}
 	}
 	search := func(got map[string][]byte) {
 		t.Helper()
 		for name, data := range got {
 			for _, c := range all {
-				if c.appearsIn(data) {
+				if c.exposure != exposedAsArgument && c.appearsIn(data) {
 					t.Errorf("%s holds %s", name, c.location)
 				}
 			}
@@ -402,8 +493,8 @@ func TestSupport(t *testing.T) {
 		!bytes.Contains(got["journal.txt"], []byte("the last line")) {
 		t.Errorf("wrong bundle without a daemon: %d files, status.json.missing contains %s", len(got), got["status.json.missing"])
 	}
-	t.Logf("%d canaries: read-only users can see %d only in the cluster configuration, and %d there or in values passed to programs\n%s",
-		len(all), shown[exposedInConfig], shown[exposedToPrograms], got["README"])
+	t.Logf("%d canaries: root can see %d in the cluster configuration, and other readers %d\n%s",
+		len(all), shown[exposedInConfig], shown[exposedAsArgument], got["README"])
 }
 
 // plantWitnessSecret records the address of a witness server in the Raft log, from where it reaches every later
@@ -449,8 +540,8 @@ func (a *canarySet) plantMachineSecrets(m *testMachine, nodeComment, unitComment
 	a.writeFile(a.dir+"/bin/systemctl", "#!/bin/sh\nexec cat "+a.writeFile(a.dir+"/unit", unit, 0o600)+"\n", 0o755)
 }
 
-// unprivilegedOutput returns every response that a member of the picket group can get from the control socket.
-// The web UI shows a subset of them.
+// unprivilegedOutput returns every response that a member of the picket group can get from the control socket, although
+// "config" is what root gets.
 func (m *testMachine) unprivilegedOutput(t *testing.T) map[string]string {
 	t.Helper()
 	var out map[string]string
@@ -471,7 +562,7 @@ func (m *testMachine) unprivilegedOutput(t *testing.T) map[string]string {
 		add("alerts")(m.client.Alerts(ctx))
 		add("metrics")(m.client.Metrics(ctx))
 		add("fence history")(m.client.FenceHistory(ctx))
-		for _, subject := range []string{"db", "app", "disk", "node1"} {
+		for _, subject := range canarySubjects {
 			add("why")(m.client.Why(ctx, subject))
 		}
 		history, err := m.client.ConfigHistory(ctx)

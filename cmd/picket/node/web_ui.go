@@ -17,6 +17,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/logins"
+	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/cmd/picket/web"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
@@ -58,7 +59,7 @@ func (n *Node) serveWebUI() {
 	if !n.conf.Web.IsValid() {
 		return
 	}
-	api := control.NewServer(n.backend(), n.log, control.Options{})
+	api := control.NewServer(n.backend(), n.log, control.Options{Hide: n.names.hide, MaskConfig: status.MaskForReaders})
 	site := &web.Site{
 		Keys:   n.webLoginSigningKeys,
 		Admit:  n.logins.AuthorizeGrant,

@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -50,7 +51,7 @@ type Examination struct {
 
 // runApply validates the cluster configuration in op.Text, examines the nodes and forecasts the effects. Unless
 // op is a dry run, it then commits the configuration as a new revision.
-func runApply(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runApply(ctx context.Context, r *Operations, op control.Operation) (answer control.Answer, err error) {
 	file := op.File
 	if file == "" {
 		file = "cluster configuration"
@@ -60,6 +61,8 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		return control.Answer{}, control.Usage("%s", err.Error())
 	}
 	s := r.State()
+	names := redact.NamesIn(&s).Add(c.Config.Groups)
+	defer func() { answer, err = hideArguments(names, answer, err) }()
 	if op.IfUnconfigured && s.Revision != 0 { // Otherwise, the entry is based on revision 0, which the state machine enforces.
 		return control.Answer{Text: unchangedText(op, "the cluster already has a configuration"), Revision: s.Revision}, nil
 	}

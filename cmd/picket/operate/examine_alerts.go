@@ -39,7 +39,7 @@ func (e examineResults) reportAlertProblems(c config.Cluster, v *examineReport) 
 				v.warnings = append(v.warnings, at.OneLine())
 			}
 			if text == state.PlaintextHeaderWarning {
-				v.refusals = append(v.refusals, at.OneLine())
+				v.dangers = append(v.dangers, at.OneLine())
 			}
 		}
 	}

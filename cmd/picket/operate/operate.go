@@ -126,6 +126,9 @@ const leaderTimeout = 3 * time.Second
 // receives the operator's name with it. While there is no leader, Operate retries for up to leaderTimeout,
 // which is safe because such an attempt has no effect.
 func (r *Operations) Operate(ctx context.Context, op control.Operation) (control.Answer, error) {
+	if op.Resource != "" {
+		op.Resource = string(resourceNamed(new(r.State()), ids.Group(op.Group), op.Resource))
+	}
 	if runHere := r.verbs[op.Kind].RunHere; runHere != nil {
 		return r.runAndMarkChanged(ctx, runHere, op)
 	}

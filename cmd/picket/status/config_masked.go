@@ -22,7 +22,7 @@ func (f *Files) MaskedConfig(ctx context.Context, revision uint64) (control.Mask
 	if err != nil {
 		return control.MaskedConfig{}, err
 	}
-	masked, ok := maskSecrets(text.Source)
+	masked, ok := maskSecrets(text.Source, secretMask)
 	text.Source = masked
 	revisions, err := f.ConfigHistory(ctx)
 	for _, r := range revisions {
@@ -34,10 +34,22 @@ func (f *Files) MaskedConfig(ctx context.Context, revision uint64) (control.Mask
 	return control.MaskedConfig{ConfigText: text, Withheld: !ok, Revisions: revisions}, err
 }
 
+// MaskForReaders returns a cluster configuration as users other than root may see it. Only a revision that an older
+// version has applied can contain a secret. Its mask is a plain word, so that the text is still valid YAML.
+func MaskForReaders(source string) (string, error) {
+	if !config.HasInlineSecrets(source) {
+		return source, nil
+	}
+	if masked, ok := maskSecrets(source, "REDACTED"); ok {
+		return masked, nil
+	}
+	return "", control.Refused("", "only root can read this revision, because it contains a secret", "run the command as root, for example with sudo")
+}
+
 // maskSecrets masks the comments and secrets in a configuration. It returns "" and false if it cannot locate a secret, because
 // the secret is written with escapes or on several lines, or because other settings contain the same text. Masking those too
 // would reveal the secret: "/var/lib/***" is easy to complete.
-func maskSecrets(source string) (string, bool) {
+func maskSecrets(source, mark string) (string, bool) {
 	var comments []redact.Match
 	for _, at := range commentPattern.FindAllStringSubmatchIndex(source, -1) {
 		comments = append(comments, redact.Match{From: at[2], To: at[3]})
@@ -65,7 +77,7 @@ func maskSecrets(source string) (string, bool) {
 			}
 		}
 	}
-	return redact.Replace(source, append(found, comments...), secretMask), true
+	return redact.Replace(source, append(found, comments...), mark), true
 }
 
 // urlOriginPattern matches what precedes the path and the query of a URL.

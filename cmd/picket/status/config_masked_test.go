@@ -22,7 +22,7 @@ func TestMaskSecrets(t *testing.T) {
 		{"alerts:\n  - webhook: https://ntfy.sh/hunter2\n", true},
 		{"      - ocf: heartbeat:mysql\n        params:\n          password: >\n            one\n            hunter2\n", false},
 	} {
-		got, ok := maskSecrets(head + c.tail)
+		got, ok := maskSecrets(head+c.tail, secretMask)
 		if strings.Contains(got, "hunter2") || ok != c.isShown || ok != strings.HasPrefix(got, head) {
 			t.Errorf("%q: got %q and %t, want no secret and %t", c.tail, got, ok, c.isShown)
 		}

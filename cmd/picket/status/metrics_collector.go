@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/udp"
@@ -295,10 +296,23 @@ func collectDrainMetrics(s metricSink, st control.Status) {
 	}
 }
 
+// displayNames returns the names under which the control API shows the resources in st.
+func displayNames(st control.Status) redact.Names {
+	groups := make([]state.GroupConfig, len(st.Groups))
+	for i, g := range st.Groups {
+		groups[i].Name = ids.Group(g.Name)
+		for _, r := range g.Resources {
+			groups[i].Resources = append(groups[i].Resources, state.ResourceConfig{ID: ids.Resource(r.ID)})
+		}
+	}
+	return redact.Names{}.Add(groups)
+}
+
 func collectReplicaMetrics(s metricSink, st control.Status) {
+	names := displayNames(st)
 	for _, g := range st.Groups {
 		for _, c := range g.Copies {
-			labels := []string{g.Name, c.Resource, c.Node}
+			labels := []string{g.Name, names.Hide(c.Resource), c.Node}
 			s.putEnumSamples(metricReplicaState, replicaStates, c.State, labels...)
 			if c.Kind == string(state.Promoted) && !c.Async {
 				s.put(metricReplicaInSync, boolToFloat(c.Complete), labels...)

@@ -30,6 +30,8 @@ type commandOptions struct {
 	Shell string   `json:"shell,omitempty"`
 	// User is USER or USER:GROUP.
 	User string `json:"user,omitempty"`
+	// FileArgs lists the indexes of the Args that are paths of files, whose contents are passed instead.
+	FileArgs []int `json:"file_args,omitempty"`
 }
 
 var (
@@ -46,9 +48,9 @@ func (o *commandOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
 			e.Fail(f.Val, "write a name such as postgres", "'user' must be USER or USER:GROUP")
 		}
 	case e.IsList(f):
-		o.Args = e.Texts(f, "command", commandExample, "an argument")
+		o.Args, o.FileArgs = e.Arguments(f, "command", commandExample, "an argument")
 		switch {
-		case len(o.Args) == 0 || o.Args[0] == "":
+		case len(o.Args) == 0 || o.Args[0] == "" || slices.Contains(o.FileArgs, 0):
 			e.Fail(f.Val, "write "+commandExample, "'command' names no program")
 		case len(strings.Join(o.Args, " ")) > maxTextBytes:
 			e.Fail(f.Val, "move it into a script", "'command' is longer than %d bytes", maxTextBytes)
@@ -132,13 +134,17 @@ func (p commandProber) probe(ctx context.Context, timeout time.Duration) error {
 
 // newJob returns the job that runs the command, or the reason why this node cannot run it.
 func (p commandProber) newJob() (job process.Job, err error) {
-	argv, uid := slices.Clone(p.Args), os.Geteuid()
+	argv, secrets, err := process.ReadArguments(p.Args, p.FileArgs)
+	if err != nil {
+		return job, err
+	}
+	uid := os.Geteuid()
 	if p.Shell != "" {
 		argv = []string{"/bin/sh", "-c", p.Shell}
 	} else if argv[0], err = findProgram(argv[0]); err != nil {
 		return job, err
 	}
-	job = process.Job{Resource: p.job, Action: "check", Env: process.Environment(p.node.Name, 0)}
+	job = process.Job{Resource: p.job, Action: "check", Env: process.Environment(p.node.Name, 0), Hide: secrets}
 	line := strings.Join(argv, " ")
 	found, _ := redact.FindByPattern(line)
 	for _, m := range found {

@@ -213,7 +213,7 @@ func readHeaderValue(e *clusterfile.Entry, f clusterfile.Field, name string) str
 	s, ok := e.Text(f, "the header "+name, "its value, or {file: /etc/picket/web.token}")
 	switch {
 	case !ok:
-	case secretHeaderPattern.MatchString(name), redact.IsSecret(name, s):
+	case (secretHeaderPattern.MatchString(name) || redact.IsSecret(name, s)) && !e.IsLiteral(f.Key):
 		e.Fail(f.Key, "write {file: /etc/picket/web.token}, and store the whole value in that file on every node with mode 0600",
 			"the header %s contains a secret, which everyone who can see the cluster configuration could read", name)
 	case !isHeaderValue(s):
@@ -233,13 +233,13 @@ func hostOf(hostPort string) string { return (&url.URL{Host: hostPort}).Hostname
 
 func (o *httpOptions) crossCheck(e *clusterfile.Entry, at map[string]clusterfile.Position) {
 	u, _ := url.Parse(o.URL) // checkURL has accepted it.
+	sendsSecret := o.User != "" || slices.ContainsFunc(o.Headers, func(h header) bool { return h.File != "" })
 	for _, key := range []string{"ca_file", "server_name", "cert_file", "key_file", "insecure"} {
-		if at[key] != nil && u.Scheme != "https" && !o.Redirects {
+		if at[key] != nil && u.Scheme != "https" && !o.Redirects && (key != "insecure" || !sendsSecret) {
 			e.Fail(at[key], "remove it, or begin the URL with https://", "'%s' applies only to an https:// URL", key)
 			return
 		}
 	}
-	hasSecretHeader := slices.ContainsFunc(o.Headers, func(h header) bool { return h.File != "" })
 	switch {
 	case e.Unsure:
 	case o.Insecure && o.CAFile != "":
@@ -258,8 +258,10 @@ func (o *httpOptions) crossCheck(e *clusterfile.Entry, at map[string]clusterfile
 		e.Fail(at["method"], "remove 'method'", "the response to HEAD has no body that could contain the expected text")
 	case len(o.Status) == 0 && statusPattern.MatchString(o.Expect):
 		e.Warn(at["expect"], "if you mean the HTTP status, rename the key to 'status'", "'expect' searches the body of the response for the text %s", o.Expect)
-	case (o.User != "" || hasSecretHeader) && (u.Scheme == "http" || o.Insecure) && !isLoopback(u.Hostname()):
-		e.Warn(at["http"], "", "the check sends a secret to %s without verifying the server, so others on the network may obtain it", u.Hostname())
+	}
+	if sendsSecret && u.Scheme == "http" && !o.Insecure && !isLoopback(u.Hostname()) {
+		e.Unsafe(at["http"], "begin the URL with https://, probe a loopback address, or add 'insecure: true' to accept that",
+			"the check would send a secret to %s unencrypted, so others on the network could obtain it", u.Hostname())
 	}
 }
 

@@ -60,6 +60,9 @@ func newKind[T any, P options[T]](name string, keys ...string) kind.Kind {
 			if !e.Bad() {
 				o.crossCheck(e, at)
 				c.ID, c.Other = ids.Resource(name+":"+o.target()), state.NewOther(name, o)
+				if cmd, ok := any(o).(*commandOptions); ok && len(cmd.FileArgs) > 0 {
+					c.Other.Format = state.RuleArgumentFiles.Format()
+				}
 			}
 		},
 		New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {

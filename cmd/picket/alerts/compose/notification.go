@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -74,13 +75,14 @@ func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget
 	if m.Thread != m.ID {
 		l.Thread = name(m.Thread)
 	}
+	names := redact.NamesIn(s)
+	clean := func(text string) string { return state.RedactTargets(OneLine(names.Hide(text))) }
 	for _, i := range m.Items {
 		if !t.Wants(i) {
 			continue
 		}
-		i.Text, i.Action, i.Subject, i.Node = OneLine(i.Text), OneLine(i.Action), OneLine(i.Subject), ids.Node(OneLine(string(i.Node)))
-		i.Text, i.Subject = state.RedactTargets(i.Text), state.RedactTargets(i.Subject)
-		i.Code, i.Parts = reason.Code(OneLine(string(i.Code))), printableParts(i.Parts)
+		i.Text, i.Action, i.Subject, i.Node = clean(i.Text), clean(i.Action), clean(i.Subject), ids.Node(OneLine(string(i.Node)))
+		i.Code, i.Parts = reason.Code(OneLine(string(i.Code))), cleanParts(i.Parts, clean)
 		i.Groups = slices.Clone(i.Groups)
 		if t.Program != nil && len(t.Groups) > 0 { // The program is run once for each group.
 			i.Groups = slices.DeleteFunc(i.Groups, func(g ids.Group) bool { return !slices.Contains(t.Groups, g) })

@@ -54,12 +54,11 @@ func splitForLayout(sentence string) (heading string, why []string) {
 	return heading, why
 }
 
-// printableParts returns a copy of the parts in which every text is one printable line without secret URLs.
-func printableParts(parts *state.AlertParts) *state.AlertParts {
+// cleanParts returns a copy of the parts in which every text has passed through clean.
+func cleanParts(parts *state.AlertParts, clean func(string) string) *state.AlertParts {
 	if parts == nil {
 		return nil
 	}
-	clean := func(text string) string { return state.RedactTargets(OneLine(text)) }
 	p := *parts
 	p.Heading, p.Cause, p.Why, p.Remedy = clean(p.Heading), clean(p.Cause), nil, nil
 	for _, statement := range parts.Why {

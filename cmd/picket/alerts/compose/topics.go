@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -104,5 +105,5 @@ func topicKeys(s *state.State, i state.AlertItem) (out []string) {
 	case i.Code.Has(reason.AboutLink):
 		return []string{"link " + i.Subject}
 	}
-	return []string{string(i.Code) + " " + state.RedactTargets(i.Subject)}
+	return []string{string(i.Code) + " " + state.RedactTargets(redact.Names{}.Hide(i.Subject))}
 }

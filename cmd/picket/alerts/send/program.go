@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"path/filepath"
 	"strings"
 
@@ -33,7 +34,22 @@ func (s *Sender) sendToProgram(ctx context.Context, p *state.AlertProgram, l com
 		}
 		env = append(env, x.Name+"="+x.Value)
 	}
-	for n, alertEnv := range l.AgentEnvironments(p.Recipient, s.Now()) {
+	recipient := p.Recipient
+	if p.RecipientInFile {
+		var err error
+		if recipient, err = call.ReadSecret(p.Recipient); err != nil {
+			return &Failure{Why: shortenError(err.Error())}
+		}
+		secrets = append(secrets, recipient)
+		if u, err := url.Parse(recipient); err == nil && u.Host != "" {
+			secrets = append(secrets, redact.URLSecretParts(u)...)
+		}
+	}
+	found, _ := redact.InArguments(recipient)
+	for _, x := range found {
+		secrets = append(secrets, x.Text)
+	}
+	for n, alertEnv := range l.AgentEnvironments(recipient, s.Now()) {
 		err := s.runAgent(ctx, p, append(env[:len(env):len(env)], alertEnv...), secrets)
 		var f *Failure
 		if errors.As(err, &f) {

@@ -127,7 +127,7 @@ func loadWebhookReceiver(w *state.AlertWebhook) (r receiver, err error) {
 // sendsSecretInPlaintext reports whether a secret header would cross the network unencrypted. Credentials in
 // the URL count, because they are sent as a header.
 func (r receiver) sendsSecretInPlaintext() bool {
-	return (len(r.header) > 0 || r.url.User != nil) && r.url.Scheme == "http" && !state.IsLoopback(r.url.Hostname())
+	return (len(r.header) > 0 || r.url.User != nil || r.format == state.HookPagerDuty) && r.url.Scheme == "http" && !state.IsLoopback(r.url.Hostname())
 }
 
 // formatMismatchHint returns advice if the URL evidently belongs to a service that needs a different format,

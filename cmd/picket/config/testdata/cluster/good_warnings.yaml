@@ -4,7 +4,7 @@ single_node: accepted
 nodes:
   node1:
     fence:
-      # was: - ipmitool: -I lanplus -H 10.20.30.101 -U admin -P oldsecret-canary
+      # was: - ipmitool: -I lanplus -H 10.20.30.101 -U admin -f /etc/picket/old.bmc
       - ipmitool: -I lanplus -H 10.20.30.101 -U admin -P topsecret-canary
   node2: {}
 groups:

@@ -13,9 +13,9 @@ alerts:
   - webhook: {url: https://example.org/v2/enqueue, format: pagerduty, routing_key_file: /etc/picket/web.key}
   - webhook: {url: https://example.org/v2/enqueue, format: pagerduty, routing_key_file: /etc/picket/db.key}
   - webhook: {url: https://example.org/hook, format: picket}
-  - webhook: https://hooks.slack.com/services/T/B/x
-  - webhook: {url: "https://a.westeurope.logic.azure.com/workflows/1/triggers/manual/paths/invoke?sig=x", format: teams}
+  - webhook: https://hooks.slack.com/services/T/B/x # picket: literal
+  - webhook: {url: "https://a.westeurope.logic.azure.com/workflows/1/triggers/manual/paths/invoke?sig=x", format: teams} # picket: literal
   - webhook: https://events.eu.pagerduty.com/v2/enqueue
   - webhook: http://example.org:9093/api/v2/alerts
-  - webhook: https://ntfy.sh/topic
+  - webhook: https://ntfy.sh/topic # picket: literal
   - mail: {to: ann@example.org, from: picket@node1}

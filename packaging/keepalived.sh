@@ -10,17 +10,23 @@
 there=/run/picket-$1-$2
 for action; do :; done
 shell=$(command -v bash || echo sh) # many checks read /dev/tcp, which only bash supports
-run() { "$shell" -c "$1" >&2; }
+# A command may search the process list for its service, and must not find these arguments there. This script therefore replaces
+# itself with a shell that receives the command, and what to do after it, in its environment.
+run() {
+	export PICKET_COMMAND="$1" PICKET_MARKER="$there"
+	export PICKET_STEPS='(c=$PICKET_COMMAND; unset PICKET_COMMAND PICKET_MARKER PICKET_STEPS; eval "$c") >&2; code=$?; '"$2"
+	exec "$shell" -c 'eval "$PICKET_STEPS"'
+}
 # In shadow mode (picket shadow), picket never starts the resource, so the status depends only on the check.
 started() { [ -e "$there" ] || [ -n "$PICKET_SHADOW" ]; }
 
 case "$1 $action" in
-"check start") run "$3" || { echo "health check failed: $3" >&2; exit 1; }; : >"$there" ;;
+"check start") run "$3" '[ $code = 0 ] || { echo "the health check failed" >&2; exit 1; }; : >"$PICKET_MARKER"' ;;
 "watch start") : >"$there" ;;
-"check status" | "watch status") if started && run "$3"; then echo running; else echo stopped; fi ;;
-"notify start") run "$3"; : >"$there" ;;
+"check status" | "watch status") started && run "$3" '[ $code = 0 ] && echo running || echo stopped'; echo stopped ;;
+"notify start") run "$3" ': >"$PICKET_MARKER"' ;;
 "notify status") if started; then echo running; else echo stopped; fi ;;
-"notify stop") [ ! -e "$there" ] || run "$4"; rm -f "$there" ;;
+"notify stop") [ ! -e "$there" ] || run "$4" 'rm -f "$PICKET_MARKER"' ;;
 "check stop" | "watch stop") rm -f "$there" ;;
 *) echo "usage: $0 check|watch NAME COMMAND start|stop|status, or notify NAME MASTER BACKUP start|stop|status" >&2; exit 2 ;;
 esac

@@ -39,6 +39,7 @@ func TestKeepalivedScript(t *testing.T) {
 	up := filepath.Join(dir, "up")
 	check, notify := []string{"check", name, "test -e " + up}, []string{"notify", name, "touch " + up, "rm " + up}
 	watch := []string{"watch", name, "test -e " + up}
+	searching := []string{"notify", "orders", `cat /proc/$$/cmdline /proc/self/cmdline | grep -aq -e orders -e touch || touch ` + up, ":"}
 	for i, x := range []struct {
 		what   []string
 		action string
@@ -53,6 +54,8 @@ func TestKeepalivedScript(t *testing.T) {
 		{check, "status", "", "stopped"}, {check, "status", "PICKET_SHADOW=1", "stopped"}, {check, "stop", "", ""},
 		{watch, "start", "", ""}, {watch, "status", "", "stopped"}, {notify, "start", "", ""}, {watch, "status", "", "running"},
 		{watch, "stop", "", ""}, {watch, "status", "", "stopped"},
+		// No ancestor of a command shows the group's name or the commands.
+		{notify, "stop", "", ""}, {searching, "start", "", ""}, {check, "start", "", ""},
 		{check[:1], "reload", "", "failed"},
 	} {
 		if got := runScript(x.env, append(x.what[:len(x.what):len(x.what)], x.action)...); got != x.want {

@@ -72,6 +72,7 @@ func TestKeepalivedImport(t *testing.T) {
 			}
 			s.runOn(n, "touch", "/run/healthy")
 			s.runOn(n, "sh", "-c", `printf %s "$0" >/run/serve`, masterServiceScript)
+			s.runOn("node1", "sh", "-c", `printf %s "$0" >/run/`+n+"/serve", masterServiceScript) // for the import to read
 		}
 		out, err := s.PicketQuiet(s.ctx, "node1", "import", "keepalived", "--cluster", "demo", "/run/node1/keepalived.conf",
 			"/run/node2/keepalived.conf")

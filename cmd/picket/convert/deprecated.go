@@ -258,13 +258,6 @@ func Omitted(reason string) Resource { return OmittedResource(reason) }
 // Deprecated: Use [SystemdResource] instead.
 func Unit(unit string) Resource { return SystemdResource(unit) }
 
-// Script is the former name of [ScriptResource].
-//
-// Deprecated: Use [ScriptResource] instead.
-func Script(path string, style string, args []string) Resource {
-	return ScriptResource(path, style, args)
-}
-
 // MaskBits is the former name of [ParsePrefixLength].
 //
 // Deprecated: Use [ParsePrefixLength] instead.

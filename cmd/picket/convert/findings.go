@@ -93,6 +93,9 @@ type Log struct {
 	errs        Errors
 	isOversized bool             // errs holds the error of FailOversized
 	sourceLines map[string][]int // for each file, the original number of each line that Read returned
+	// secretFiles maps an owner and a secret value to the path of its file, and secretFileNames holds the names in use.
+	secretFiles     map[[2]string]string
+	secretFileNames map[string]bool
 }
 
 // Fail records an error at a location that cannot be parsed. Only the first maxErrors errors are kept.

@@ -48,7 +48,7 @@ func (l *Log) ConvertVirtualIP(file string, line int, a netip.Addr, bits int, if
 	if iface == "" {
 		missing = append(missing, "the network interface (--interface)")
 	} else {
-		r.Keys = append(r.Keys, Pair{Key: "interface", Value: iface})
+		r.Keys = append(r.Keys, InterfaceKeys(iface)...)
 	}
 	if len(missing) > 0 {
 		add := "add " + strings.Join(missing, " and ")
@@ -59,6 +59,16 @@ func (l *Log) ConvertVirtualIP(file string, line int, a netip.Addr, bits int, if
 			a, resolvedBy, a)
 	}
 	return r
+}
+
+// InterfaceKeys returns the keys that put a virtual IP on the given interface. A loopback or dummy interface has no
+// neighbors, so something else directed the traffic to the node.
+func InterfaceKeys(iface string) []Pair {
+	keys := []Pair{{Key: "interface", Value: iface}}
+	if iface == "lo" || strings.HasPrefix(iface, "dummy") {
+		keys = append(keys, Pair{Key: "announce", Value: state.AnnounceNone})
+	}
+	return keys
 }
 
 // ParsePrefixLength parses a prefix length or a dotted IPv4 netmask, and reports whether it is valid for the address a.
@@ -128,6 +138,7 @@ func (m Mount) normalize() (Mount, bool) {
 	}
 	needsAgent := func(o string) bool { return slices.Contains(agentOnlyOptions, o) }
 	return m, !slices.Contains(agentOnlyTypes, m.Type) && !slices.Contains(agentOnlyDirs, m.Dir) &&
+		!ContainsSecret(m.Options) && // Only the agent can read them from a file.
 		!slices.ContainsFunc(strings.Split(m.Options, ","), needsAgent)
 }
 
@@ -185,17 +196,17 @@ func SystemdResource(unit string) Resource {
 	}
 }
 
-// ScriptResource returns a resource for an init script, or for a Heartbeat resource script with its arguments.
-func ScriptResource(path, style string, args []string) Resource {
-	r := Resource{
-		Keys: []Pair{{Key: "script", Value: path}, {Key: "style", Value: style}},
-		Conf: state.ResourceConfig{
-			ID:     ids.Resource("script:" + strings.Join(append([]string{path}, args...), "::")),
-			Script: &state.ScriptResource{Path: path, Style: style, Args: args},
-		},
-	}
+// ConvertScript returns a resource for an init script, or for a Heartbeat resource script with its arguments.
+func (l *Log) ConvertScript(file string, line int, script, style string, args []string) Resource {
+	r := Resource{Keys: []Pair{{Key: "script", Value: script}, {Key: "style", Value: style}}}
 	if len(args) > 0 {
-		r.Keys = append(r.Keys, ListPair("args", args))
+		var key Pair
+		key, args = l.ConvertArguments(file, line, "args", path.Base(script), "argument", args)
+		r.Keys = append(r.Keys, key)
+	}
+	r.Conf = state.ResourceConfig{
+		ID:     ids.Resource("script:" + strings.Join(append([]string{script}, args...), "::")),
+		Script: &state.ScriptResource{Path: script, Style: style, Args: args},
 	}
 	return r
 }

@@ -48,8 +48,8 @@ func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
 			"the text around the configuration was ignored (%d lines between this line and line %d)", n, found.Around[n-1])
 	}
 	if found.Gap > 0 {
-		l.NoteTodo(file, found.Gap, "import the complete file, unless the missing lines are blank or comments",
-			"the line numbers show that lines are missing before this one")
+		l.NoteLost(file, found.Gap, "import the complete file, unless the missing lines are blank or comments",
+			"the line numbers show that lines are missing before this one, which may hold a resource or a constraint")
 	}
 	lines, numbers := make([]string, len(found.Lines)), make([]int, len(found.Lines))
 	for i, line := range found.Lines {

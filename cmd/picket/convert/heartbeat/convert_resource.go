@@ -74,7 +74,7 @@ func (im *importer) convertResource(line int, w string) resource {
 		im.Fail("haresources", line, "write "+script+"::192.168.60.200/24/eth0", "%s has no address", printable(w))
 		return resource{}
 	case script == scriptFS && len(args) < 2:
-		im.Fail("haresources", line, "write Filesystem::/dev/sdb1::/webdata::ext4", "%s has no mount point", printable(w))
+		im.Fail("haresources", line, "write Filesystem::/dev/sdb1::/webdata::ext4", "%s has no mount point", printable(maskSpec(w)))
 		return resource{}
 	case script == scriptFS && len(args) <= 4:
 		return im.convertFilesystem(line, args)
@@ -164,8 +164,12 @@ func (im *importer) convertAgentMount(line int, m convert.Mount) resource {
 		keys = append(keys, convert.Pair{Key: "options", Value: m.Options})
 	}
 	var params []state.Param
-	for _, k := range keys {
-		params = append(params, state.Param{Name: k.Key, Value: k.Value})
+	for i, k := range keys {
+		if convert.ContainsSecret(k.Value) {
+			path := im.MoveToFile("haresources", line, m.Dir, "the value of '"+k.Key+"' for "+printable(m.Dir), k.Value)
+			keys[i].Value, keys[i].YAML = convert.FileReference(path), true
+		}
+		params = append(params, state.Param{Name: k.Key, Value: keys[i].Value})
 	}
 	id := convert.SanitizeName(m.Dir)
 	if id == "" {

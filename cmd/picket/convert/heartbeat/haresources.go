@@ -24,7 +24,7 @@ type group struct {
 	after   []*group
 }
 
-// resource is one converted resource of a haresources line. spec is its original text.
+// resource is one converted resource of a haresources line. spec is its original text, without secrets.
 type resource struct {
 	convert.Resource
 	spec   string
@@ -86,9 +86,18 @@ func (im *importer) parseHAResources() {
 // text of a message.
 func (im *importer) haresourcesSourceLine(line int) int { return im.SourceLine("haresources", line) }
 
+// maskSpec returns a resource of haresources without the arguments that contain a secret.
+func maskSpec(w string) string {
+	return strings.Join(convert.MaskArguments(strings.Split(w, "::")), "::")
+}
+
 // parseResourceLine adds a group for one logical line of haresources.
 func (im *importer) parseResourceLine(line int, words []string) {
-	text := fmt.Sprintf("haresources:%d: %s", im.haresourcesSourceLine(line), convert.PrintableN(strings.Join(words, " "), 200))
+	shown := make([]string, len(words))
+	for i, w := range words {
+		shown[i] = maskSpec(w)
+	}
+	text := fmt.Sprintf("haresources:%d: %s", im.haresourcesSourceLine(line), convert.PrintableN(strings.Join(shown, " "), 200))
 	g := &group{line: line, sourceLines: []string{text}, preferredNode: im.findNode(words[0])}
 	if c := firstInvalidRune(strings.Join(words, "")); c != "" {
 		im.Fail("haresources", line, "use only ASCII characters", "the line contains the invalid character %s", c)
@@ -120,7 +129,7 @@ func (im *importer) parseResourceLine(line int, words []string) {
 		}
 		before := len(im.Findings)
 		r := im.convertResource(line, w)
-		r.spec, r.findings = w, slices.Clone(im.Findings[before:])
+		r.spec, r.findings = maskSpec(w), slices.Clone(im.Findings[before:])
 		im.Findings = im.Findings[:before]
 		g.resources = append(g.resources, r)
 	}

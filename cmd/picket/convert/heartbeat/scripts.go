@@ -67,7 +67,7 @@ func (im *importer) convertScript(line int, script string, args []string) resour
 			"if the service has a systemd unit, use 'systemd: "+printable(script)+".service' instead, and disable it at boot",
 			"%s becomes 'script: %s%s', and its 'status' action must return LSB exit codes (0 if running, 3 if stopped)",
 			printable(script), initDir, printable(script))
-		return resource{Resource: convert.ScriptResource(initDir+script, state.StyleLSB, nil)}
+		return resource{Resource: im.ConvertScript("haresources", line, initDir+script, state.StyleLSB, nil)}
 	}
 	path := resourceDir + script
 	if !inResourceDir && im.files.Scripts != nil {
@@ -79,7 +79,7 @@ func (im *importer) convertScript(line int, script string, args []string) resour
 	}
 	im.NoteTodo("haresources", line, fix,
 		"%s becomes 'script: %s', which picket calls with the same arguments as Heartbeat did", printable(script), printable(path))
-	return resource{Resource: convert.ScriptResource(path, state.StyleHeartbeat, args)}
+	return resource{Resource: im.ConvertScript("haresources", line, path, state.StyleHeartbeat, args)}
 }
 
 // killNFSScript is a script found in most tutorials for NFS on DRBD. It runs 'killall -9 nfsd' regardless of
@@ -121,11 +121,11 @@ func (im *importer) omitUnusableScript(line int, script string) (resource, bool)
 		why := printable(script) + " was not imported, because it ignores its action argument"
 		return resource{Resource: convert.OmittedResource(why)}, true
 	case scriptLacksStatus:
-		im.NoteTodo("haresources", line,
+		im.NoteLost("haresources", line,
 			"add a 'status' action that prints 'running' or 'stopped', or replace the script with filesystem and "+
 				"systemd resources, which picket can monitor",
 			"%s has no working 'status' action, so picket can only monitor the processes that it starts; if it starts "+
-				"none, the start may be treated as failed, and its mounts and settings are not monitored", printable(script))
+				"none, the start may be treated as failed, and picket cannot confirm that a stop has undone its mounts and settings", printable(script))
 	}
 	return resource{}, false
 }

@@ -150,6 +150,7 @@ func (im *importer) decidePlacement(g *group) {
 // addResources adds the resources of a group in start order. Virtual IPs that do not fit are put in additional,
 // colocated groups.
 func (im *importer) addResources(g *group) {
+	im.auditPrograms(g)
 	notifiers, effects := im.convertNotifiers(g)
 	servers := im.convertChecks(g, effects)
 	capacity := maxGroupResources - 8 - len(servers) - len(notifiers)
@@ -198,7 +199,7 @@ func (im *importer) addResources(g *group) {
 // configuration already has that address.
 func (im *importer) convertAddress(g *group, m member, a address) (convert.Resource, bool) {
 	nic := m.nicOf(a)
-	keys := []convert.Pair{{Key: "ip", Value: a.prefix.String()}, {Key: "interface", Value: nic}}
+	keys := append([]convert.Pair{{Key: "ip", Value: a.prefix.String()}}, convert.InterfaceKeys(nic)...)
 	if nic == "" {
 		const add = "add the network interface (--interface)"
 		keys = []convert.Pair{{Key: "ip", Value: a.prefix.String(), Note: add}}
@@ -273,18 +274,27 @@ func (im *importer) addRoutes(g *group, limit int) {
 	}
 }
 
-// adapterResource returns a resource that runs the adapter script with args. It returns false if any of them is
-// not valid as a script argument.
-func adapterResource(args ...string) (convert.Resource, bool) {
-	for _, a := range args {
-		if len(a) > 256 || strings.Contains(a, "::") ||
-			strings.IndexFunc(a, func(r rune) bool { return r < ' ' || r > '~' }) >= 0 {
+// adapterResource returns a resource that runs the notify commands start and stop through the adapter script. It returns false if
+// one of them is not valid as a script argument.
+func (im *importer) adapterResource(f notifier, name, start, stop string) (convert.Resource, bool) {
+	args := []string{"notify", convert.YAMLScalar(name)}
+	for i, command := range []string{start, stop} {
+		switch state := []string{"MASTER", "BACKUP"}[i]; {
+		case convert.ContainsSecret(command):
+			what := "the " + state + " command of " + printable(f.name)
+			if f.commands["notify"] != "" {
+				what += fmt.Sprintf(" (its notify programs, separated by '; ', with '%s %s %d' after each 'notify')", printable(f.args), state, f.priority)
+			}
+			args = append(args, convert.FileReference(im.moveToFile(f.at, name+"-"+state, what, command)))
+		case len(command) > 256 || strings.Contains(command, "::") || strings.ContainsFunc(command, func(r rune) bool { return r < ' ' || r > '~' }):
 			return convert.Resource{}, false
+		default:
+			args = append(args, convert.YAMLScalar(command))
 		}
 	}
 	return convert.Resource{Keys: []convert.Pair{
 		{Key: "script", Value: adapterPath}, {Key: "style", Value: "heartbeat"},
-		convert.ListPair("args", args),
+		{Key: "args", Value: "[" + strings.Join(args, ", ") + "]", YAML: true},
 	}}, true
 }
 

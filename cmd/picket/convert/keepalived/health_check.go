@@ -47,7 +47,7 @@ func (im *importer) convertCheck(g *group, n *node, c *check, dependency string)
 			c.kind, printable(c.name), consequence)
 		return false
 	}
-	keys := g.probeKeys(n, c)
+	keys := im.probeKeys(g, n, c)
 	keys = append(keys, textPair("name", g.reserveCheckName(c.name)))
 	schedule, riseTime := g.scheduleKeys(c)
 	what := c.kind + " " + printable(c.name)
@@ -77,22 +77,13 @@ func (im *importer) convertCheck(g *group, n *node, c *check, dependency string)
 		im.noteMapped(c.at, "%s must pass %d times when the group starts, which adds %s to each failover; remove 'rise' to avoid that",
 			printable(c.name), riseTime/normalizeInterval(c.interval)+1, convert.FormatDuration(riseTime))
 	}
-	im.auditScript(c)
-	g.checks = append(g.checks, convert.Resource{Keys: append(keys, schedule...)})
-	return cloned
-}
-
-// auditScript reports a check whose script stops keepalived, or may do so.
-func (im *importer) auditScript(c *check) {
-	switch {
-	case c.stopsKeepalived:
+	if c.stopsKeepalived {
 		im.noteLost(c.at, "remove the commands that stop or start services, and make the script exit with status 1 when "+
 			"the service is down",
 			"%s moved the virtual IPs by stopping keepalived, which has no effect under picket", printable(cmp.Or(c.script, c.name)))
-	case c.script != "" && !c.scriptRead:
-		im.noteTodo(c.at, "if it stops or restarts keepalived, make it exit with status 1 instead",
-			"%s was not analyzed, because it is not in the directory of the configuration file", printable(c.script))
 	}
+	g.checks = append(g.checks, convert.Resource{Keys: append(keys, schedule...)})
+	return cloned
 }
 
 func (g *group) reserveCheckName(name string) string {
@@ -163,10 +154,11 @@ var (
 
 // probeKeys returns the keys that select what c tests. n is the node that defines c. A command that does nothing but an
 // HTTP request or a TCP connection becomes a check of that kind.
-func (g *group) probeKeys(n *node, c *check) []convert.Pair {
+func (im *importer) probeKeys(g *group, n *node, c *check) []convert.Pair {
 	command := c.effectiveCommand()
 	plain := strings.Join(strings.Fields(discardedOutput.ReplaceAllString(exitSuffix.ReplaceAllString(command, ""), "")), " ")
-	if m := plainCurl.FindStringSubmatch(plain); m != nil && curlFails.MatchString(m[1]) && isEndpoint(strings.Trim(m[4], "[]"), cmp.Or(m[5], "80")) {
+	hasSecret := convert.ContainsSecret(command)
+	if m := plainCurl.FindStringSubmatch(plain); m != nil && !hasSecret && curlFails.MatchString(m[1]) && isEndpoint(strings.Trim(m[4], "[]"), cmp.Or(m[5], "80")) {
 		keys := []convert.Pair{{Key: "http", Value: m[2]}} // By default, a check accepts the same statuses as 'curl --fail'.
 		if m[3] == "https" && curlInsecure.MatchString(m[1]) {
 			keys = append(keys, convert.Pair{Key: "insecure", Value: "true"})
@@ -177,8 +169,16 @@ func (g *group) probeKeys(n *node, c *check) []convert.Pair {
 		return []convert.Pair{{Key: "tcp", Value: joinEndpoint(m[1]+m[3], m[2]+m[4])}}
 	}
 	keys := []convert.Pair{textPair("command", command)}
+	shell := "sh"
 	if bashSyntax.MatchString(command) && !strings.Contains(programName(command), "bash") {
-		keys[0] = convert.ListPair("command", []string{"bash", "-c", command})
+		shell, keys[0] = "bash", convert.ListPair("command", []string{"bash", "-c", command})
+	}
+	if hasSecret {
+		what := "the command of " + printable(c.name)
+		if command != c.command {
+			what += ", inverted as '! (COMMAND)',"
+		}
+		keys[0] = convert.Pair{Key: "command", Value: "[" + shell + ", -c, " + convert.FileReference(im.moveToFile(c.at, c.name, what, command)) + "]", YAML: true}
 	}
 	for keyword, count := range c.quorum {
 		g.markCheckSettingUsed(c, keyword, strconv.Itoa(count))

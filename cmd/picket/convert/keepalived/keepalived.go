@@ -120,6 +120,10 @@ func (im *importer) noteTodo(at position, fix, format string, args ...any) {
 	im.NoteTodo(at.file, at.line, fix, format, args...)
 }
 
+func (im *importer) moveToFile(at position, owner, what, value string) string {
+	return im.MoveToFile(at.file, at.line, owner, what, value)
+}
+
 func (im *importer) noteMapped(at position, format string, args ...any) {
 	im.NoteMapped(at.file, at.line, "", format, args...)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -24,7 +23,9 @@ type notifier struct {
 
 // notifyEffects describes what the notify programs of a group do, as far as their text shows.
 type notifyEffects struct {
-	starts, stops   []string // service names
+	starts, stops []string // service names
+	// units lists the services that are controlled through a service manager, which may also start them at boot.
+	units           []string
 	hasUnreadScript bool
 }
 
@@ -84,14 +85,14 @@ func (im *importer) convertNotifiers(g *group) (out []convert.Resource, effects 
 		if len(out) > 0 {
 			name += "-" + cmp.Or(convert.SanitizeName(f.name), "more")
 		}
-		r, ok := adapterResource("notify", convert.ReserveUniqueName(name, im.adapterNames), cmp.Or(start, ":"), cmp.Or(stop, ":"))
+		r, ok := im.adapterResource(f, convert.ReserveUniqueName(name, im.adapterNames), cmp.Or(start, ":"), cmp.Or(stop, ":"))
 		if !ok || len(out) >= maxGroupResources/4 {
 			im.noteLost(f.at, "put the commands into one script, and use that script instead",
 				"the notify programs of %s were not imported, because there are too many of them or their commands "+
 					"cannot be passed as arguments", printable(f.name))
 			continue
 		}
-		im.analyzeNotifier(g, f, start+"; "+stop, &effects)
+		effects.add(f.node.source, start+"; "+stop)
 		r.Keys = append(r.Keys, convert.Pair{Key: "monitor", Value: "1h"}, convert.Pair{Key: "on_fail", Value: "ignore"})
 		im.noteMapped(f.at,
 			"the notify programs become a resource of group %s, which runs the MASTER program when the group starts "+
@@ -119,7 +120,11 @@ func (im *importer) notifyCommands(f notifier) (start, stop string) {
 	}
 	for _, key := range []string{"notify_fault", "notify_stop"} {
 		if c[key] != "" && c[key] != stop {
-			im.noteDropped(f.at, "check that "+used+" does everything that is needed",
+			note, stopped := im.noteDropped, f.node.source.stoppedBy(stop+"; "+c["notify"])
+			if slices.ContainsFunc(f.node.source.stoppedBy(c[key]), func(s string) bool { return !slices.Contains(stopped, s) }) {
+				note = im.noteLost // The service would keep running on a node that has lost the group.
+			}
+			note(f.at, "check that "+used+" does everything that is needed",
 				"%s %s of %s is not run, because picket runs %s whenever the group stops", key, printable(programName(c[key])), printable(f.name), used)
 		}
 	}
@@ -138,8 +143,12 @@ func (im *importer) notifyCommands(f notifier) (start, stop string) {
 
 // programName returns the first word of a command. Findings omit the arguments, which may contain a password.
 func programName(command string) string {
-	name, _, _ := strings.Cut(command, " ")
-	return name
+	for word := range strings.FieldsSeq(command) {
+		if !strings.Contains(word, "=") { // A variable that precedes the program may hold one too.
+			return word
+		}
+	}
+	return "..."
 }
 
 // mayControlService reports whether a command starts or stops a service, or calls a script that could not be
@@ -149,29 +158,14 @@ func (s Source) mayControlService(command string) bool {
 	return len(unread) > 0 || slices.ContainsFunc(all, func(c shellCommand) bool { return len(c.startedServices())+len(c.stoppedServices()) > 0 })
 }
 
-// analyzeNotifier adds the services that command starts and stops to effects. If the command appears to switch
-// over stored data, it marks the group as requiring fencing.
-func (im *importer) analyzeNotifier(g *group, f notifier, command string, effects *notifyEffects) {
-	all, unread := f.node.source.expandScripts(command)
-	for _, script := range unread {
-		effects.hasUnreadScript = true
-		if path.Base(path.Dir(script)) == "bin" && path.Ext(script) == "" && (shellCommand{script}).dataStore() != "" {
-			continue // a database client, which is reported below
-		}
-		im.noteTodo(f.at, "if it is a script, copy it next to "+confName+" and import again",
-			"the importer could not read %s, which may start a service that a check depends on, or switch over data "+
-				"that only one node may write", printable(script))
-	}
+// add records the services that a command starts and stops.
+func (effects *notifyEffects) add(s Source, command string) {
+	all, unread := s.expandScripts(command)
+	effects.hasUnreadScript = effects.hasUnreadScript || len(unread) > 0
 	for _, c := range all {
+		_, names := c.serviceAction()
+		effects.units = append(effects.units, names...)
 		effects.starts, effects.stops = append(effects.starts, c.startedServices()...), append(effects.stops, c.stoppedServices()...)
-		if store := c.dataStore(); store != "" && !g.hasData {
-			g.hasData = true
-			im.noteLost(f.at,
-				"configure fence devices or watchdogs for the nodes (docs/how-to/fencing.md), or add 'proof: expiry' to the "+
-					"group if no data is at risk",
-				"the notify programs appear to switch over a service that stores data (%s), so group %s fails over "+
-					"only after its node is confirmed down, and no fence device is configured to confirm that", printable(store), g.name)
-		}
 	}
 }
 
@@ -187,8 +181,13 @@ func (im *importer) auditNotifyEffects(g *group, effects notifyEffects, units []
 		case s == "keepalived":
 			im.noteTodo(g.at, "remove those commands from the programs", "the notify programs of %s start or stop keepalived", g.name)
 		case slices.Contains(effects.stops, s) && slices.Contains(effects.starts, s):
-			im.noteTodo(g.at, "disable the service at boot on every node",
-				"keepalived stopped %s on a node that started as a backup, but picket runs no notify program on such a node",
+			note := im.noteTodo
+			if slices.Contains(effects.units, s) {
+				note = im.noteLost
+			}
+			note(g.at, "disable the service at boot on every node",
+				"keepalived stopped %s on a node that started as a backup, but picket runs no notify program on such a node, so "+
+					"the service may run twice",
 				printable(s))
 		}
 	}

@@ -26,7 +26,7 @@ func (im *importer) readAlert(e *elem) {
 			a.recipients = append(a.recipients, k.take("value"))
 			for _, block := range k.takeChildren("instance_attributes", "meta_attributes") {
 				im.noteSettings(convert.Todo, im.readNVPairs(block),
-					"picket has no options for individual recipients; define a separate alert for "+printable(k.get("value")))
+					"picket has no options for individual recipients; define a separate alert for "+printable(convert.MaskArguments([]string{k.get("value")})[0]))
 			}
 		case "instance_attributes":
 			a.params = append(a.params, im.readNVPairs(k)...)
@@ -70,7 +70,8 @@ func (im *importer) convertAlerts() (out [][]convert.Pair) {
 		seen[a.path] = true
 		keys := []convert.Pair{{Key: "program", Value: a.path}}
 		if len(to) > 0 {
-			keys = append(keys, convert.ListPair("to", to))
+			key, _ := im.ConvertArguments("", a.line, "to", a.id, "recipient", to)
+			keys = append(keys, key)
 		}
 		if d, ok := im.takeDuration(a.meta, "timeout", time.Second, 5*time.Minute); ok {
 			keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(d)})

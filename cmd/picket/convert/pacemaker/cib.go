@@ -158,8 +158,9 @@ func (im *importer) readElement(e *elem) {
 			devices: strings.FieldsFunc(e.take("devices"), func(r rune) bool { return r == ',' || r == ' ' }),
 		})
 		if e.get("target") == "" {
-			im.noteTodo(e.line, "add the level to each node that it applies to",
-				"fencing level %s was not imported, because it selects nodes by a pattern or an attribute", printable(e.get("index")))
+			im.noteLost(e.line, "add the level to each node that it applies to",
+				"fencing level %s was not imported, because it selects nodes by a pattern or an attribute, so each device "+
+					"alone now counts as having fenced its node", printable(e.get("index")))
 			e.markReported()
 		}
 	case "alert":

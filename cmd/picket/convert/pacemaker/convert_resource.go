@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
@@ -56,7 +57,7 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 			args = append(args, p.value)
 		}
 		r.params.markUsed()
-		return convert.ScriptResource("/etc/ha.d/resource.d/"+r.agent, state.StyleHeartbeat, args)
+		return im.ConvertScript("", r.line, "/etc/ha.d/resource.d/"+r.agent, state.StyleHeartbeat, args)
 	}
 	return im.convertOCF(r)
 }
@@ -102,7 +103,7 @@ func (im *importer) convertFilesystem(r *resource) (convert.Resource, bool) {
 		Device: r.params.get("device"), Dir: r.params.get("directory"), Type: r.params.get("fstype"),
 		Options: r.params.get("options"), By: "the agent",
 	}
-	if m.Device == "" || m.Dir == "" || containsSecret(m.Options) {
+	if m.Device == "" || m.Dir == "" || m.Options == secretReference {
 		return convert.Resource{}, false
 	}
 	if strings.HasPrefix(path.Clean(m.Dir), "/etc/") { // see CheckMount in resources/filesystem
@@ -150,25 +151,11 @@ func (im *importer) convertScript(r *resource) convert.Resource {
 	im.noteTodo(r.line, "if the service has a systemd unit, use 'systemd: "+printable(r.agent)+".service' instead",
 		"%s becomes 'script: %s', and its 'status' action must return LSB exit codes (0 if running, 3 if stopped)",
 		printable(r.id), printable(path))
-	return convert.ScriptResource(path, state.StyleLSB, nil)
+	return im.ConvertScript("", r.line, path, state.StyleLSB, nil)
 }
 
-// containsSecret reports whether a value appears to contain a password, as CIFS options, URLs and command lines
-// may.
-func containsSecret(v string) bool {
-	if v == secretReference {
-		return true
-	}
-	lower := strings.ToLower(v)
-	for _, w := range []string{"password=", "passwd=", "pass=", "pwd=", "secret=", "token=", "password ", "--password"} {
-		if strings.Contains(lower, w) {
-			return true
-		}
-	}
-	_, rest, url := strings.Cut(v, "://")
-	login, _, at := strings.Cut(rest, "@")
-	return url && at && strings.Contains(login, ":") && !strings.Contains(login, "/")
-}
+// containsSecret reports whether a value is kept in Pacemaker's own store of secrets, or appears to contain one.
+func containsSecret(v string) bool { return v == secretReference || convert.ContainsSecret(v) }
 
 // secretFile returns the path of the file from which picket reads a secret parameter of owner.
 func secretFile(owner, param string) string {
@@ -190,11 +177,11 @@ func (im *importer) convertParams(list pairs, owner, nodes string) convert.Pair 
 			im.noteDropped(p.line, "", "%s of %s was not imported, because it is not a valid parameter name", printable(p.name), printable(owner))
 		case p.value == "":
 			im.noteDropped(p.line, "", "%s of %s was not imported, because it is empty", p.name, printable(owner))
-		case known.IsSecret(p.name) || containsSecret(p.value):
+		case known.IsSecret(p.name) || redact.IsSecret(p.name, p.value) || containsSecret(p.value):
 			file := secretFile(owner, p.name)
 			im.noteTodo(p.line, "write it to "+file+" (mode 0600) on "+nodes,
 				"%s of %s is a secret, so picket reads it from a file", p.name, printable(owner))
-			params.Below = append(params.Below, convert.Pair{Key: p.name, Value: "{file: " + file + "}", YAML: true})
+			params.Below = append(params.Below, convert.Pair{Key: p.name, Value: convert.FileReference(file), YAML: true})
 		default:
 			params.Below = append(params.Below, convert.Pair{Key: p.name, Value: p.value})
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/fencing/agent/known"
 )
 
@@ -65,6 +66,7 @@ func (im *importer) addFenceDevices() {
 		im.applyFencingLevels(n)
 	}
 	im.auditFencingLevels()
+	im.auditStayOff()
 }
 
 // auditFencingLevels reports the devices of fencing levels that the cluster configuration lacks.
@@ -74,8 +76,15 @@ func (im *importer) auditFencingLevels() {
 			has := func(n *node) bool {
 				return l.appliesTo(n) && slices.ContainsFunc(n.fenceDevices, func(f fenceDevice) bool { return f.id == id })
 			}
+			// The rest of a level may be only one of two power supplies, and would confirm that a running node is off.
+			note := im.noteTodo
+			if slices.ContainsFunc(im.nodes, func(n *node) bool {
+				return l.appliesTo(n) && slices.ContainsFunc(n.fenceDevices, func(f fenceDevice) bool { return slices.Contains(l.devices, f.id) })
+			}) {
+				note = im.noteLost
+			}
 			if l.target != "" && !slices.ContainsFunc(im.nodes, has) {
-				im.noteTodo(l.line, "check that the remaining devices are sufficient to fence the node",
+				note(l.line, "check that the remaining devices are sufficient to fence the node",
 					"fencing level %s of %s uses %s, which is not in that level in the cluster configuration",
 					printable(l.index), printable(l.target), printable(id))
 			}
@@ -188,6 +197,9 @@ func (im *importer) fenceTargets(d *resource) []string {
 // reportDroppedFenceOptions reports Pacemaker's own parameters of a fence device, and its operations.
 func (im *importer) reportDroppedFenceOptions(d *resource) {
 	for _, p := range d.params {
+		if p.name == "pcmk_reboot_action" && oneOf("off", "poweroff")(p.value) {
+			continue // See auditStayOff.
+		}
 		if strings.HasPrefix(p.name, "pcmk_delay") {
 			im.reportUnusedAsDropped(pairs{p}, reasonFenceDelay)
 		} else if strings.HasPrefix(p.name, "pcmk_") {
@@ -261,13 +273,15 @@ func (im *importer) convertFenceAgent(d *resource, n *node, port string) []conve
 			if port = cmp.Or(port, p.value); port != p.value || known.Finds[d.agent] == known.ByUUID {
 				continue
 			}
+		case name == "action" && oneOf("off", "poweroff")(p.value):
+			continue // See auditStayOff.
 		case known.Refused[name] != "", known.Dropped[name] != "":
 			why := known.Dropped[name]
 			if why == "" {
 				why, _, _ = strings.Cut(known.Refused[name], ": ")
 			}
 			im.reportUnusedAsDropped(pairs{p}, why)
-		case known.IsSecret(name) || containsSecret(p.value):
+		case known.IsSecret(name) || redact.IsSecret(name, p.value) || containsSecret(p.value):
 			file := secretFile(d.id, name)
 			params.Below = append(params.Below, convert.Pair{Key: name + "_file", Value: file})
 			im.noteTodo(p.line, "write it to "+file+" (mode 0600) on every node, because any node may have to fence",

@@ -55,7 +55,11 @@ func (im *importer) determineClusterNodes() {
 		for _, a := range n.attrs {
 			switch {
 			case strings.HasSuffix(a.name, "-data-status") && a.value != "LATEST" && a.value != "STREAMING|SYNC":
-				im.noteTodo(a.line, "make sure that it has caught up before you apply the configuration",
+				note := im.noteLost // This attribute is all that kept the agent from promoting a disconnected replica.
+				if strings.HasPrefix(a.value, "STREAMING") {
+					note = im.noteTodo
+				}
+				note(a.line, "make sure that it has caught up before you apply the configuration",
 					"the database replica on %s may be behind, because its %s is %s", n.name, printable(a.name), printable(a.value))
 				pairs{a}.markUsed()
 			case agentStateAttr.MatchString(a.name):

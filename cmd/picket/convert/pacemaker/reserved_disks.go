@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// This file replaces fencing through a shared disk with 'disk' resources and 'proof: expiry'.
+// This file replaces fencing through a shared disk with 'disk' resources and, unless the nodes have watchdogs, 'proof: expiry'.
 
 const sharedStorageGuide = "docs/how-to/shared-storage.md"
 
@@ -68,14 +68,23 @@ func (im *importer) reserveUnitDisks(u *unit, source *resource, listed []string)
 	if len(disks) == 0 {
 		disks = u.wholeDisks()
 	}
+	// A node that was reset before a failover must still be, or its services would overlap with their successors.
+	isReset := slices.ContainsFunc(im.preferredNodes(u), func(n *node) bool { return n.watchdog })
 	obstacle, fix := im.reservationObstacle(u), "give its nodes a fence device that controls power (docs/how-to/fencing.md)"
 	if obstacle == "" && len(disks) == 0 {
 		obstacle = "the input does not say which whole disks it uses"
 		fix = "add 'proof: expiry' and a 'disk' entry for each of them, and replace any LVM agent with 'lvm' (" + sharedStorageGuide + ")"
 	}
-	switch {
-	case obstacle == "":
+	if obstacle == "" {
 		u.disks = slices.Compact(slices.Sorted(slices.Values(disks)))
+	}
+	switch {
+	case obstacle == "" && isReset:
+		im.noteTodo(source.line, "check that the names of these disks are the same on every node, and that they support persistent reservations "+
+			"and hold no mirrored or cached volumes. Stop the group before you stop Pacemaker, because picket does not adopt it ("+sharedStorageGuide+")",
+			"instead of using %s, group %s reserves its disks, and fails over once the watchdog has reset the failed node", printable(source.id), u.name)
+	case obstacle == "":
+		u.reliesOnDisks = true
 		im.noteTodo(source.line, "check that the group keeps all its data on these disks, that their names are the same on every node, and "+
 			"that they support persistent reservations and hold no mirrored or cached volumes. Stop the group before you stop Pacemaker, "+
 			"because picket does not adopt it ("+sharedStorageGuide+")",
@@ -162,7 +171,7 @@ func (u *unit) resources() (out []convert.Resource) {
 	return out
 }
 
-func (u *unit) hasProof() bool { return len(u.disks) > 0 || u.reliesOnDRBD }
+func (u *unit) hasProof() bool { return u.reliesOnDisks || u.reliesOnDRBD }
 
 // needsFencing reports whether the generated cluster needs fence devices, which it does unless other proofs replace all of them.
 func (im *importer) needsFencing() bool {

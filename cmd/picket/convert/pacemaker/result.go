@@ -101,7 +101,7 @@ func (im *importer) convertUnit(u *unit, hasPings bool) convert.Group {
 	set := func(key, value string) {
 		g.Settings = append(g.Settings, convert.Pair{Key: key, Value: value, YAML: true})
 	}
-	if len(u.disks) > 0 {
+	if u.reliesOnDisks {
 		set("proof", "expiry")
 	}
 	if u.reliesOnDRBD {

@@ -26,6 +26,8 @@ type unit struct {
 
 	disks        []string // the disks that the unit reserves instead of relying on fencing
 	reliesOnDRBD bool     // the unit has 'proof: replication'
+	// reliesOnDisks is set if reservations alone protect a failover, as they did under fence_scsi or fence_mpath.
+	reliesOnDisks bool
 
 	with, apart, after []*unit
 	clones             []*unit // units of clones that must run on its node

@@ -33,6 +33,9 @@ func upCmd(f *globalFlags) *cobra.Command {
 		Use: "up", Short: "Start a lab, which runs until you run picket-lab down", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o := netlab.Options{Dir: f.dir, Witness: witness, SingleNIC: single, Own: own, Rootless: rootless, Detach: !foreground, Echo: f.echoWriter()}
+			if !cmd.Flags().Changed("privileged") { // --own is for databases, which picket protects with eBPF programs.
+				privileged = len(own) > 0 && !rootless
+			}
 			o.Privileged, o.Cgroups = privileged, privileged
 			o.Routed, o.SharedSubnet, o.Delay, o.HostPrefix = routed, shared, delay, hostPrefix
 			for i := range nodes {
@@ -81,7 +84,7 @@ func upCmd(f *globalFlags) *cobra.Command {
 	c.Flags().StringSliceVar(&own, "own", nil, "directories that are empty and private on each node; the nodes also get all user IDs of this machine (requires root)")
 	c.Flags().StringVar(&picket, "picket", "", "path of the picket binary (default: next to picket-lab, or in PATH)")
 	c.Flags().BoolVar(&rootless, "rootless", false, "use a user namespace even when running as root")
-	c.Flags().BoolVar(&privileged, "privileged", false, "as root, use no user namespace and give each node a cgroup, so that the nodes can enforce deadlines")
+	c.Flags().BoolVar(&privileged, "privileged", false, "as root, use no user namespace and give each node a cgroup, so that the nodes can enforce deadlines (the default with --own)")
 	c.Flags().BoolVar(&foreground, "foreground", false, "stay in the foreground, and stop the lab on Ctrl-C")
 	c.Flags().StringSliceVar(&vips, "watch", nil, "virtual IPs for the observers to monitor from the start")
 	return c

@@ -164,7 +164,7 @@ func hasExpiringResource(l *localGroup) bool {
 // endsByExpiry reports whether the group has an expiring resource, and every resource that it may be running
 // either expires or is harmless. A failover of such a group does not need this machine to be down.
 func (o *owner) endsByExpiry(l *localGroup) bool {
-	if g := o.groupInLog(l); l.wasExposed || g != nil && g.IsExposed() {
+	if g := o.groupInLog(l); l.wasExposed || g != nil && (g.IsExposed() || g.HoldsPromisedResource()) {
 		return false
 	}
 	persists := func(r state.ResourceConfig) bool { return !r.Proof().NeedsOnlyTime() }

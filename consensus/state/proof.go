@@ -84,7 +84,7 @@ func (g *GroupConfig) Proof() RequiredProof { return combinedProof(g.Resources) 
 // the group has no owner, if the owner may keep it without a lease, if the owner has claimed a disk that would not reject
 // it after a failover, if a service would keep serving its data, or if the configuration promises a single instance of one of the resources.
 func (g *Group) Proof() RequiredProof {
-	if g.holdsPromisedResource() || g.IsExposed() {
+	if g.HoldsPromisedResource() || g.IsExposed() {
 		return RequiredProof{Kind: ProofFencing}
 	}
 	if g.Epoch == 0 || g.MayBeKept || slices.ContainsFunc(g.Disks, func(d Disk) bool { return !g.hasExpiringReservation(d) }) {

@@ -55,8 +55,8 @@ func (c applyContext) notePromisedResources(g *Group, next *Config) {
 	}
 }
 
-// holdsPromisedResource reports whether the owner may still be running one of the resources in g.Promised.
-func (g *Group) holdsPromisedResource() bool {
+// HoldsPromisedResource reports whether the owner may still be running one of the resources in g.Promised.
+func (g *Group) HoldsPromisedResource() bool {
 	isPromised := func(r ResourceConfig) bool { return slices.Contains(g.Promised, r.ID) }
 	return len(g.Promised) > 0 && (slices.ContainsFunc(g.Held, isPromised) || slices.ContainsFunc(g.Dropped, isPromised))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 
@@ -11,23 +12,29 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/postgresql"
 )
 
 func (r *runner) configNewCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "new ADDRESS [UNIT]",
-		Short: "Generate a starter configuration with a virtual IP and a service",
+	var o starterOptions
+	c := &cobra.Command{
+		Use:   "new ADDRESS [UNIT|postgresql]",
+		Short: "Generate a configuration with a virtual IP and a service or database",
 		Long: `Prints a cluster configuration for the current members of the cluster. It has one resource
-group, which contains the virtual IP ADDRESS and, optionally, the systemd unit UNIT. The
-virtual IP is placed on the interface that has its subnet on this machine. Nothing changes
-until you run "picket apply".
+group, which contains the virtual IP ADDRESS and needs no fence device. The virtual IP is placed
+on the interface that has its subnet on this machine. Nothing changes until you run
+"picket apply".
 
-The group uses 'proof: expiry', so it needs no fence device. After a failure, UNIT may
-therefore run on two nodes for a while, although the old instance is cut off from the
-network. UNIT must be a service that picket knows to be stateless, such as a proxy or a web
-server.`,
-		Example: "  picket config new 192.168.60.200 haproxy >cluster.yaml",
-		Args:    cobra.RangeArgs(1, 2),
+With a systemd unit UNIT, the group uses 'proof: expiry'. After a failure, UNIT may run on two
+nodes for a while, although the old instance is cut off from the network. Use this only for a
+stateless service, such as a proxy or a web server.
+
+With "postgresql", the group replicates this machine's PostgreSQL cluster to all members, and
+uses 'proof: replication'. If the machine has several clusters, name one instead, as in 17/main.`,
+		Example: `  picket config new 192.168.60.200 haproxy >cluster.yaml
+  picket config new 192.168.60.201 postgresql --alert admin@example.org >cluster.yaml`,
+		Args: cobra.RangeArgs(1, 2),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			s, err := r.fetchStatus(cmd.Context())
 			if err != nil {
@@ -37,11 +44,11 @@ server.`,
 				return control.Refused("", "this cluster already has a configuration, and applying a new one would replace it",
 					"edit the existing configuration instead: picket config show >cluster.yaml")
 			}
-			nets, err := localSubnets()
-			if err != nil {
+			if o.subnets, err = localSubnets(); err != nil {
 				return err
 			}
-			text, err := starterConfig(s, nets, args[0], append(args, "")[1])
+			o.address, o.service, o.databases = args[0], append(args, "")[1], postgresql.FindLocalClusters(os.DirFS("/"))
+			text, err := starterConfig(s, o)
 			if err != nil {
 				return err
 			}
@@ -55,6 +62,18 @@ server.`,
 			return nil
 		}),
 	}
+	c.Flags().StringVar(&o.alert, "alert", "", "send alerts to this email address or webhook `URL`")
+	c.Flags().StringVar(&o.minStandbys, "min-standbys", "", "make each commit wait for this `NUMBER` of standbys (required for two members)")
+	c.Flags().BoolVar(&o.mayRunTwice, "may-run-twice", false, "state that two instances of UNIT do no harm, if picket does not know it to be stateless")
+	return c
+}
+
+// starterOptions holds the arguments of picket config new, and what it has found on this machine.
+type starterOptions struct {
+	address, service, alert, minStandbys string
+	mayRunTwice                          bool
+	subnets                              []subnet
+	databases                            []postgresql.LocalCluster
 }
 
 // subnet is one of this machine's addresses, with its prefix length and the name of its network interface.
@@ -83,13 +102,12 @@ func localSubnets() ([]subnet, error) {
 	return out, nil
 }
 
-// starterConfig returns the equivalent of examples/load-balancer.yaml for the cluster described by s, with
-// address as the virtual IP. unit may be empty.
-func starterConfig(s control.Status, nets []subnet, address, unit string) (string, error) {
+// placeAddress returns the virtual IP with the prefix length and the interface of its subnet.
+func placeAddress(nets []subnet, address string) (subnet, error) {
 	bare, _, _ := strings.Cut(address, "/") // The prefix length is taken from the subnet.
 	addr, err := netip.ParseAddr(bare)
 	if err != nil {
-		return "", control.Usage("'%s' is not an IP address: specify the virtual IP that clients will use, such as 192.168.60.200", address)
+		return subnet{}, control.Usage("'%s' is not an IP address: specify the virtual IP that clients will use, such as 192.168.60.200", address)
 	}
 	at := slices.IndexFunc(nets, func(n subnet) bool { return n.Contains(addr) && !n.IsSingleIP() })
 	if at < 0 {
@@ -100,13 +118,23 @@ func starterConfig(s control.Status, nets []subnet, address, unit string) (strin
 			}
 		}
 		if len(available) == 0 {
-			return "", control.Usage("this machine has no subnet with room for a virtual IP: write the configuration yourself, " +
+			return subnet{}, control.Usage("this machine has no subnet with room for a virtual IP: write the configuration yourself, " +
 				"and set 'announce' as docs/reference/resources.md describes for routed networks")
 		}
-		return "", control.Usage("%s is not in any subnet of this machine: choose an unused address in %s", addr, strings.Join(available, " or "))
+		return subnet{}, control.Usage("%s is not in any subnet of this machine: choose an unused address in %s", addr, strings.Join(available, " or "))
 	}
 	if slices.ContainsFunc(nets, func(n subnet) bool { return n.Addr() == addr }) {
-		return "", control.Usage("%s is this machine's own address: choose an unused address in %s", addr, nets[at].Masked())
+		return subnet{}, control.Usage("%s is this machine's own address: choose an unused address in %s", addr, nets[at].Masked())
+	}
+	return subnet{nets[at].nic, netip.PrefixFrom(addr, nets[at].Bits())}, nil
+}
+
+// starterConfig returns a configuration for the cluster described by s. For a service, it is the equivalent of
+// examples/load-balancer.yaml.
+func starterConfig(s control.Status, o starterOptions) (string, error) {
+	vip, err := placeAddress(o.subnets, o.address)
+	if err != nil {
+		return "", err
 	}
 	var members []string
 	for _, n := range s.Nodes {
@@ -119,19 +147,50 @@ func starterConfig(s control.Status, nets []subnet, address, unit string) (strin
 	for _, name := range members {
 		fmt.Fprintf(&b, "  %s: {}\n", name)
 	}
-	fmt.Fprintf(&b, `groups:
-  web:
-    nodes: [%s] # the most preferred first
-    proof: expiry # needs no fence device; only for services without data of their own
-    resources: # started in this order, stopped in reverse
-      - ip: %s/%d
-        interface: %s
-`, strings.Join(members, ", "), addr, nets[at].Bits(), nets[at].nic)
-	if unit != "" {
-		fmt.Fprintf(&b, "      - systemd: %s.service\n", strings.TrimSuffix(unit, ".service"))
+	writeGroup := writeServiceGroup
+	if postgreSQLName.MatchString(o.service) {
+		writeGroup = writeDatabaseGroup
+	}
+	if err := writeGroup(&b, members, vip, o); err != nil {
+		return "", err
+	}
+	if strings.Contains(o.alert, "://") {
+		fmt.Fprintf(&b, "alerts:\n  - webhook: %q\n", o.alert)
+	} else if o.alert != "" {
+		_, domain, _ := strings.Cut(o.alert, "@") // The default sender needs a fully qualified host name.
+		fmt.Fprintf(&b, "alerts:\n  - mail: {to: %q, from: %q}\n", o.alert, "picket@"+domain)
 	}
 	if _, err := config.ParseCluster("generated configuration", []byte(b.String())); err != nil {
 		return "", control.Usage("%s", err)
 	}
 	return b.String(), nil
+}
+
+func writeServiceGroup(b *strings.Builder, members []string, vip subnet, o starterOptions) error {
+	if o.minStandbys != "" {
+		return control.Usage("--min-standbys applies only to postgresql")
+	}
+	unit := state.ResourceConfig{Systemd: &state.SystemdResource{Unit: strings.TrimSuffix(o.service, ".service") + ".service"}}
+	switch {
+	case config.HoldsData(unit):
+		return control.Usage("%s stores data, so it needs storage or replication that picket manages: see docs/choose-a-setup.md", o.service)
+	case o.service != "" && !o.mayRunTwice && !config.IsStateless(&unit):
+		return control.Usage("picket does not know %s to be stateless, and it could run on two nodes after a failure: "+
+			"add --may-run-twice if it keeps no data and that does no harm, and otherwise see docs/choose-a-setup.md", o.service)
+	}
+	fmt.Fprintf(b, `groups:
+  web:
+    nodes: [%s] # the most preferred first
+    proof: expiry # needs no fence device; only for services without data of their own
+    resources: # started in this order, stopped in reverse
+      - ip: %s
+        interface: %s
+`, strings.Join(members, ", "), vip.Prefix, vip.nic)
+	if o.service != "" {
+		fmt.Fprintf(b, "      - systemd: %s\n", unit.Systemd.Unit)
+		if o.mayRunTwice {
+			b.WriteString("        may_run_twice: true\n")
+		}
+	}
+	return nil
 }

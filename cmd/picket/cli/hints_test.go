@@ -30,21 +30,21 @@ func TestStarterConfig(t *testing.T) {
 	s.Nodes = append(s.Nodes, control.NodeStatus{Name: "far", Role: "witness"})
 	nets := []subnet{{"eth1", netip.MustParsePrefix("10.10.10.11/24")}, {"eth0", netip.MustParsePrefix("192.168.60.11/24")}}
 	for _, args := range [][2]string{{"192.168.60.200", "haproxy"}, {"192.168.60.200/24", "haproxy.service"}} {
-		got, err := starterConfig(s, nets, args[0], args[1])
+		got, err := starterConfig(s, starterOptions{subnets: nets, address: args[0], service: args[1]})
 		if err != nil || !strings.HasSuffix(string(example), "s.\n"+got) {
 			t.Errorf("%q: %v:\n%s", args, err, got)
 		}
 	}
-	if got, err := starterConfig(s, nets, "10.10.10.9", ""); err != nil || !strings.HasSuffix(got, "ip: 10.10.10.9/24\n        interface: eth1\n") {
+	if got, err := starterConfig(s, starterOptions{subnets: nets, address: "10.10.10.9"}); err != nil || !strings.HasSuffix(got, "ip: 10.10.10.9/24\n        interface: eth1\n") {
 		t.Errorf("wrong starter configuration for a VIP without a service: error %v:\n%s", err, got)
 	}
 	for args, want := range map[[2]string]string{
-		{"ADDRESS", ""}:                  "not an IP address",
-		{"192.168.61.200", ""}:           "10.10.10.0/24 (eth1) or 192.168.60.0/24 (eth0)",
-		{"192.168.60.11", ""}:            "this machine's own",
-		{"192.168.60.200", "postgresql"}: "stores data",
+		{"ADDRESS", ""}:               "not an IP address",
+		{"192.168.61.200", ""}:        "10.10.10.0/24 (eth1) or 192.168.60.0/24 (eth0)",
+		{"192.168.60.11", ""}:         "this machine's own",
+		{"192.168.60.200", "mariadb"}: "stores data",
 	} {
-		if _, err := starterConfig(s, nets, args[0], args[1]); control.ExitCode(err) != control.ExitUsage || !strings.Contains(err.Error(), want) {
+		if _, err := starterConfig(s, starterOptions{subnets: nets, address: args[0], service: args[1]}); control.ExitCode(err) != control.ExitUsage || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", args, err)
 		}
 	}

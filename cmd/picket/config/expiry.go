@@ -117,7 +117,7 @@ func (r *clusterReader) requirePermissionToRunTwice(g ids.Group, res *state.Reso
 	case storesData(res) && (declared.data != dataDisposable || !declared.mayRunTwice):
 		r.unsafe(at, "remove 'proof', configure fencing, and "+storageAdvice(res)+"; if it is only a cache, add 'data: disposable' and 'may_run_twice: true' to it",
 			"group %s has 'proof: %s', but %s stores data that would be destroyed if it ran on two nodes", g, r.proofs[g], res.ID)
-	case !isStateless(res) && !declared.mayRunTwice:
+	case !IsStateless(res) && !declared.mayRunTwice:
 		r.unsafe(at,
 			"if it keeps no data and a second instance does no harm, add 'may_run_twice: true' to it; otherwise remove 'proof', "+
 				"configure fencing, and put any data on shared storage (docs/how-to/shared-storage.md)",

@@ -39,8 +39,8 @@ var statelessPrograms = []string{
 	"dummy", "delay", "ping", "ethmonitor", "mailto", "route", "ipsrcaddr", // OCF agents
 }
 
-// isStateless reports whether a resource is known to do no harm if it runs on two nodes.
-func isStateless(r *state.ResourceConfig) bool {
+// IsStateless reports whether a resource is known to do no harm if it runs on two nodes.
+func IsStateless(r *state.ResourceConfig) bool {
 	name := programName(r)
 	isExporter := strings.HasSuffix(name, "exporter") // of Prometheus metrics
 	return slices.Contains(statelessPrograms, name) || isExporter
@@ -53,7 +53,7 @@ func storesData(r *state.ResourceConfig) bool {
 
 // statefulProgram returns the prefix by which a resource is known as a program that stores data, or "".
 func statefulProgram(r *state.ResourceConfig) string {
-	if isStateless(r) {
+	if IsStateless(r) {
 		return ""
 	}
 	for _, prefix := range statefulPrograms {

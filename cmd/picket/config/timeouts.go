@@ -58,7 +58,7 @@ func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (w
 
 // mayLoseDataIfKilled reports whether r belongs to a group with data, and is not known to keep none of its own.
 func (c *Cluster) mayLoseDataIfKilled(g *state.GroupConfig, r *state.ResourceConfig) bool {
-	return slices.ContainsFunc(g.Resources, HoldsData) && !isStateless(r) && c.declarations[r.ID].data != dataDisposable
+	return slices.ContainsFunc(g.Resources, HoldsData) && !IsStateless(r) && c.declarations[r.ID].data != dataDisposable
 }
 
 // OmitsStopTimeout reports whether a resource has no stop timeout, and the file sets none for its group either.

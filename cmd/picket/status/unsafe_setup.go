@@ -51,8 +51,12 @@ func reviewConfig(active *state.Config) (out []plan.Condition) {
 // unalertedConditions reports a cluster that holds data and whose failures nobody would hear of. isMonitored reports whether
 // something may be reading a node's metrics.
 func unalertedConditions(s *state.State, isMonitored func(state.Node) bool) []plan.Condition {
-	holdsData := func(g state.GroupConfig) bool { return slices.ContainsFunc(g.Resources, config.HoldsData) }
-	if len(s.Config.Alerts) > 0 || !slices.ContainsFunc(s.Config.Groups, holdsData) || slices.ContainsFunc(s.Nodes, isMonitored) {
+	isUnalerted := func(g state.GroupConfig) bool {
+		return slices.ContainsFunc(g.Resources, config.HoldsData) && !slices.ContainsFunc(s.Config.Alerts, func(t state.AlertTarget) bool {
+			return t.Keepalive == 0 && (len(t.Groups) == 0 || slices.Contains(t.Groups, g.Name))
+		})
+	}
+	if !slices.ContainsFunc(s.Config.Groups, isUnalerted) || slices.ContainsFunc(s.Nodes, isMonitored) {
 		return nil
 	}
 	return []plan.Condition{{Reason: reason.New(reason.NobodyAlerted)}}

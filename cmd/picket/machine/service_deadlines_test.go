@@ -107,7 +107,7 @@ func TestFailingSearchEndsCoverage(t *testing.T) {
 	d := startConfined(t, t.TempDir(), s, time.Hour)
 	check := func() resources.Coverage {
 		d.byID[confinedConfig.ID].checkedAt = time.Time{}
-		return d.checkCoverage(t.Context(), confinedConfig, s, false)
+		return d.checkCoverage(t.Context(), confinedConfig, s)
 	}
 	for i := 1; i <= maxFailedSearches; i++ {
 		if got, isLast := check(), i == maxFailedSearches; got.Checked != isLast || (got.Gap != "") != isLast {
@@ -153,7 +153,7 @@ func TestServiceCoverage(t *testing.T) {
 		if want == lost {
 			os.Remove(s.dir)
 		}
-		if got := d.checkCoverage(t.Context(), confinedConfig, s, false); !got.Checked || !strings.Contains(got.Gap, want) || (got.Gap == "") != (want == "") {
+		if got := d.checkCoverage(t.Context(), confinedConfig, s); !got.Checked || !strings.Contains(got.Gap, want) || (got.Gap == "") != (want == "") {
 			t.Errorf("got %+v, want the gap %q", got, want)
 		}
 	}

@@ -5,10 +5,14 @@ package e2e
 import (
 	"bufio"
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
+	"math/big"
 	"net"
 	"net/http"
 	"os"
@@ -16,6 +20,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/integration/hooksim"
 	"github.com/picket-ha/picket/integration/netlab"
@@ -35,6 +40,15 @@ type receivedAlert struct {
 	Text   string
 	Again  bool
 	Told   hooksim.Notification
+}
+
+// receiverCertificate returns the self-signed certificate of the hooksim receivers. It is the same in the test and in the receiver's process.
+func receiverCertificate() (tls.Certificate, error) {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC),
+		IPAddresses: []net.IP{net.IPv4(192, 168, 60, 250)}}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
 }
 
 // alertReceiverMain accepts mails and webhooks and prints each as a line of JSON. The line "mute" on standard

@@ -3,19 +3,12 @@
 package e2e
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/pem"
-	"math/big"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/picket-ha/picket/integration/hooksim"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
@@ -36,15 +29,6 @@ alerts:
   - webhook: {url_file: /etc/picket/teams.url, format: teams}
   - webhook: {url_file: /etc/picket/ntfy.url, format: ntfy}
 `
-
-// receiverCertificate returns the self-signed certificate of receiverURL. It is the same in the test and in the receiver's process.
-func receiverCertificate() (tls.Certificate, error) {
-	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC),
-		IPAddresses: []net.IP{net.IPv4(192, 168, 60, 250)}}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err
-}
 
 // TestWebhooks checks that a crashed node opens one incident, which the node's return resolves with the same
 // key. Every receiver must accept its payload, and "picket alerts test" must leave no incident open.

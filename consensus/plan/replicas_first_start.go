@@ -114,5 +114,8 @@ func (p *placement) describeMissingData(s *state.State, r ids.Resource) string {
 			evidence = "; on " + string(n) + ", " + c.Why
 		}
 	}
+	if p.conf.Resource(r).OCF != nil { // Its replicas claim nothing in a tie.
+		return "the replicas do not show which of them has the newest data" + evidence
+	}
 	return cmp.Or(strings.Join(losses, "; "), "no node reports that it has any data"+evidence)
 }

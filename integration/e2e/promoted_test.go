@@ -258,11 +258,11 @@ func (x *promotionTest) testFirstStart(s *scenario) {
 		"      - {"+list[0]+"}\n      - {"+list[1]+"}\n"))
 	if x.tiesAtFirstStart {
 		var command []string
-		s.pollUntil("both nodes claim the data", func() bool {
+		s.pollUntil("the group waits for a choice", func() bool {
 			out, err := s.PicketQuiet(s.ctx, "node3", "why", "store")
 			text := strings.Join(strings.Fields(out.Stdout), " ")
 			command = strings.Fields(regexp.MustCompile(`group accept-loss store --node node1 --loss \d+`).FindString(text))
-			return err == nil && len(command) > 0 && strings.Contains(text, "node1, node2")
+			return err == nil && len(command) > 0 && strings.Contains(text, "node1 ready") && strings.Contains(text, "node2 ready")
 		})
 		s.runPicket("node3", command...)
 	}

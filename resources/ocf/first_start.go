@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// At the first start, each node whose data may be the newest claims it by reporting its own name as the origin. The group
-// starts if there is exactly one claim, and otherwise waits for an operator.
+// At the first start, the node with the newest data claims it by reporting its own name as the origin. In a tie no node does,
+// because the planner would act on whichever claim arrived first. The group then waits for an operator.
 
 // initialDataPrefix, followed by the instance name, names the attribute that holds a server's position before the first start.
 const initialDataPrefix = "picket-initial-data-"
@@ -23,21 +23,39 @@ func (b clusterView) initialData(n ids.Node) position {
 	return p
 }
 
-// initialOrigin returns the origin that a running replica reports before the first start.
-func (r *replica) initialOrigin(ctx context.Context, isPrimary bool) string {
+// initialStatus completes the status of a running replica before the first start.
+func (r *replica) initialStatus(ctx context.Context, c resources.ReplicaStatus) resources.ReplicaStatus {
 	err := errors.Join(r.recordLastPrimary(ctx, lastPrimary{}), r.forgetSource(ctx)) // An earlier resource may have had the same name.
-	claims := isPrimary
-	switch {
-	case r.server != nil:
-		own, publishErr := r.publishInitialData(ctx, isPrimary)
-		claims, err = isPrimary && !own.Empty || r.clusterView().claimsByPosition(own), errors.Join(err, publishErr)
-	case !isPrimary:
-		claims = r.clusterView().claimsByScore(r.storesData())
+	leads := func(b clusterView) bool { return b.leadsByScore(r.storesData()) }
+	own := position{}
+	if r.server != nil {
+		var publishErr error
+		own, publishErr = r.publishInitialData(ctx, c.Primary)
+		leads, err = clusterView.leadsByPosition, errors.Join(err, publishErr)
 	}
-	if !claims || err != nil && !isPrimary {
-		return ""
+	b := r.clusterView()
+	leaders := b.leaders(leads)
+	c.Origin = ""
+	switch leadsItself := slices.Contains(leaders, b.Self); {
+	case c.Primary && !own.Empty:
+		c.Origin = string(b.Self)
+	case err != nil || c.Is != state.CopyReady:
+	case len(leaders) == 1 && leadsItself && b.areAllReplicasChecked():
+		c.Origin = string(b.Self)
+	case len(leaders) > 1 && !leadsItself && len(b.reachableReplicaNodes()) == len(b.Nodes): // The status must not suggest this node.
+		c.Is, c.Why = state.CopyLost, "the data on "+state.JoinNodes(leaders)+" is newer"
 	}
-	return string(r.opt.Node)
+	return c
+}
+
+// leaders returns the nodes in whose view leads is true.
+func (b clusterView) leaders(leads func(clusterView) bool) (nodes []ids.Node) {
+	for _, p := range b.Nodes {
+		if b.Self = p.Name; leads(b) {
+			nodes = append(nodes, p.Name)
+		}
+	}
+	return nodes
 }
 
 // publishInitialData reads the local server's position and shares it with the other nodes.
@@ -61,9 +79,10 @@ func (b clusterView) areAllReplicasChecked() bool {
 	})
 }
 
-// claimsByPosition reports whether no other server is known to have all data of the local one, which is at own. Among servers
-// with the same data, only the most preferred one claims it.
-func (b clusterView) claimsByPosition(own position) bool {
+// leadsByPosition reports whether no other server is known to have all data of the local one. Among servers
+// with the same data, only the most preferred one leads.
+func (b clusterView) leadsByPosition() bool {
+	own := b.initialData(b.Self)
 	self := slices.IndexFunc(b.Nodes, func(p resources.Peer) bool { return p.Name == b.Self })
 	for i, p := range b.Nodes {
 		other := b.initialData(p.Name)
@@ -72,12 +91,12 @@ func (b clusterView) claimsByPosition(own position) bool {
 			return false
 		}
 	}
-	return b.areAllReplicasChecked()
+	return true
 }
 
-// claimsByScore reports whether the local replica has a score that no other exceeds. Equal scores say nothing about the data,
-// so all of their nodes claim it, unless the service stores none.
-func (b clusterView) claimsByScore(storesData bool) bool {
+// leadsByScore reports whether the local replica has a score that no other exceeds. Equal scores say nothing about the data,
+// so all of their nodes lead, unless the service stores none.
+func (b clusterView) leadsByScore(storesData bool) bool {
 	own, _ := b.score(b.Self)
 	isEarlier := true
 	for _, p := range b.Nodes {
@@ -86,7 +105,7 @@ func (b clusterView) claimsByScore(storesData bool) bool {
 			return false
 		}
 	}
-	return own > 0 && b.areAllReplicasChecked()
+	return own > 0
 }
 
 // mayHavePrimaryWithData reports whether a replica that starts now might copy the data of p.

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// firstStartClaimants returns which of the nodes a, b and c claim the data, if each has one of the values as the given attribute.
-func firstStartClaimants(prefix string, values []string, change func(*clusterView), claims func(clusterView) bool) string {
+// firstStartLeaders returns which of the nodes a, b and c lead, if each has one of the values as the given attribute.
+func firstStartLeaders(prefix string, values []string, change func(*clusterView), leads func(clusterView) bool) string {
 	b := clusterView{instance: "one"}
 	for i, value := range values {
 		n := ids.Node(rune('a' + i))
@@ -21,13 +21,13 @@ func firstStartClaimants(prefix string, values []string, change func(*clusterVie
 	if change != nil {
 		change(&b)
 	}
-	claimants := ""
+	leaders := ""
 	for _, p := range b.Nodes {
-		if b.Self = p.Name; claims(b) {
-			claimants += string(p.Name)
+		if b.Self = p.Name; leads(b) {
+			leaders += string(p.Name)
 		}
 	}
-	return claimants
+	return leaders
 }
 
 func TestFirstStartByScore(t *testing.T) {
@@ -45,9 +45,9 @@ func TestFirstStartByScore(t *testing.T) {
 		"one is starting":    {"0 5", true, func(b *clusterView) { b.Nodes[0].Copy = state.Copy{Is: state.CopyBusy, Why: startingStatus.Why} }, ""},
 		"one has no score":   {"0 5", true, func(b *clusterView) { b.Nodes[0].Copy = state.Copy{Is: state.CopyBusy, Why: noScoreReason} }, "b"},
 	} {
-		claims := func(b clusterView) bool { return b.claimsByScore(test.storesData) }
-		if got := firstStartClaimants(scorePrefix, strings.Fields(test.scores), test.change, claims); got != test.want {
-			t.Errorf("%s: the data is claimed by %q, want %q", name, got, test.want)
+		leads := func(b clusterView) bool { return b.leadsByScore(test.storesData) && b.areAllReplicasChecked() }
+		if got := firstStartLeaders(scorePrefix, strings.Fields(test.scores), test.change, leads); got != test.want {
+			t.Errorf("%s: the leaders are %q, want %q", name, got, test.want)
 		}
 	}
 }
@@ -75,9 +75,23 @@ func TestFirstStartByPosition(t *testing.T) {
 		for _, p := range test.positions {
 			values = append(values, encode(p))
 		}
-		claims := func(b clusterView) bool { return b.claimsByPosition(b.initialData(b.Self)) }
-		if got := firstStartClaimants(initialDataPrefix, values, nil, claims); got != test.want {
-			t.Errorf("%s: the data is claimed by %q, want %q", name, got, test.want)
+		leads := func(b clusterView) bool { return b.leadsByPosition() }
+		if got := firstStartLeaders(initialDataPrefix, values, nil, leads); got != test.want {
+			t.Errorf("%s: the leaders are %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+// TestNoClaimInATie checks that a node which reports last does not win a tie before the other has looked again.
+func TestNoClaimInATie(t *testing.T) {
+	t.Parallel()
+	p := newPairFixture(t, "")
+	p.log.withView(func(v *resources.View) { v.Founded, v.Nodes[1].Copy.Is = false, state.CopyReady })
+	p.setTestAttribute("node1", scorePrefix, "5")
+	for score, want := range map[string]string{"4": "node1", "5": "", "6": ""} {
+		p.setTestAttribute("node2", scorePrefix, score)
+		if c := p.reconcileOnce(); c.Is != state.CopyReady || c.Origin != want {
+			t.Errorf("beside a score of %s, the replica is %+v, want the origin %q", score, c, want)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func testSwitchover(t *testing.T, agent string) {
 		return
 	}
 	a, b := c.a, c.b
-	a.firstStart("node1 node2") // Nothing shows that the two installations are the same.
+	a.firstStart("") // Nothing shows that the two installations are the same.
 	b.awaitInSync()
 
 	t.Log("switchover to node2")
@@ -152,7 +152,7 @@ func testBrokenReplication(t *testing.T, agent string) {
 		return
 	}
 	a, b := c.a, c.b
-	a.firstStart("node1 node2") // Nothing shows that the two installations are the same.
+	a.firstStart("") // Nothing shows that the two installations are the same.
 	b.awaitInSync()
 	// Without a replica, each semi-synchronous commit would wait for this timeout.
 	a.sql("SET GLOBAL rpl_semi_sync_master_timeout = 100")
@@ -223,7 +223,7 @@ func testPromotesNewest(t *testing.T, agent string) {
 		return
 	}
 	primary, stale, newest := c.a, c.b, c.addNode(installMariaDB)
-	primary.firstStart("node1 node2 node3")
+	primary.firstStart("")
 	stale.awaitInSync()
 	primary.reconcileUntil("node3 is in sync", newest.isEligible)
 	stale.stopReceiver()
@@ -261,7 +261,7 @@ func TestMySQLMissedPromotion(t *testing.T) {
 		return
 	}
 	a, b, absent := c.a, c.b, c.addNode(installMariaDB)
-	a.firstStart("node1 node2 node3")
+	a.firstStart("")
 	b.awaitInSync()
 	a.reconcileUntil("node3 is in sync", absent.isEligible)
 	wait.Until(t, serverTimeout, "node3 has all rows", absent.hasAllRows)

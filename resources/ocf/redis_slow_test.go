@@ -87,9 +87,9 @@ func TestRedisFirstStart(t *testing.T) {
 		prepare   func(c *serverCluster)
 		claimants string
 	}{
-		"empty":             {func(*serverCluster) {}, "node1"},
+		"no data":           {func(*serverCluster) {}, "node1"},
 		"one with data":     {func(c *serverCluster) { c.b.prepareDump() }, "node2"},
-		"both with data":    {func(c *serverCluster) { c.a.prepareDump(); c.b.prepareDump() }, "node1 node2"},
+		"both with data":    {func(c *serverCluster) { c.a.prepareDump(); c.b.prepareDump() }, ""},
 		"empty primary":     {func(c *serverCluster) { c.b.runRedisByHand() }, "node2"},
 		"data beside empty": {func(c *serverCluster) { c.b.prepareDump(); c.a.runRedisByHand() }, "node2"},
 	} {

@@ -125,7 +125,7 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 		return r.lastStatus
 	case err == nil && isPromotedCode(code):
 		if !v.Founded {
-			primary.Origin = r.initialOrigin(ctx, true)
+			return r.initialStatus(ctx, primary)
 		}
 		return primary
 	case err == nil, r.outlivesMonitor(ctx):
@@ -214,9 +214,7 @@ func (r *replica) reconcileUnpromoted(ctx context.Context, v resources.View) res
 	}
 	switch {
 	case !b.Founded:
-		if origin := r.initialOrigin(ctx, false); c.Is == state.CopyReady {
-			c.Origin = origin
-		}
+		c = r.initialStatus(ctx, c)
 	case b.Owner == "" && b.Node(b.Self).Complete && c.Is == state.CopyReady:
 		if err := r.checkNewest(ctx); errors.As(err, &behindError{}) { // The node leaves the in-sync set, unless it is the last.
 			c = resources.ReplicaStatus{Is: state.CopyLost, Cause: state.CauseBehindStop, Why: err.Error()}

@@ -37,16 +37,13 @@ func TestWebhooks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	trusted := filepath.Join(t.TempDir(), "receiver.pem")
-	if err := os.WriteFile(trusted, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Env = append(o.Lab.Env, "SSL_CERT_FILE="+trusted) })
+	trusted := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]}))
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Env = append(o.Lab.Env, "SSL_CERT_FILE=/etc/picket/receiver.pem") })
 	inbox := tc.startAlertReceiver()
 	for _, n := range tc.Nodes {
 		for name, secret := range map[string]string{
 			"pagerduty.key": hooksim.RoutingKey, "slack.url": receiverURL + hooksim.Slack, "teams.url": receiverURL + hooksim.Teams,
-			"ntfy.url": receiverURL + hooksim.Ntfy,
+			"ntfy.url": receiverURL + hooksim.Ntfy, "receiver.pem": trusted,
 		} {
 			if err := os.WriteFile(filepath.Join(tc.Lab.Dir(), "nodes", n, "etc", name), []byte(secret+"\n"), 0o600); err != nil {
 				t.Fatal(err)

@@ -104,7 +104,7 @@ func ParseChange(sentence, group string) (concernsGroup, mayCauseFailure bool) {
 }
 
 var riskyCommandPattern = regexp.MustCompile(`picket (fence confirm|group accept-loss|witness overrule|postgresql (recover|reinit)) |` +
-	`set 'single_node: accepted'|^set 'identity: trusted'`)
+	`set 'single_node: accepted'|^set 'identity: trusted'|--accept-loss$`)
 
 // ParseRemedy converts the advice of a node before version 0.4.0, which is one sentence.
 func ParseRemedy(advice string) (steps Remedy) {

@@ -136,11 +136,16 @@ func TestReservedDiskStacks(t *testing.T) {
 				m, c := w.machine("node1"), w.changedStacks(0, change.do)
 				fault(w, m)
 				w.applyConfig(c)
-				for range 2 { // The second round follows the return of the former owner.
+				for round := range 2 { // The second round follows the return of the former owner.
 					w.run(15 * time.Second)
 					for _, gc := range c.Groups {
 						g := w.ledger.head.Group(gc.Name)
-						if why := w.groupProblem(g); why != "" || !state.SameResources(g.Held, gc.Resources) {
+						if round == 0 && strings.HasPrefix(name, "paused") && gc.Proof().NeedsFencing() {
+							// The service is still on the paused node, and must now never run twice.
+							if g.Owner.Node != m.name {
+								w.violationf("%s has left %s without fencing", g.Name, m.name)
+							}
+						} else if why := w.groupProblem(g); why != "" || !state.SameResources(g.Held, gc.Resources) {
 							w.violationf("%s does not run its configured resources: %s (%s)", g.Name, why, w.describePlan(g.Name))
 						}
 					}

@@ -12,7 +12,7 @@ import (
 func TestDangersAreRemovedOrLost(t *testing.T) {
 	const (
 		bmc  = "primitive f stonith:fence_ipmilan params ip=192.0.2.1 username=u password=canary pcmk_host_list=a "
-		pdu  = "primitive p stonith:fence_apc params ip=192.0.2.2 plug=1 pcmk_host_list=a "
+		pdu  = "primitive p stonith:fence_apc params ip=192.0.2.2 username=apc plug=1 pcmk_host_list=a "
 		vip  = "\nprimitive vip IPaddr2 params ip=192.0.2.50 cidr_netmask=32 "
 		disk = "\nprimitive fs Filesystem params device=/dev/disk/by-id/wwn-0x1 directory=/srv/a fstype=ext4"
 		off  = "kept a fenced node off, but picket powers it on again"

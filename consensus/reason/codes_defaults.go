@@ -13,10 +13,10 @@ const (
 var unsafeSetupCatalogue = []definition{
 	{ConfigOutdated, Warning, NeedsRepair | Standing,
 		"an older version applied the cluster configuration, so {groups} cannot use the safer defaults of this version",
-		Remedy{Run("save the configuration", "picket config show >cluster.yaml"), Run("then apply it again", "picket apply cluster.yaml")}},
+		Remedy{Run("apply the same file again", "picket apply FILE")}},
 	{ConfigUnsafe, Warning, NeedsRepair | Standing,
 		"line {line} of the cluster configuration is unsafe: {why}",
-		Remedy{Run("save the configuration", "picket config show >cluster.yaml"), Run("correct it, then run", "picket apply cluster.yaml")}},
+		Remedy{Run("correct the file, then run", "picket apply FILE")}},
 	{NobodyAlerted, Info, Informs,
 		"a group holds data, but its failure would reach nobody, because no alert target covers it and nothing reads the metrics",
 		Remedy{Do("add an 'alerts' section to the cluster configuration; see docs/how-to/monitoring.md")}},

@@ -70,6 +70,8 @@ var (
 	clientPasswordPatterns = []*regexp.Regexp{
 		regexp.MustCompile(`(?:redis|valkey|keydb)-cli` + argumentsExpr + `-a["']?[ \t,]+` + literalExpr),
 		regexp.MustCompile(`(?:mysql|mariadb)(?:-?admin)?` + argumentsExpr + `-p` + literalExpr),
+		regexp.MustCompile(`sshpass["', \t]+-p["', \t]*` + literalExpr),
+		regexp.MustCompile(`(?:sqlplus|rman)` + argumentsExpr + `\w+/(\w[^\s@"'/]*)@`),
 		regexp.MustCompile(`curl` + argumentsExpr + `(?:-[fksSL]*u|--user["',\s])["', \t]*[^\s:]*:` + literalExpr),
 		regexp.MustCompile(`(?i)(?:^|[\n"']|\\n)(?:auth|pass) (?:[\w-]+ )?(\S+?)(?:\r|\\r)`),
 		regexp.MustCompile(`(?:^|[\n"'])AUTH (?:[\w-]+ )?([^\s\\]+)(?:\n|\\n)`),

@@ -164,7 +164,7 @@ func (a *Agent) exitReason(out process.Outcome) string {
 	why := ""
 	for l := range strings.Lines(out.Stderr) {
 		if r, ok := strings.CutPrefix(strings.TrimSpace(l), exitReasonPrefix); ok && strings.TrimSpace(r) != "" {
-			why = process.SanitizeLine(r)
+			why = process.SanitizeLine(process.MaskSecrets(r))
 		}
 	}
 	if why == "" {

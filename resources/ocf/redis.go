@@ -54,13 +54,20 @@ func (s redisServer) readLink(ctx context.Context, primary ids.Node) (link, erro
 // would then overwrite them. An offset continues across a promotion, but the replication ID does not.
 func (redisServer) lacks(own, other position, isOtherInSync bool) bool {
 	isNew := own.Empty && own.Offset == 0
-	isComparable := isOtherInSync || own.History == other.History || isNew && !other.Empty
+	otherHas := func(history string) bool {
+		return history != "" && (history == other.History || history == other.Previous)
+	}
+	isAncestor := otherHas(own.History) || own.Unwritten && otherHas(own.Previous)
+	isComparable := isOtherInSync || isAncestor || isNew && !other.Empty
 	return isComparable && own.compare(other) < 0
 }
 
 // redisPosition returns the position that the output of INFO shows.
 func redisPosition(info record) position {
 	p := position{History: info["master_replid"], Offset: info.number("master_repl_offset"), Writable: info["role"] == "master"}
+	if branch := info.number("second_repl_offset"); branch > 0 { // It is the first offset of the current history, or -1.
+		p.Previous, p.Unwritten = info["master_replid2"], branch > p.Offset
+	}
 	p.Empty = info.number("loading") == 0 && info.number("number_of_libraries") == 0
 	for _, value := range info {
 		if strings.HasPrefix(value, "keys=") { // INFO lists only the databases that have keys.

@@ -41,6 +41,10 @@ type position struct {
 	History string `json:"history,omitempty"`
 	File    int64  `json:"file,omitempty"`
 	Offset  int64  `json:"offset,omitempty"`
+	// Previous is the history that History continues, if the server has been promoted or follows one that was. Unwritten is
+	// set if nothing has been written since then.
+	Previous  string `json:"previous,omitempty"`
+	Unwritten bool   `json:"unwritten,omitempty"`
 	// Empty is set if the server provably has no data.
 	Empty    bool `json:"empty,omitempty"`
 	Writable bool `json:"writable,omitempty"`

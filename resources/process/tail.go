@@ -86,12 +86,12 @@ var hintPattern = regexp.MustCompile(`(?i)^\W*(see|try|run|check|hint|for (more|
 // closingPattern matches a line with which a program gives up because of the errors that it has printed before.
 var closingPattern = regexp.MustCompile(`(?i)\berror(s|\(s\)) found in\b|\bfailed to [^:]*[.!] (exiting|aborting)\W*$`)
 
-// Summary returns the output line that best explains a failure, sanitized by [SanitizeLine]. Among equally good
-// lines it prefers Stderr to Stdout, and later lines to earlier ones.
+// Summary returns the output line that best explains a failure, sanitized by [MaskSecrets] and [SanitizeLine].
+// Among equally good lines it prefers Stderr to Stdout, and later lines to earlier ones.
 func (o Outcome) Summary() string {
 	best, message := len(causePatterns), ""
 	for _, s := range []string{o.Stderr, o.Stdout} {
-		for _, l := range slices.Backward(strings.Split(s, "\n")) {
+		for _, l := range slices.Backward(strings.Split(MaskSecrets(s), "\n")) {
 			if l = SanitizeLine(l); l == "" {
 				continue
 			}

@@ -107,10 +107,16 @@ func stripControls(text string) string {
 	}, terminalEscape.ReplaceAllString(text, ""))
 }
 
+// MaskSecrets returns a program's output without anything that looks like a secret.
+func MaskSecrets(text string) string {
+	text = stripControls(text)
+	found, _ := redact.FindByPattern(text)
+	return redact.Replace(text, found, "***")
+}
+
 // printableLines masks anything that looks like a secret, and then returns the truncated lines that are not empty.
 func printableLines(text string) (lines []string) {
-	found, _ := redact.FindByPattern(text)
-	for line := range strings.FieldsFuncSeq(redact.Replace(text, found, "***"), func(r rune) bool { return r == '\n' || r == '\r' }) {
+	for line := range strings.FieldsFuncSeq(MaskSecrets(text), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		if clean := SanitizeLine(line); clean != "" {
 			const maxIndent = 80 // Indentation is kept because parsers point at a mistake in the line above.
 			indent := len(line) - len(strings.TrimLeft(line, " \t"))

@@ -163,7 +163,7 @@ func (j *checker) checkWatchdogKeepsRunning(d control.LocalWatchdog) {
 	}
 	if w.HaltsOnPanic && slices.ContainsFunc(w.Devices, pausesOnPanic) {
 		j.report(d.Device, Bad, "after a kernel panic, the driver extends or stops the watchdog, and the kernel does not reboot",
-			"set 'kernel.panic = 5' in /etc/sysctl.d/picket.conf, and run: sysctl --system")
+			"set 'kernel.panic = 5' in /etc/sysctl.d/picket.conf, and run: sysctl kernel.panic=5")
 	}
 }
 

@@ -186,6 +186,7 @@ var reviewedShellCommands = map[string]string{
 	"timedatectl set-ntp true":          "picket counts no time by that clock",
 	"sysctl net.ipv4.conf.":             "loosens a filter that drops heartbeats",
 	"sysctl net/ipv4/conf/":             "loosens a filter that drops the packets of clients",
+	"sysctl kernel.panic=5":             "only matters after a panic",
 	"ethtool -K":                        "of receive offload only",
 	"ethtool -C":                        "of interrupt delays only",
 	"echo '$nrconf{override_rc}{qr(^":   "keeps needrestart from picket",

@@ -26,7 +26,8 @@ func TestReleasedAPI(t *testing.T) {
 	}
 	released, current := mustLoad(t, dir), mustLoad(t, "../../..")
 	for _, change := range incompatibilities(released, current) {
-		if strings.Contains(change, "cmd/picket/control") || strings.Contains(change, "consensus/reason") {
+		isRetiredCode := change == "consensus/reason.DatabaseStatementTimeout: removed" // The changelog has the upgrade step.
+		if strings.Contains(change, "cmd/picket/control") || strings.Contains(change, "consensus/reason") && !isRetiredCode {
 			t.Errorf("a client that was written against release %s could break: %s", commit, change)
 		}
 	}

@@ -69,10 +69,14 @@ var (
 	// clientPasswordPatterns capture a password in their first group.
 	clientPasswordPatterns = []*regexp.Regexp{
 		regexp.MustCompile(`(?:redis|valkey|keydb)-cli` + argumentsExpr + `-a["']?[ \t,]+` + literalExpr),
-		regexp.MustCompile(`(?:mysql|mariadb)(?:-?admin)?` + argumentsExpr + `-p` + literalExpr),
+		regexp.MustCompile(`(?:mysql|mariadb)(?:-?(?:admin|show|dump|check))?` + argumentsExpr + `-p` + literalExpr),
+		regexp.MustCompile(`mongo(?:sh)?` + argumentsExpr + `-p["']?[ \t,]+` + literalExpr),
+		regexp.MustCompile(`ldap(?:search|whoami)` + argumentsExpr + `-w["']?[ \t,]+` + literalExpr),
+		regexp.MustCompile(`clustercheck["']?[ \t,]+["']?\w+["']?[ \t,]+` + literalExpr),
+		regexp.MustCompile(`(?:CLI_AUTH=|(?i:X-Auth): *)` + literalExpr),
 		regexp.MustCompile(`sshpass["', \t]+-p["', \t]*` + literalExpr),
 		regexp.MustCompile(`(?:sqlplus|rman)` + argumentsExpr + `\w+/(\w[^\s@"'/]*)@`),
-		regexp.MustCompile(`curl` + argumentsExpr + `(?:-[fksSL]*u|--user["',\s])["', \t]*[^\s:]*:` + literalExpr),
+		regexp.MustCompile(`curl` + argumentsExpr + `(?:-[fksSL]*u|--user["',\s=])["', \t]*[^\s:]*:` + literalExpr),
 		regexp.MustCompile(`(?i)(?:^|[\n"']|\\n)(?:auth|pass) (?:[\w-]+ )?(\S+?)(?:\r|\\r)`),
 		regexp.MustCompile(`(?:^|[\n"'])AUTH (?:[\w-]+ )?([^\s\\]+)(?:\n|\\n)`),
 	}

@@ -73,7 +73,7 @@ type starterOptions struct {
 	address, service, alert, minStandbys string
 	mayRunTwice                          bool
 	subnets                              []subnet
-	databases                            []postgresql.LocalCluster
+	databases                            []string
 }
 
 // subnet is one of this machine's addresses, with its prefix length and the name of its network interface.

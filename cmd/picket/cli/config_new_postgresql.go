@@ -8,30 +8,27 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/resources/postgresql"
 )
 
 // postgreSQLName matches the names of PostgreSQL's units, and VERSION/NAME. It captures the version and the name, if there are any.
 var postgreSQLName = regexp.MustCompile(`^(?:postgres(?:ql)?(?:[@-](\d+)(?:-(.+?))?)?(?:\.service)?|(\d+)/(.+))$`)
 
 // chooseDatabase returns the one local cluster to which service refers.
-func chooseDatabase(service string, found []postgresql.LocalCluster) (postgresql.LocalCluster, error) {
+func chooseDatabase(service string, found []string) (string, error) {
 	m := postgreSQLName.FindStringSubmatch(service)
 	wantedVersion, wantedName := cmp.Or(m[1], m[3]), cmp.Or(m[2], m[4])
-	var names []string
-	matching := slices.DeleteFunc(slices.Clone(found), func(c postgresql.LocalCluster) bool {
-		names = append(names, c.Name)
-		version, name, _ := strings.Cut(c.Name, "/")
+	matching := slices.DeleteFunc(slices.Clone(found), func(c string) bool {
+		version, name, _ := strings.Cut(c, "/")
 		return version != cmp.Or(wantedVersion, version) || name != cmp.Or(wantedName, name)
 	})
 	switch {
 	case len(matching) == 1:
 		return matching[0], nil
 	case len(found) == 0:
-		return postgresql.LocalCluster{}, control.Usage("picket found no PostgreSQL cluster on this machine: run the command as root on the node " +
+		return "", control.Usage("picket found no PostgreSQL cluster on this machine: run the command as root on the node " +
 			"that has the database, or write the group as docs/how-to/postgresql.md describes")
 	}
-	return postgresql.LocalCluster{}, control.Usage("name one of this machine's PostgreSQL clusters instead of %s: %s", service, strings.Join(names, ", "))
+	return "", control.Usage("name one of this machine's PostgreSQL clusters instead of %s: %s", service, strings.Join(found, ", "))
 }
 
 func writeDatabaseGroup(b *strings.Builder, members []string, vip subnet, o starterOptions) error {
@@ -53,13 +50,12 @@ func writeDatabaseGroup(b *strings.Builder, members []string, vip subnet, o star
     proof: replication # needs no fence device, because the standbys stop confirming the old primary's commits
     resources: # started in this order, stopped in reverse
       - postgresql: %s
-`, strings.Join(members, ", "), db.Name)
+`, strings.Join(members, ", "), db)
 	if o.minStandbys != "" {
 		fmt.Fprintf(b, "        min_standbys: %s\n", o.minStandbys)
 	}
-	if db.OnlyLocalClients { // This rule would take precedence over the user's own.
-		fmt.Fprintf(b, "        pg_hba: # who may connect, with a password\n          - host all all %s scram-sha-256\n", vip.Masked())
-	}
+	// The rule would take precedence over those of a database that is already in use on another node.
+	fmt.Fprintf(b, "        # pg_hba: [host all all %s scram-sha-256] # admits clients, if pg_hba.conf does not\n", vip.Masked())
 	fmt.Fprintf(b, "      - ip: %s\n        interface: %s\n", vip.Prefix, vip.nic)
 	if o.alert == "" {
 		b.WriteString("# alerts: # Without a target, a failure reaches nobody.\n#   - mail: admin@example.org\n")

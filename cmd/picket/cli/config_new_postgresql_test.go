@@ -12,29 +12,27 @@ import (
 )
 
 // TestStarterDatabase checks which cluster is chosen on each distribution, that the file causes no warning, and that it never
-// widens the access rules of a database that already has clients.
+// widens the access rules.
 func TestStarterDatabase(t *testing.T) {
-	const localRules, rule = "# comment\nlocal all all peer\nhost all all 127.0.0.1/32 scram-sha-256\n", "host all all 192.168.60.0/24 scram-sha-256"
-	machine := func(rules string, dirs ...string) []postgresql.LocalCluster {
+	machine := func(dirs ...string) []string {
 		root := fstest.MapFS{}
 		for _, dir := range dirs {
-			for name, text := range map[string]string{"postgresql.conf": "", "PG_VERSION": "16\n", "pg_hba.conf": rules} {
+			for name, text := range map[string]string{"postgresql.conf": "", "PG_VERSION": "16\n"} {
 				root[dir+"/"+name] = &fstest.MapFile{Data: []byte(text)}
 			}
 		}
 		return postgresql.FindLocalClusters(root)
 	}
-	debian := machine(localRules, "etc/postgresql/17/main")
-	several := machine(localRules, "etc/postgresql/15/main", "etc/postgresql/17/main", "etc/postgresql/17/shop")
+	debian := machine("etc/postgresql/17/main")
+	several := machine("etc/postgresql/15/main", "etc/postgresql/17/main", "etc/postgresql/17/shop")
 	for name, c := range map[string]struct {
 		members       int
 		o             starterOptions
 		want, without string
 	}{
-		"Debian":        {3, starterOptions{service: "postgresql", databases: debian}, rule, "min_standbys"},
-		"PGDG":          {3, starterOptions{service: "postgresql-16", databases: machine(localRules, "var/lib/pgsql/16/data")}, "postgresql: 16/main", "picket found"},
-		"Red Hat":       {3, starterOptions{service: "postgresql.service", databases: machine(localRules, "var/lib/pgsql/data")}, "postgresql: 16/main", "picket found"},
-		"own rules":     {3, starterOptions{service: "postgresql", databases: machine("host shop shop 192.168.60.7/32 md5\n", "etc/postgresql/17/main")}, "17/main", "pg_hba"},
+		"Debian":        {3, starterOptions{service: "postgresql", databases: debian}, "# pg_hba: [host all all 192.168.60.0/24 ", "min_standbys"},
+		"PGDG":          {3, starterOptions{service: "postgresql-16", databases: machine("var/lib/pgsql/16/data")}, "postgresql: 16/main", "picket found"},
+		"Red Hat":       {3, starterOptions{service: "postgresql.service", databases: machine("var/lib/pgsql/data")}, "postgresql: 16/main", "picket found"},
 		"several":       {3, starterOptions{service: "postgresql", databases: several}, "15/main, 17/main, 17/shop", "groups"},
 		"one by name":   {3, starterOptions{service: "17/shop", databases: several}, "postgresql: 17/shop", "main"},
 		"one by unit":   {3, starterOptions{service: "postgresql@15-main.service", databases: several}, "postgresql: 15/main", "17"},

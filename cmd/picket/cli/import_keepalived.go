@@ -22,7 +22,7 @@ func (r *runner) importKeepalivedCommand() *cobra.Command {
 		Long: `Converts the configuration of a keepalived cluster. Copy the keepalived.conf of every node to one
 machine and list the copies as arguments. The command prints a cluster configuration on stdout. On
 stderr it reports every setting that it approximated or dropped, what was unsafe, and the migration
-steps. It changes nothing and needs no running daemon. A command that contains a password is
+steps. It changes nothing and needs no running daemon. A command with a recognized password is
 replaced by a reference to a file, which the report asks you to create.
 
 Nodes are named after their directories or files, unless you write NODE=FILE. Included files and

@@ -19,7 +19,7 @@ func (r *runner) importPacemakerCommand() *cobra.Command {
 The command prints a cluster configuration on stdout, in which stopped resources get
 'start: false'. On stderr it reports what is missing, what was unsafe, how each constraint was
 translated, every setting that it approximated or dropped, and the migration steps. It changes
-nothing, needs no running daemon, and does not print passwords.
+nothing, needs no running daemon, and prints no password that it recognizes.
 
 A virtual IP can rely on the routing table for its prefix length and its interface. Use --bits and
 --interface to set them for all such addresses.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -59,10 +60,17 @@ func (r *clusterReader) requireStorage(g *state.GroupConfig, i int) {
 	provides := func(o state.ResourceConfig) bool {
 		return providesData(&o, program) || res.RunsEverywhere() && o.Copies == state.Followed // The clones elect a leader themselves.
 	}
+	hosts := slices.DeleteFunc(r.colocatedGroups(g), func(o *state.GroupConfig) bool { return !slices.ContainsFunc(o.Resources, provides) })
+	isReadyFirst := func(o *state.GroupConfig) bool { // 'with' implies no order, which matters only for storage.
+		return res.RunsEverywhere() || r.startsAfter(g, o.Name) || !slices.ContainsFunc(o.Resources, func(x state.ResourceConfig) bool { return isStorageLayer(&x) })
+	}
 	switch own := slices.IndexFunc(g.Resources, provides); {
 	case r.declarations[res.ID].data != "":
 	case own >= 0 && (res.RunsEverywhere() || own < i && !g.Parallel):
-	case slices.ContainsFunc(r.colocatedGroups(g), func(o *state.GroupConfig) bool { return slices.ContainsFunc(o.Resources, provides) }):
+	case slices.ContainsFunc(hosts, isReadyFirst):
+	case own < 0 && len(hosts) > 0:
+		r.unsafe(at, "add 'after: ["+string(hosts[0].Name)+"]' to group "+string(g.Name),
+			"%s stores data, but can start before the storage of group %s, and would then use the node's own disk", res.ID, hosts[0].Name)
 	case own >= 0 && g.Parallel:
 		r.unsafe(at, "remove 'parallel' from the group", "group %s is parallel, so %s would not wait for its data on %s", g.Name, res.ID, g.Resources[own].ID)
 	case own >= 0:
@@ -88,11 +96,26 @@ func (r *clusterReader) colocatedGroups(g *state.GroupConfig) []*state.GroupConf
 	return found[1:]
 }
 
+// startsAfter reports whether "after" makes g wait for another group, directly or not.
+func (r *clusterReader) startsAfter(g *state.GroupConfig, other ids.Group) bool {
+	earlier := slices.Clone(g.After)
+	for i := 0; i < len(earlier); i++ {
+		if next := r.cfg.Group(earlier[i]); next != nil {
+			earlier = append(earlier, slices.DeleteFunc(slices.Clone(next.After), func(n ids.Group) bool { return slices.Contains(earlier, n) })...)
+		}
+	}
+	return slices.Contains(earlier, other)
+}
+
+func isStorageLayer(res *state.ResourceConfig) bool {
+	return res.IsStorage() || usesDiskDirectly(res) || isDRBD(*res)
+}
+
 // providesData reports whether res can bring the data of a stateful program to another node. A replicated database does so only for its own
 // companions, such as its backup job.
 func providesData(res *state.ResourceConfig, program string) bool {
 	isSameProgram := statefulProgram(res) == program || strings.HasPrefix(res.Kind(), program)
-	return res.IsStorage() || usesDiskDirectly(res) || isDRBD(*res) || res.Copies == state.Promoted && isSameProgram
+	return isStorageLayer(res) || res.Copies == state.Promoted && isSameProgram
 }
 
 // storageAdvice says how the data of a stateful program can follow it to another node.

@@ -57,8 +57,18 @@ func statefulProgram(r *state.ResourceConfig) string {
 		return ""
 	}
 	for _, prefix := range statefulPrograms {
-		if strings.HasPrefix(programName(r), prefix) {
+		if strings.HasPrefix(programName(r), prefix) || strings.HasPrefix(imageName(r), prefix) {
 			return prefix
+		}
+	}
+	return ""
+}
+
+// imageName returns the last part of the image that a container agent runs, or "".
+func imageName(r *state.ResourceConfig) string {
+	if r.OCF != nil {
+		if i := slices.IndexFunc(r.OCF.Params, func(p state.Param) bool { return p.Name == "image" }); i >= 0 {
+			return strings.ToLower(path.Base(r.OCF.Params[i].Value))
 		}
 	}
 	return ""

@@ -22,6 +22,7 @@ const (
 	DatabaseSettingRemoved    Code = "DATABASE_SETTING_REMOVED"
 	DatabaseSettingsRejected  Code = "DATABASE_SETTINGS_REJECTED"
 	DatabaseStandbyRestart    Code = "DATABASE_STANDBY_RESTART"
+	DatabaseStatementTimeout  Code = "DATABASE_STATEMENT_TIMEOUT"
 )
 
 var databaseCatalogue = []definition{
@@ -88,4 +89,9 @@ var databaseCatalogue = []definition{
 		"{resource} keeps its previous settings on {node}, because PostgreSQL rejects those of the cluster configuration: {what}",
 		Remedy{Do("correct the cluster configuration, or install what is missing on {node}")}},
 	{DatabaseStandbyRestart, Info, Informs, "the standby of {resource} on {node} is being restarted, because {why}", nil},
+	// Only a primary of version 0.4.0 reports this, during a rolling upgrade.
+	{DatabaseStatementTimeout, Info, Informs,
+		"{resource} has a statement_timeout for {what}, so a COMMIT PREPARED or a commit in a procedure can succeed without the standbys, " +
+			"and be lost in a failover",
+		Remedy{Do("set statement_timeout to 0 in the sessions that finish prepared transactions, or that commit in CALL or DO")}},
 }

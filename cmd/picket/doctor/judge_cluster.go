@@ -157,7 +157,7 @@ func (j *checker) checkServices() {
 		case code.Has(reason.DoubtsService):
 			j.report(c.Subject, Warn, c.Text, "for the next step, run: picket status")
 		case code == reason.CannotStartThere, code == reason.ClientCheckUnavailable, code == reason.ClientCheckFailedHere,
-			code == reason.DatabaseCancelUnguarded:
+			code == reason.DatabaseCancelUnguarded, code == reason.DatabaseStatementTimeout:
 			j.report(c.Subject, Warn, c.Text, c.Action)
 		}
 	}

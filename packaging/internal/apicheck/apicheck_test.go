@@ -26,8 +26,7 @@ func TestReleasedAPI(t *testing.T) {
 	}
 	released, current := mustLoad(t, dir), mustLoad(t, "../../..")
 	for _, change := range incompatibilities(released, current) {
-		isRetiredCode := change == "consensus/reason.DatabaseStatementTimeout: removed" // The changelog has the upgrade step.
-		if strings.Contains(change, "cmd/picket/control") || strings.Contains(change, "consensus/reason") && !isRetiredCode {
+		if strings.Contains(change, "cmd/picket/control") || strings.Contains(change, "consensus/reason") {
 			t.Errorf("a client that was written against release %s could break: %s", commit, change)
 		}
 	}

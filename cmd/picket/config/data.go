@@ -69,7 +69,7 @@ func (r *clusterReader) requireStorage(g *state.GroupConfig, i int) {
 	case own >= 0 && (res.RunsEverywhere() || own < i && !g.Parallel):
 	case slices.ContainsFunc(hosts, isReadyFirst):
 	case own < 0 && len(hosts) > 0:
-		r.unsafe(at, "add 'after: ["+string(hosts[0].Name)+"]' to group "+string(g.Name),
+		r.unsafe(at, "add 'after: ["+string(hosts[0].Name)+"]' to group "+string(g.Name)+", or move the storage above it in that group",
 			"%s stores data, but can start before the storage of group %s, and would then use the node's own disk", res.ID, hosts[0].Name)
 	case own >= 0 && g.Parallel:
 		r.unsafe(at, "remove 'parallel' from the group", "group %s is parallel, so %s would not wait for its data on %s", g.Name, res.ID, g.Resources[own].ID)

@@ -8,7 +8,7 @@ import (
 )
 
 // openQuestion matches the advice for a service about whose data only the administrator can decide.
-var openQuestion = regexp.MustCompile(`'may_run_twice: true'|'data: disposable'|move this entry below it`)
+var openQuestion = regexp.MustCompile(`'may_run_twice: true'|'data: disposable'|move this entry below it|move the storage above it`)
 
 // Parse is like [config.ParseCluster], but accepts a file that is refused only because of such services. An importer must not answer for
 // the administrator, so "picket import" passes those errors on.

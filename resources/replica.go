@@ -155,7 +155,7 @@ type View struct {
 	// Nodes lists the nodes of the group, including Self, with the most preferred first. It also includes the
 	// asynchronous nodes, and the owner and the members of the in-sync set if the configuration no longer lists them.
 	Nodes []Peer
-	// VirtualIPs is the result of state.Config.VirtualIPsOf for the group.
+	// VirtualIPs lists the addresses through which clients reach the service (core.VirtualIPs.All).
 	VirtualIPs []netip.Prefix
 	// Attributes lists all attributes that are currently valid.
 	Attributes []state.Attribute

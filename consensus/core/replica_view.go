@@ -94,7 +94,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 	v.LastEpoch = g.LastEpoch
 	v.Founded, v.Version, v.Accepted = x.Version != 0, x.Version, x.Accepted
 	v.Stop, v.Revision = x.Stop, s.Revision
-	v.VirtualIPs = s.Config.VirtualIPsOf(v.Group)
+	v.VirtualIPs = VirtualIPsOf(&s.Config, v.Group).All
 	// A group that was added in the stopped state may still be run by another cluster manager.
 	v.Passive = s.Restrictions(me, g).Forbids(state.ActManage) || g.Stopped && g.LastEpoch == 0
 	v.Standby = s.Restrictions(me, g).Forbids(state.ActRunClones)

@@ -79,46 +79,59 @@ func (s *diskState) addressesForStandbys() (list string, isChosen bool) {
 
 // planListening decides where the server listens from its next start on.
 func (d *dbServer) planListening(v resources.View) listenPlan {
-	f := listenFacts{chosen: d.chosenAddresses(), virtualIPs: v.VirtualIPs}
-	switch keeps := d.decideOnWildcard(); {
-	case slices.Contains(splitList(f.chosen), "*"):
-		d.listener.listenPlan = listenPlan{value: f.chosen}
+	switch chosen, keeps := d.chosenAddresses(), d.decideOnWildcard(); {
+	case slices.Contains(splitList(chosen), "*"):
+		d.listener.listenPlan = listenPlan{value: chosen}
 	case keeps:
 		d.listener.listenPlan = listenPlan{value: "*", keepsWildcard: true}
 	default:
-		var chosen []netip.Addr
-		for _, host := range splitList(f.chosen) {
-			chosen = append(chosen, d.listener.resolve(host)...)
+		f := d.gatherListenFacts(chosen, v.Node(v.Self).Addrs, v.VirtualIPs, d.applied.HBA)
+		if subnets := slices.Concat(f.networks, f.links); !slices.Equal(subnets, d.applied.Subnets) {
+			_ = d.updateApplied(func(a *appliedSettings) { a.Subnets = subnets }) // The next call tries again.
 		}
-		subnets := d.findSubnets(slices.Concat(chosen, v.Node(v.Self).Addrs))
-		f.networks, f.links = subnets[:len(chosen)], subnets[len(chosen):]
-		text, _ := readFileIn(d.accessRulesFile(hbaFile)) // writeAccessRules reports an error.
-		f.rules = parseNetworkRules(strings.Join(d.declared.HBA, "\n") + "\n" + text)
 		d.listener.listenPlan = f.plan()
 	}
 	return d.listener.listenPlan
 }
 
+// gatherListenFacts changes nothing. applied holds the rules of an earlier cluster configuration that may still be in effect.
+func (d *dbServer) gatherListenFacts(chosen string, links []netip.Addr, virtualIPs []netip.Prefix, applied []string) listenFacts {
+	f := listenFacts{chosen: chosen, virtualIPs: virtualIPs, local: localPrefixes()}
+	// A network manager removes the address of a link that has failed, which must not change the plan.
+	known := slices.Concat(f.local, d.applied.Subnets)
+	for _, host := range splitList(chosen) {
+		f.networks = append(f.networks, findSubnets(d.listener.resolve(host), known)...)
+	}
+	f.links = findSubnets(links, known)
+	text, _ := readFileIn(d.accessRulesFile(hbaFile)) // writeAccessRules reports an error.
+	f.undeclaredRules = parseNetworkRules(withoutMarkedLines(text, ownRuleMarker))
+	f.rules = append(parseNetworkRules(strings.Join(slices.Concat(d.declared.HBA, applied), "\n")), f.undeclaredRules...)
+	return f
+}
+
 // decideOnWildcard updates appliedSettings.KeepsWildcard and returns it. It must be called before confFile is first written.
 func (d *dbServer) decideOnWildcard() bool {
-	keeps := d.applied.keepsWildcard()
-	if d.applied.KeepsWildcard == nil {
-		text, _ := readFileIn(d.picketDir, confFile) // writeManagedSettings reports an error.
-		keeps = settings{}.addFromText(text)[listenParameter] == "*"
-	}
-	if _, isDeclared := d.applied.Parameters[listenParameter]; isDeclared || wildcardAddress.MatchString(d.localSettings[listenParameter]) {
-		keeps = false
-	}
+	keeps := d.keepsWildcard(d.applied.Parameters)
 	if d.applied.KeepsWildcard == nil || d.applied.keepsWildcard() != keeps {
 		_ = d.updateApplied(func(a *appliedSettings) { a.KeepsWildcard = &keeps }) // The next call tries again.
 	}
 	return keeps
 }
 
-// findSubnets returns each address with the length of its subnet. It remembers the lengths, because a network manager removes the
-// address of a link that has failed, which must not change the plan.
-func (d *dbServer) findSubnets(addrs []netip.Addr) (subnets []netip.Prefix) {
-	known := slices.Concat(localPrefixes(), d.applied.Subnets)
+// keepsWildcard returns the value that appliedSettings.KeepsWildcard has with the given parameters of the cluster configuration.
+func (s *diskState) keepsWildcard(parameters settings) bool {
+	if _, isDeclared := parameters[listenParameter]; isDeclared || wildcardAddress.MatchString(s.localSettings[listenParameter]) {
+		return false
+	}
+	if s.applied.KeepsWildcard == nil {
+		text, _ := readFileIn(s.picketDir, confFile) // writeManagedSettings reports an error.
+		return settings{}.addFromText(text)[listenParameter] == "*"
+	}
+	return s.applied.keepsWildcard()
+}
+
+// findSubnets returns each address with the length that its subnet has in known.
+func findSubnets(addrs []netip.Addr, known []netip.Prefix) (subnets []netip.Prefix) {
 	for _, a := range addrs {
 		a = a.Unmap().WithZone("")
 		p := netip.PrefixFrom(a, a.BitLen())
@@ -126,9 +139,6 @@ func (d *dbServer) findSubnets(addrs []netip.Addr) (subnets []netip.Prefix) {
 			p = known[i]
 		}
 		subnets = append(subnets, p)
-	}
-	if !slices.Equal(subnets, d.applied.Subnets) {
-		_ = d.updateApplied(func(a *appliedSettings) { a.Subnets = subnets }) // The next call tries again.
 	}
 	return subnets
 }
@@ -170,12 +180,14 @@ func (p listenPlan) allowAbsentAddresses() {
 }
 
 // unboundAddresses returns the addresses of the plan on which the running server does not listen.
-func (d *dbServer) unboundAddresses() []netip.Addr {
-	if len(d.listener.added) == 0 {
+func (d *dbServer) unboundAddresses() []netip.Addr { return d.unboundAmong(d.listener.added) }
+
+func (d *dbServer) unboundAmong(addrs []netip.Addr) []netip.Addr {
+	if len(addrs) == 0 {
 		return nil
 	}
 	_, port, err := d.socketDirAndPort()
-	return slices.DeleteFunc(slices.Clone(d.listener.added), func(a netip.Addr) bool { return err != nil || !isPortFree(a, int(parseInt(port))) })
+	return slices.DeleteFunc(slices.Clone(addrs), func(a netip.Addr) bool { return err != nil || !isPortFree(a, int(parseInt(port))) })
 }
 
 // isPortFree reports whether certainly no socket listens on an address. With SO_REUSEADDR, only such a socket prevents a bind, and the
@@ -194,23 +206,45 @@ func isPortFree(a netip.Addr, port int) bool {
 		unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, 1) == nil && unix.Bind(fd, at) == nil
 }
 
-// checkVirtualIPs fails if the primary serves none of the virtual IPs that have come to this machine, and a restart would change that.
-func (d *dbServer) checkVirtualIPs(ctx context.Context) error {
-	unbound := d.unboundAddresses()
+// AddressesAwaitingRestart returns the addresses of this machine on which the server will listen once it is restarted. It omits
+// those that the server has already failed to bind, and those that are not in its files, so that no restart is repeated in vain.
+func (d *Database) AddressesAwaitingRestart(ctx context.Context) []netip.Addr {
+	unbound := presentAddresses(d.unboundAddresses())
 	if len(unbound) == 0 {
 		return nil
 	}
-	var ips []netip.Addr
-	for _, ip := range d.cluster.View().VirtualIPs {
-		ips = append(ips, ip.Addr())
-	}
-	if ips = presentAddresses(ips); len(ips) == 0 || slices.ContainsFunc(ips, func(a netip.Addr) bool { return !slices.Contains(unbound, a) }) {
+	rows, err := d.query(ctx, "select setting from pg_settings where pending_restart and name = '"+listenParameter+"'")
+	if err != nil || len(rows) == 0 {
 		return nil
 	}
-	if rows, err := d.query(ctx, "show "+listenParameter); err != nil || slices.Contains(splitList(rows[0][0]), ips[0].String()) {
-		return nil
+	return slices.DeleteFunc(unbound, func(a netip.Addr) bool { return slices.Contains(splitList(rows[0][0]), a.String()) })
+}
+
+// ListenForecast says how a cluster configuration would affect the addresses of one server.
+type ListenForecast struct {
+	// Closed lists the virtual IPs on which the server would not listen, because RulesFile would admit clients without a password.
+	Closed    []netip.Addr `json:"closed,omitempty"`
+	RulesFile string       `json:"rules_file,omitempty"`
+	// Unbound lists the other virtual IPs on which the server does not listen yet.
+	Unbound []netip.Addr `json:"unbound,omitempty"`
+}
+
+// ForecastListening examines the virtual IPs of a new cluster configuration. It changes nothing.
+func (d *Database) ForecastListening(ctx context.Context, virtualIPs []netip.Prefix) ListenForecast {
+	err := d.load(ctx) // Examine reports it.
+	if err != nil || d.keepsWildcard(d.declared.Parameters) || slices.Contains(splitList(d.declaredAddresses()), "*") {
+		return ListenForecast{}
 	}
-	return fmt.Errorf("the server must be restarted to listen on the new virtual IP %s", ips[0])
+	p := d.gatherListenFacts(d.declaredAddresses(), nil, virtualIPs, nil).plan()
+	return ListenForecast{p.closed, d.configuredRulesFile(hbaFile), d.unboundAmong(p.added)}
+}
+
+// declaredAddresses returns what chosenAddresses will return once the cluster configuration has been applied.
+func (s *diskState) declaredAddresses() string {
+	if chosen, isDeclared := s.declared.Parameters[listenParameter]; isDeclared {
+		return chosen
+	}
+	return s.chosenAddresses()
 }
 
 // listenConditions reports a server that listens on too many addresses, and a primary that listens on too few.
@@ -228,6 +262,9 @@ func (d *dbServer) listenConditions(v resources.View, st serverStatus, now time.
 	if l.lacks != "" && st.primary {
 		out = append(out, d.newReason(v, reason.DatabaseNotListening, "address", l.lacks, "age", now.Sub(l.unboundSince).Round(time.Second).String()))
 	}
+	if closed := d.unboundAmong(presentAddresses(l.closed)); len(closed) > 0 && len(out) == 0 && st.isResponsive() {
+		out = append(out, d.newReason(v, reason.DatabaseNotListening, "address", closed[0].String()))
+	}
 	switch {
 	case l.keepsWildcard && v.Has(state.RulePrivateReplication):
 		out = append(out, d.newReason(v, reason.DatabaseListensEverywhere))
@@ -239,11 +276,7 @@ func (d *dbServer) listenConditions(v resources.View, st serverStatus, now time.
 
 // exposureObstacle refuses a server that is private only because it listens on no network.
 func (d *dbServer) exposureObstacle() *resources.Obstacle {
-	chosen, isDeclared := d.declared.Parameters[listenParameter]
-	if !isDeclared {
-		chosen = d.chosenAddresses()
-	}
-	for _, host := range splitList(chosen) {
+	for _, host := range splitList(d.declaredAddresses()) {
 		if a, _ := netip.ParseAddr(host); host != "localhost" && !a.IsLoopback() {
 			return nil
 		}

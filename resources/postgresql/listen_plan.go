@@ -14,6 +14,10 @@ type listenFacts struct {
 	// links and virtualIPs also have the lengths of their subnets.
 	links, virtualIPs []netip.Prefix
 	rules             []networkRule
+	// undeclaredRules lacks the rules of the cluster configuration.
+	undeclaredRules []networkRule
+	// local has the addresses of this machine.
+	local []netip.Prefix
 }
 
 // listenPlan says where a server listens, and how the networks that picket adds are kept from the user's access rules.
@@ -24,6 +28,8 @@ type listenPlan struct {
 	// networks is as in listenFacts.
 	networks []netip.Prefix
 	shields  []shield
+	// closed lists the virtual IPs that the access rules keep the server off.
+	closed []netip.Addr
 	// lacksLinks is set if the access rules keep the server off all of its links.
 	lacksLinks bool
 	// keepsWildcard is as in appliedSettings.
@@ -45,17 +51,16 @@ func (f listenFacts) plan() listenPlan {
 			p.value = strings.TrimPrefix(p.value+","+a.String(), ",")
 		}
 	}
-	hasChosenNetwork := wildcardAddress.MatchString(f.chosen) || slices.ContainsFunc(f.networks, isExternal)
+	hasChosenNetwork, open := f.hasChosenNetwork(), slices.DeleteFunc(slices.Clone(f.virtualIPs), f.wouldExpose)
 	// Without another network, the clients must be using the links. A routed virtual IP does not show where they are.
 	hasClientNetwork := hasChosenNetwork || slices.ContainsFunc(f.virtualIPs, func(ip netip.Prefix) bool {
 		return !ip.IsSingleIP() || slices.ContainsFunc(f.links, ip.Overlaps)
 	})
 	p.lacksLinks = len(f.links) > 0
 	for _, link := range f.links {
-		if !f.isChosen(link) && !slices.ContainsFunc(f.virtualIPs, func(ip netip.Prefix) bool { return link.Contains(ip.Addr()) }) {
+		if !f.isChosen(link) && !slices.ContainsFunc(open, func(ip netip.Prefix) bool { return link.Contains(ip.Addr()) }) {
 			p.shields = append(p.shields, shield{link.Masked(), hasClientNetwork})
-			// A shield does not stop a host that reaches the link through a router.
-			if slices.ContainsFunc(f.rules, func(r networkRule) bool { return r.needsNoPassword && r.exceeds(link) }) {
+			if trustsBeyond(f.rules, link) {
 				continue
 			}
 		}
@@ -67,12 +72,41 @@ func (f listenFacts) plan() listenPlan {
 		if i := slices.IndexFunc(f.links, ip.Overlaps); i >= 0 && ip.IsSingleIP() {
 			subnet = f.links[i]
 		}
-		if s := (shield{subnet: subnet.Masked()}); hasChosenNetwork && !f.isChosen(subnet) && !slices.Contains(p.shields, s) {
+		hasShield := slices.ContainsFunc(p.shields, func(s shield) bool { return s.subnet == subnet.Masked() })
+		if s := (shield{subnet: subnet.Masked()}); hasChosenNetwork && !f.isChosen(subnet) && !hasShield {
 			p.shields = append(p.shields, s)
 		}
-		add(ip.Addr())
+		if slices.Contains(open, ip) {
+			add(ip.Addr())
+		} else {
+			p.closed = append(p.closed, ip.Addr())
+		}
 	}
 	return p
+}
+
+// trustsBeyond reports whether a rule that needs no password exceeds a subnet. The server must not listen there, because a shield
+// does not stop a host that arrives through a router.
+func trustsBeyond(rules []networkRule, subnet netip.Prefix) bool {
+	return slices.ContainsFunc(rules, func(r networkRule) bool { return r.needsNoPassword && r.exceeds(subnet) })
+}
+
+// wouldExpose reports whether listening on a virtual IP would extend a rule that needs no password to a network that the user has
+// not chosen. If the user has chosen none, a declared rule can only be meant for the virtual IPs.
+func (f listenFacts) wouldExpose(ip netip.Prefix) bool {
+	for _, subnet := range slices.Concat(f.links, f.local) {
+		if ip.IsSingleIP() && subnet.Contains(ip.Addr()) {
+			ip = subnet
+		}
+	}
+	if !f.hasChosenNetwork() {
+		return trustsBeyond(f.undeclaredRules, ip)
+	}
+	return !f.isChosen(ip) && trustsBeyond(f.rules, ip)
+}
+
+func (f listenFacts) hasChosenNetwork() bool {
+	return wildcardAddress.MatchString(f.chosen) || slices.ContainsFunc(f.networks, isExternal)
 }
 
 // isChosen reports whether the user has chosen an address in a subnet. It may be another node's, because files are often copied.

@@ -25,8 +25,8 @@ func TestListenPlan(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		chosen, networks, links, vips, rule string
-		want, rejected                      string
-		lacksLinks                          bool
+		want, rejected, closed              string
+		lacksLinks, isDeclared              bool
 	}{
 		"default": {chosen: "localhost", networks: "127.0.0.1/8", links: links, vips: vip, rule: "host all all 192.168.60.0/24 md5",
 			want: "localhost," + bothLinks + ",192.168.60.201"},
@@ -42,14 +42,27 @@ func TestListenPlan(t *testing.T) {
 		"another node's address": {chosen: "192.168.60.12", networks: "192.168.60.12/32", links: links, rule: trustAll,
 			want: "192.168.60.12,192.168.60.11", rejected: "10.10.10.0/24"},
 		"a virtual IP in another network": {chosen: "10.10.10.11", networks: "10.10.10.11/24", links: "10.10.10.11/24", vips: vip, rule: trustAll,
-			want: "10.10.10.11,192.168.60.201", rejected: "192.168.60.0/24"},
-		"clients behind a load balancer": {chosen: "localhost", networks: "127.0.0.1/8", links: links, rule: scramAll, want: "localhost," + bothLinks},
-		"clients of a routed virtual IP": {links: links, vips: "203.0.113.1/32", rule: scramAll, want: bothLinks + ",203.0.113.1"},
+			want: "10.10.10.11", rejected: "192.168.60.0/24", closed: "192.168.60.201"},
+		"nor does it open its link": {chosen: "10.10.10.11", networks: "10.10.10.11/24", links: links, vips: vip, rule: trustAll, isDeclared: true,
+			want: "10.10.10.11", rejected: "192.168.60.0/24", closed: "192.168.60.201"},
+		"passwords in another network":               {chosen: "10.10.10.11", networks: "10.10.10.11/24", vips: vip, rule: scramAll, want: "10.10.10.11,192.168.60.201"},
+		"trust for the subnet of an agent's address": {vips: "10.20.30.200/32", rule: "host all all 10.20.30.0/24 trust", want: "10.20.30.200"},
+		"trust without a chosen network":             {vips: vip, rule: trustAll, closed: "192.168.60.201"},
+		"declared trust without a chosen network":    {vips: vip, rule: trustAll, isDeclared: true, want: "192.168.60.201"},
+		"clients behind a load balancer":             {chosen: "localhost", networks: "127.0.0.1/8", links: links, rule: scramAll, want: "localhost," + bothLinks},
+		"clients of a routed virtual IP":             {links: links, vips: "203.0.113.1/32", rule: scramAll, want: bothLinks + ",203.0.113.1"},
 		"a wildcard covers one family": {chosen: "0.0.0.0", networks: "0.0.0.0/32", links: links, vips: vip + " fd00::1/64", rule: trustAll,
 			want: "0.0.0.0,fd00::1"},
 		"an included file": {links: links, vips: vip, rule: "include more.conf", want: bothLinks + ",192.168.60.201", rejected: "10.10.10.0/24"},
 	} {
-		p := listenFacts{c.chosen, prefixes(c.networks), prefixes(c.links), prefixes(c.vips), parseNetworkRules(c.rule)}.plan()
+		f := listenFacts{c.chosen, prefixes(c.networks), prefixes(c.links), prefixes(c.vips), parseNetworkRules(c.rule), nil, prefixes("10.20.30.11/24")}
+		if !c.isDeclared {
+			f.undeclaredRules = f.rules
+		}
+		p := f.plan()
+		if fmt.Sprint(p.closed) != "["+c.closed+"]" {
+			t.Errorf("%s: closes %v", name, p.closed)
+		}
 		var rejected []string
 		for line := range strings.Lines(withShields(c.rule+"\n", p.shields)) {
 			if isMarked(line, shieldRuleMarker) {

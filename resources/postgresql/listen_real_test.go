@@ -3,6 +3,7 @@
 package postgresql
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
@@ -87,6 +88,21 @@ func TestChosenAddressesAreKept(t *testing.T) {
 		"10.10.10.11": "closed", "10.10.10.12": "closed", "10.20.30.11": "closed", "10.20.30.12": "closed",
 	})
 
+	t.Log("a virtual IP outside the chosen network stays closed, even after a restart")
+	p.sh("ip address add 10.20.30.200/24 dev net0")
+	const exposed = "192.168.60.201/24 10.20.30.200/24"
+	if got := a.db.ForecastListening(p.ctx(), prefixes(exposed)); fmt.Sprint(got.Closed, got.Unbound) != "[10.20.30.200] []" {
+		t.Errorf("the forecast is %+v", got)
+	}
+	p.setVirtualIPs(exposed)
+	a.tend()
+	a.restart()
+	p.awaitLogins(map[string]string{"192.168.60.201": "admitted", "10.20.30.200": "closed"})
+	if got := a.condition(reason.DatabaseNotListening); !strings.Contains(got, "10.20.30.200") {
+		t.Errorf("the condition is %q", got)
+	}
+	p.setVirtualIPs("192.168.60.201/24")
+
 	t.Log("with passwords, the heartbeat network carries replication and nothing else")
 	p.sh(`sed -i 's,/0 trust,/0 scram-sha-256,' /etc/postgresql/$V/a/pg_hba.conf`)
 	a.restart()
@@ -106,7 +122,7 @@ func TestChosenAddressesAreKept(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 
-	t.Log("a primary that lacks a further virtual IP is reported, and one that lacks all of them is restarted")
+	t.Log("a primary that lacks a further virtual IP is reported, and awaits a restart without failing")
 	p.must(b.db.Halt(p.ctx())) // It would bind the addresses, because the nodes share one network namespace.
 	p.updatePeer("b", func(x *resources.Peer) { x.Up = false })
 	p.sh("ip address add 192.168.60.202/24 dev net0")
@@ -119,12 +135,17 @@ func TestChosenAddressesAreKept(t *testing.T) {
 	}
 	p.setVirtualIPs("192.168.60.202/24")
 	a.tend()
-	if err := a.db.Monitor(p.ctx()); err == nil || a.db.monitorFailed {
-		t.Errorf("Monitor: %v", err)
+	p.must(a.db.Monitor(p.ctx()))
+	if got := a.db.ForecastListening(p.ctx(), prefixes("192.168.60.202/24")); fmt.Sprint(got.Closed, got.Unbound) != "[] [192.168.60.202]" {
+		t.Errorf("the forecast is %+v", got)
 	}
+	p.tendUntil("the primary awaits a restart", func() bool { return fmt.Sprint(a.db.AddressesAwaitingRestart(p.ctx())) == "[192.168.60.202]" })
 	p.must(a.db.Stop(p.ctx()))
 	p.must(a.db.Start(p.ctx(), a.View().Epoch, false))
 	p.must(a.db.Monitor(p.ctx()))
+	if got := a.db.AddressesAwaitingRestart(p.ctx()); len(got) > 0 {
+		t.Errorf("after the restart, %v await another one", got)
+	}
 	p.awaitLogins(map[string]string{"192.168.60.202": "needs a password", "192.168.60.201": "closed"})
 }
 

@@ -295,9 +295,6 @@ func (d *Database) Monitor(ctx context.Context) error {
 	if !errors.Is(err, resources.ErrNotAsked) {
 		d.monitorFailed = err != nil
 	}
-	if err == nil { // The server is healthy, so its stop must still hand over all WAL.
-		return d.checkVirtualIPs(ctx)
-	}
 	return err
 }
 

@@ -183,6 +183,10 @@ func (n *Node) createReplicaManager() {
 		TryCommit: func(ctx context.Context, cmd state.Command) error {
 			return n.driver.TryReplicaCommand(ctx, cmd, n.replica.State().Index)
 		},
+		Restart: func(ctx context.Context, g ids.Group, r ids.Resource, why string) error {
+			_, err := n.operations.Operate(ctx, control.Operation{Kind: "group-restart", Group: string(g), Resource: string(r), Operator: "picket", Reason: why})
+			return err
+		},
 		Make: func(c state.ResourceConfig, in resources.Cluster) (resources.Replica, error) {
 			return n.inspector.Replica(c, in)
 		},

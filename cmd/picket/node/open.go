@@ -318,6 +318,7 @@ func (n *Node) createStatusComponents() error {
 		Resources:    n.inspector,
 		Probe:        n.inspector.Probe,
 		ProbeService: n.inspector.ProbeService,
+		Replica:      n.inspector.Replica,
 		TryDisk: func(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error) {
 			return kinds.TryDisk(ctx, path, step, reservation.KeyFileIn(n.opt.StateDir))
 		},

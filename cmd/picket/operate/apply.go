@@ -47,6 +47,8 @@ type Examination struct {
 	// Adopted maps each resource that is already running, although the cluster has not started it, to its node.
 	// Unlike Running, it covers the resources that are added to a running group.
 	Adopted map[ids.Resource]ids.Node
+	// Restarts describes, for each group, the restart that its database needs for a new virtual IP.
+	Restarts map[ids.Group]string
 }
 
 // runApply validates the cluster configuration in op.Text, examines the nodes and forecasts the effects. Unless
@@ -97,7 +99,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 	}
 	a := control.Answer{Warnings: c.Warnings, Revision: s.Revision}
 	exam, err := r.Examine(ctx, &c, s, op, &a)
-	a.Changes = append(s.DescribeChanges(&c.Config), describeReplicaChanges(&s, &c.Config)...)
+	a.Changes = append(withRestarts(s.DescribeChanges(&c.Config), exam.Restarts), describeReplicaChanges(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, minStandbysWarnings(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, droppedReplicaWarnings(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, slowerTimingWarnings(&s, c.Config.Timing)...)

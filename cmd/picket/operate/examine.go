@@ -43,6 +43,8 @@ type ExaminerOptions struct {
 	Probe func(context.Context, state.ResourceConfig) string
 	// ProbeService makes one probe of a client check. It may be nil.
 	ProbeService func(context.Context, core.ProbeService) core.ServiceProbed
+	// Replica creates a replica without running anything. It may be nil.
+	Replica func(state.ResourceConfig, resources.Cluster) (resources.Replica, error)
 	// TryDisk takes one step of the test of whether a disk enforces reservations. It may be nil.
 	TryDisk func(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error)
 	// Deadline returns why this node cannot apply the service deadline to a resource. It may be nil.
@@ -186,7 +188,7 @@ func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[i
 	var wg sync.WaitGroup
 	for name, q := range requests {
 		if len(q.Resources)+len(q.Twins)+len(q.Fence)+len(q.Times)+len(q.Running)+len(q.Names)+len(q.Alerts) == 0 &&
-			len(q.Interfaces)+len(q.Neighbors)+len(q.ClientChecks) == 0 && q.Watchdog == nil && q.Disk == nil {
+			len(q.Interfaces)+len(q.Neighbors)+len(q.ClientChecks)+len(q.Listeners) == 0 && q.Watchdog == nil && q.Disk == nil {
 			continue
 		}
 		switch st := states[name]; {
@@ -262,6 +264,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 		unstarted = resourcesNotStartedByCluster(c.Config, s)
 		addWatchdogChecks(requests, c.Config, s.Nodes)
 		addClientProbes(requests, c.Config, s)
+		addListenChecks(requests, &c.Config, &s.Config)
 	}
 	addRunningChecks(requests, unstarted, s.Nodes)
 	addCheckProbes(requests, c.Config, s)
@@ -276,6 +279,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	running := results.findExternallyStartedGroups(*c, s, unstarted, &v)
 	results.reportFailedProbes(*c, s, running, &v)
 	results.reportFailedClientProbes(*c, s, !op.Force, &v)
+	restarts := results.reportListeners(&c.Config, &s, &v)
 	r.applyRequiredTimes(ctx, c, s, results, op.Force, &v)
 	for _, name := range slices.Sorted(maps.Keys(requests)) {
 		if len(requests[name].Resources) == maxExaminedResources {
@@ -294,5 +298,5 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 			"fix the problem first, or add --force to apply the file anyway")
 	}
 	adopted := results.findAdoptedResources(&c.Config, unstarted)
-	return Examination{Cannot: v.blockers, Watchdogs: results.watchdogAvailability(), Running: running, Adopted: adopted}, nil
+	return Examination{Cannot: v.blockers, Watchdogs: results.watchdogAvailability(), Running: running, Adopted: adopted, Restarts: restarts}, nil
 }

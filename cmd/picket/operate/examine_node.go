@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/ip"
+	"github.com/picket-ha/picket/resources/postgresql"
 )
 
 const (
@@ -51,6 +52,8 @@ type examineRequest struct {
 	Probes []state.ResourceConfig `json:"probes,omitempty"`
 	// ClientChecks holds the client checks to try once.
 	ClientChecks map[ids.Group]state.ClientCheck `json:"client_checks,omitempty"`
+	// Listeners lists the databases whose virtual IPs are to be checked.
+	Listeners []listenCheck `json:"listeners,omitempty"`
 	// Alerts lists the targets to which the node may have to send alerts.
 	Alerts []state.AlertTarget `json:"alerts,omitempty"`
 	// Watchdog is the watchdog that the configuration assigns to the node, including its timeout.
@@ -99,6 +102,8 @@ type examineResponse struct {
 	Probes map[ids.Resource]string `json:"probes,omitempty"`
 	// ClientChecks holds the result of each requested client check. It omits those that the node had no time for.
 	ClientChecks map[ids.Group]clientProbeResult `json:"client_checks,omitempty"`
+	// Listeners holds the result of each listenCheck.
+	Listeners map[ids.Resource]postgresql.ListenForecast `json:"listeners,omitempty"`
 	// Alerts holds the problems that may keep alerts from arriving, keyed by target ID.
 	Alerts map[string]string `json:"alerts,omitempty"`
 	// Watchdog explains why the node has no usable watchdog, and is "" if it has one. It is nil if the node did
@@ -187,6 +192,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	})
 	wg.Go(func() { out.ClientChecks = r.probeClientChecks(ctx, q.ClientChecks) })
 	wg.Go(func() { out.Interfaces, out.Neighbors = r.examineLocalInterfaces(ctx, q) })
+	wg.Go(func() { out.Listeners = r.forecastListeners(ctx, q.Listeners) })
 	wg.Go(func() { out.Disk = r.tryLocalDisk(ctx, q.Disk) })
 	if len(q.Alerts) > 0 && r.Alerts != nil {
 		wg.Go(func() { out.Alerts = r.Alerts(ctx, q.Alerts) })

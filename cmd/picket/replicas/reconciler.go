@@ -39,6 +39,8 @@ type reconciler struct {
 	startOnce sync.Once
 	callLock  chan struct{} // semaphore that is held during a call on the replica
 	wakeCh    chan struct{}
+	// nextRestartRequest is guarded by callLock.
+	nextRestartRequest time.Duration
 
 	mu               sync.Mutex
 	local            localReplica
@@ -177,6 +179,7 @@ func (rec *reconciler) reconcile(ctx context.Context) time.Duration {
 		}
 	}
 	status := rec.step(stepCtx, p, stop)
+	rec.restartForNewAddress(stepCtx, p.View, status)
 	interrupted := errors.Is(stepCtx.Err(), context.Canceled)
 	cancel()
 	if interrupted {

@@ -34,6 +34,8 @@ type Options struct {
 	Commit func(context.Context, state.Command) error
 	// TryCommit, if not nil, is like Commit, but stops trying when the context ends.
 	TryCommit func(context.Context, state.Command) error
+	// Restart requests a planned restart of a resource on its owner, as an operator would.
+	Restart func(ctx context.Context, g ids.Group, r ids.Resource, why string) error
 	// Make creates the replica for a configuration, without running anything.
 	Make func(state.ResourceConfig, resources.Cluster) (resources.Replica, error)
 	// Watch, if not nil, returns the context for one call of Tend, and a function that receives its result.

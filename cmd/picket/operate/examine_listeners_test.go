@@ -1,0 +1,60 @@
+package operate
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources/postgresql"
+)
+
+// TestListenChecks checks which virtual IPs concern a database, and what apply makes of a node's forecast for them.
+func TestListenChecks(t *testing.T) {
+	const (
+		bare = "  web: {nodes: [node1, node2], resources: [{postgresql: 15/main, min_standbys: 0}]}\n"
+		app  = "  app: {nodes: [node1, node2], with: web, resources: [{ip: 10.2.0.9/24, interface: eth1}]}\n"
+	)
+	db := strings.Replace(bare, "}]", "}, {ip: 10.1.0.50/24, interface: eth0}]", 1)
+	moved := strings.Replace(db, ".50", ".51", 1)
+	for name, c := range map[string]struct {
+		groups, asked            string
+		closed                   bool
+		refused, warns, restarts bool
+	}{
+		"unchanged":                      {groups: db},
+		"colocated group":                {groups: db + app},
+		"new address":                    {groups: moved, asked: "[10.1.0.51/24]", restarts: true},
+		"exposed address":                {groups: moved, asked: "[10.1.0.51/24]", closed: true, refused: true},
+		"only a colocated group":         {groups: bare + app, asked: "[10.2.0.9/24]", restarts: true},
+		"only a colocated group, closed": {groups: bare + app, asked: "[10.2.0.9/24]", closed: true, warns: true},
+	} {
+		w := groupState{groups: db}.newWorld()
+		next, err := config.ParseCluster("cluster.yaml", []byte(clusterText(c.groups)))
+		if err != nil || w.setupErr != nil {
+			t.Fatal(name, err, w.setupErr)
+		}
+		requests, results, asked := map[ids.Node]examineRequest{}, examineResults{responses: map[ids.Node]examineResponse{}}, ""
+		addListenChecks(requests, &next.Config, &w.state.Config)
+		for n, q := range requests {
+			check := q.Listeners[0]
+			f := postgresql.ListenForecast{Unbound: []netip.Addr{check.VirtualIPs[0].Addr()}}
+			if asked = fmt.Sprint(check.VirtualIPs); c.closed {
+				f = postgresql.ListenForecast{Closed: f.Unbound}
+			}
+			results.responses[n] = examineResponse{Listeners: map[ids.Resource]postgresql.ListenForecast{check.Resource.ID: f}}
+		}
+		var v examineReport
+		changes := withRestarts(w.state.DescribeChanges(&next.Config), results.reportListeners(&next.Config, &w.state, &v))
+		says := func(text string) bool {
+			return slices.ContainsFunc(changes, func(line string) bool { return strings.Contains(line, text) })
+		}
+		if asked != c.asked || (len(v.dangers) == 1) != c.refused || (len(v.warnings) == 1) != c.warns ||
+			says("postgresql:15/main restarts") != c.restarts || c.restarts && says("keeps running") {
+			t.Errorf("%s: asked about %q, reports %+v, changes %q", name, asked, v, changes)
+		}
+	}
+}

@@ -212,4 +212,7 @@ type Obstacle struct {
 	// TwoNodes is set if the condition does harm only when another node runs the resource, so that it does not concern a
 	// group with a single node.
 	TwoNodes bool
+	// Escapes is set if the resource is running where its service deadline cannot reach it until it restarts. A configuration
+	// that begins to rely on that deadline without a restart is refused.
+	Escapes bool
 }

@@ -31,7 +31,7 @@ var databaseCatalogue = []definition{
 		Remedy{Run("to see the cause, or the progress of its base backup, run", "picket why {group}"),
 			Do("if the main site is lost, see docs/how-to/postgresql-second-site.md")}},
 	{DatabaseCancelUnguarded, Info, Informs,
-		"on {node}, {resource} can acknowledge a commit without the standbys if it is canceled in the first 50 ms of its wait, because {why}",
+		"on {node}, the guard for canceled commits of {resource} is incomplete: {why}",
 		Remedy{Do("on {node}, meet the requirements under 'Canceled commits' in docs/how-to/postgresql.md")}},
 	{DatabaseCommitsBlocked, Critical, Urgent | DeniesService,
 		"commits to {resource} wait for a standby that has failed, because the primary on {node} does not load its new configuration",

@@ -25,5 +25,6 @@ var unsafeSetupCatalogue = []definition{
 		Remedy{Do("correct that on {node}")}},
 	{ServiceUncovered, Warning, NeedsRepair | Standing,
 		"group {group} can fail over only after {node} is fenced, because the deadline does not cover {why}",
-		Remedy{Do("remove the cause; see docs/concepts/service-deadline.md")}},
+		Remedy{Run("if the service was started by other means, restart it, which interrupts its clients", "picket group restart {group}"),
+			Do("for any other cause, see docs/concepts/service-deadline.md")}},
 }

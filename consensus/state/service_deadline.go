@@ -45,7 +45,7 @@ func (g *Group) IsExposed() bool {
 
 // WithGainedDeadlines returns old, with the deadlines that its services gain in the list now without a restart. picket runs every service in
 // a cgroup to which it can attach the filter later, except for a unit, which enters its slice at its next start. A unit that needs
-// coverage cannot wait for that.
+// coverage cannot wait for that. A server that picket did not start is outside that cgroup, which only its node can tell (Obstacle.Escapes).
 func WithGainedDeadlines(old, now []ResourceConfig) []ResourceConfig {
 	for i := range now {
 		n := &now[i]

@@ -3,6 +3,7 @@ package postgresql
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -141,10 +142,19 @@ func signalSession(pid int, sig unix.Signal) {
 	}
 }
 
-// endSessions resumes the sessions that meet a condition, without their clients. One that cannot be disconnected stays suspended.
+// endSessions resumes the sessions that meet a condition, without their clients. One that cannot be disconnected, and would
+// report success, stays suspended until its commit is confirmed or terminateServer resorts to an immediate shutdown.
 func (h *commitHolder) endSessions(condition func(pid int) bool) {
 	for pid, c := range h.heldCommits() {
-		if condition(pid) && h.server.Disconnect(pid) == nil {
+		if !condition(pid) {
+			continue
+		}
+		err := h.server.Disconnect(pid)
+		if c.isEarly && errors.Is(err, trap.ErrCannotDisconnect) {
+			// The session is still in SyncRepWaitForLSN, which looks for a termination before a cancellation, and then sends nothing more.
+			err = unix.Kill(pid, unix.SIGTERM)
+		}
+		if err == nil {
 			h.resume(pid, c)
 		}
 	}
@@ -197,23 +207,35 @@ func isConfirmed(position int64, rows [][]string) bool {
 	return len(names) > 0 || rows[0][0] == ""
 }
 
-// waitingCondition returns the SQL condition for the rows of pg_stat_activity whose commits wait for a standby.
+// waitingCondition returns the SQL condition for the rows of pg_stat_activity whose commits wait for a standby, and that a termination ends.
 func (h *commitHolder) waitingCondition() string {
 	pids := []string{"0"}
-	for pid := range h.heldCommits() {
-		pids = append(pids, strconv.Itoa(pid))
+	if trap.CanDisconnect() {
+		for pid := range h.heldCommits() {
+			pids = append(pids, strconv.Itoa(pid))
+		}
 	}
 	return "(wait_event = 'SyncRep' or pid in (" + strings.Join(pids, ", ") + "))"
 }
 
-// isUnguarded reports whether the server lacks the trap although its commits wait for standbys.
-func (h *commitHolder) isUnguarded(v resources.View) bool {
-	return h.err != nil && h.MaxLoss == 0 && len(withoutAsyncNodes(v).Nodes) > 1
+// awaitsStandbys reports whether the server's commits can wait for standbys.
+func (h *commitHolder) awaitsStandbys(v resources.View) bool {
+	return h.MaxLoss == 0 && len(withoutAsyncNodes(v).Nodes) > 1
 }
 
+// isUnguarded reports whether the server lacks the trap although its commits wait for standbys.
+func (h *commitHolder) isUnguarded(v resources.View) bool { return h.err != nil && h.awaitsStandbys(v) }
+
 func (h *commitHolder) trapConditions(v resources.View) []reason.Reason {
-	if !h.isUnguarded(v) {
+	var why string
+	switch {
+	case h.isUnguarded(v):
+		why = "a commit that is canceled in the first 50 ms of its wait can be acknowledged without the standbys, because " + h.err.Error()
+	case h.trap != nil && h.awaitsStandbys(v) && !trap.CanDisconnect(): // The trap stays, because polling could acknowledge a commit.
+		why = fmt.Sprintf("pg_terminate_backend cannot end a suspended session, because %v until it is restarted with the current picket.service",
+			trap.ErrCannotDisconnect)
+	default:
 		return nil
 	}
-	return []reason.Reason{h.newReason(v, reason.DatabaseCancelUnguarded, "why", h.err.Error())}
+	return []reason.Reason{h.newReason(v, reason.DatabaseCancelUnguarded, "why", why)}
 }

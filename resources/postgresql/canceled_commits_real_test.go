@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sys/unix"
@@ -213,4 +214,75 @@ func TestWaitingCommitsAreSuspendedWithoutTheTrap(t *testing.T) {
 	reconnect()
 	p.must(canceled.outcome())
 	p.must(waiting.outcome())
+}
+
+// denyPidfdGetfd gives this process the system call filter that a daemon keeps when it is reloaded from 0.4.0.
+func (p *testPair) denyPidfdGetfd() {
+	code := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_PIDFD_GETFD, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	filter := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
+	thread, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&filter)))
+	if thread != 0 || errno != 0 {
+		p.Fatalf("cannot install the filter: thread %d, %v", thread, errno)
+	}
+}
+
+// TestHeldCommitsWithoutPidfdGetfd checks that a session that cannot be disconnected is neither acknowledged nor in the way of a demotion.
+func TestHeldCommitsWithoutPidfdGetfd(t *testing.T) {
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	a := p.a
+	p.denyPidfdGetfd()
+	if why := a.condition(reason.DatabaseCancelUnguarded); !strings.Contains(why, "pidfd_getfd") {
+		t.Errorf("the condition is %q", why)
+	}
+	reconnect := p.cutOffStandby()
+	defer reconnect()
+	waiting := a.beginCommit(insertRow).awaitWaiting()
+	terminated, stopped := a.beginCommit(insertRow).cancel(), a.beginCommit(insertRow).cancel()
+	terminated.signal("pg_terminate_backend")
+	a.tend()
+	if !terminated.isSuspended() {
+		t.Error("a session was resumed with its client")
+	}
+	if got := a.sql("select string_agg(pid::text, ' ') from pg_stat_activity where " + a.db.commits.waitingCondition()); got != fmt.Sprint(waiting.conn.PID()) {
+		t.Errorf("a rewind would end the sessions %q instead of %d", got, waiting.conn.PID())
+	}
+	p.must(a.db.Stop(p.ctx()))
+	for i, s := range []commitSession{waiting, terminated, stopped} {
+		if <-s.done == nil {
+			t.Errorf("the stop has acknowledged commit %d", i)
+		}
+	}
+}
+
+// TestWaitingCommitsEndWithoutPidfdGetfd has no trap either, as under the same filter before Linux 6.6.
+func TestWaitingCommitsEndWithoutPidfdGetfd(t *testing.T) {
+	defer func(c trap.Call) { waitCanceled = c }(waitCanceled)
+	waitCanceled.Function = "missing"
+	p := newRunningPair(t, 0)
+	if p == nil {
+		return
+	}
+	a := p.a
+	p.denyPidfdGetfd()
+	defer p.cutOffStandby()()
+	terminated, stopped := a.beginCommit(insertRow), a.beginCommit(insertRow)
+	for _, s := range []commitSession{terminated, stopped} {
+		s.await("the commit is held", func() bool { return a.db.commits.isHeld(int(s.conn.PID())) && s.isSuspended() })
+		s.cancel()
+	}
+	terminated.signal("pg_terminate_backend")
+	if terminated.outcome() == nil {
+		t.Error("a termination has acknowledged a commit")
+	}
+	if err := a.db.Stop(p.ctx()); err != nil || <-stopped.done == nil {
+		t.Errorf("the stop has acknowledged a commit, or has failed: %v", err)
+	}
 }

@@ -32,7 +32,21 @@ func (d *Database) Escape(context.Context) (string, error) {
 	case programs.IsInServiceCgroup(d.id, pid):
 		return "", nil
 	}
-	return "picket did not start this server, so it runs outside picket's cgroup; use 'picket group restart'", nil
+	return outsideCgroup + "; use 'picket group restart'", nil
+}
+
+const outsideCgroup = "picket did not start this server, so it runs outside picket's cgroup"
+
+// withEscape adds to an obstacle, which may be nil, that the deadline cannot cover the primary. A first adoption restarts it anyway.
+func (d *Database) withEscape(o *resources.Obstacle) *resources.Obstacle {
+	if d.rec.System == "" || !d.mustRestartToBeCovered() || !d.isRunningPrimary() {
+		return o
+	}
+	if o == nil {
+		return &resources.Obstacle{Text: outsideCgroup, Works: true, Escapes: true}
+	}
+	o.Text, o.Escapes = o.Text+"; "+outsideCgroup, true
+	return o
 }
 
 // mustRestartToBeCovered reports whether the running server needs its deadline, and only a restart can give it one. Moving its processes

@@ -14,6 +14,10 @@ import (
 // Examine reports what is missing on this node. If nothing is missing, it warns of the effects of taking over a
 // database that is already running.
 func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
+	return d.withEscape(d.findObstacle(ctx))
+}
+
+func (d *Database) findObstacle(ctx context.Context) *resources.Obstacle {
 	if !exists(d.programPath("postgres")) || d.debian && !exists(ctlCluster) {
 		text := fmt.Sprintf("PostgreSQL %d is not installed in %s: install the package postgresql-%[1]d (Debian) or "+
 			"postgresql%[1]d-server (Red Hat), or set bin_dir", d.Version, d.binDir)

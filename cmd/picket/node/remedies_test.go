@@ -28,9 +28,10 @@ import (
 // commandsThatMoveGroups maps the commands that gracefully move services to the words with which their remedies
 // announce that.
 var commandsThatMoveGroups = map[string]string{
-	"node standby": "moves its groups away",
-	"node drain":   "drain",
-	"group move":   "to move both",
+	"node standby":  "moves its groups away",
+	"node drain":    "drain",
+	"group move":    "to move both",
+	"group restart": "interrupts its clients",
 }
 
 // commandsTestedElsewhere maps the commands that this test's cluster cannot run to the test that runs them, or
@@ -80,7 +81,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogDrill, reason.WatchdogDrillFailed, reason.WatchdogDrillVoid, reason.WatchdogDrilled,
 		reason.WatchdogFailed, reason.WatchdogMissing, reason.WatchdogUnarmed, reason.WatchdogUndrilled,
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere, reason.WithStranded,
-		reason.ReadSourceStopped, reason.ProbeFailed,
+		reason.ReadSourceStopped, reason.ProbeFailed, reason.ServiceUncovered,
 		reason.TooFewStandbys, reason.DatabaseSlotLost, reason.DatabaseSlotStale,
 		reason.DatabaseLinksClosed, reason.DatabaseListensEverywhere, reason.DatabaseNotListening,
 		reason.DatabaseNodesDiffer, reason.DatabaseRestartPending, reason.DatabaseArchiveGap, reason.DatabaseRestored, reason.NoStandbyProof,
@@ -126,7 +127,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.NICDeaf, reason.NicUnheard, reason.NoCarrier, reason.NoQuorum, reason.NodeConfirmed,
 		reason.NodeFenced, reason.NodeFull, reason.NodeLeftOff, reason.NodeLost, reason.NodeStaysOff,
 		reason.PingLost, reason.PingRefused, reason.PlaceTaken, reason.PowerSupplyOff, reason.ReachesLess,
-		reason.ReadOnPrimary, reason.ReadUnfit, reason.NobodyAlerted, reason.ResourceUnsafe, reason.ServiceUncovered,
+		reason.ReadOnPrimary, reason.ReadUnfit, reason.NobodyAlerted, reason.ResourceUnsafe,
 		reason.DatabaseSlotAbandoned, reason.DatabaseSlotAtRisk, reason.DatabaseSlotInvalid, reason.DatabaseSlotLags,
 		reason.RefusedSwitchoverLoss, reason.DatabaseSettingRaised, reason.DatabaseCancelUnguarded, reason.DatabaseStatementTimeout,
 		reason.DatabaseSlotNotSynced, reason.DatabaseSubscriptionAsync, reason.DatabaseArchiveFailing, reason.WaitsForDetach,

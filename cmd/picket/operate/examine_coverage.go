@@ -2,6 +2,7 @@ package operate
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -23,4 +24,13 @@ func (r *Examiner) examineCoverage(x state.ResourceConfig, o *resources.Obstacle
 	}
 	o.Text, o.Unsafe = o.Text+"; "+text, true
 	return o
+}
+
+// beginsToNeedCoverage reports whether service r of group g needs coverage, did not in old, which may be nil, and keeps running.
+func beginsToNeedCoverage(old *state.GroupConfig, g state.GroupConfig, r state.ResourceConfig) bool {
+	if old == nil || !state.NeedsCoverage(g.Resources, &r) {
+		return false
+	}
+	i := slices.IndexFunc(state.WithGainedDeadlines(old.Resources, g.Resources), func(o state.ResourceConfig) bool { return state.SameParameters(o, r) })
+	return i >= 0 && !state.NeedsCoverage(old.Resources, &old.Resources[i])
 }

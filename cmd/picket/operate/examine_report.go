@@ -43,6 +43,11 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 					v.dangers = append(v.dangers, fmt.Sprintf("group %s is not safe: %s", g.Name, f.diagnostic(c.DiagAtResource(r.ID)).OneLine()))
 					continue
 				}
+				if f.obstacle.Escapes && enabledGroup(c.Config, g.Name) != nil && beginsToNeedCoverage(oldGroup, g, r) {
+					v.dangers = append(v.dangers, fmt.Sprintf("group %[1]s would stop failing over without fencing, because the service deadline "+
+						"cannot cover %[2]s on %[3]s until it restarts; first run: picket group restart %[1]s", g.Name, r.ID, f.nodes[0]))
+					continue
+				}
 				if f.obstacle.Invalid && slices.ContainsFunc(f.nodes, func(n ids.Node) bool { return !hadResource(old.Group(g.Name), n, r) }) {
 					v.refusals = append(v.refusals, line)
 				}

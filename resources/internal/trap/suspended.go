@@ -20,21 +20,32 @@ func IsPending(pid int, sig unix.Signal) bool {
 	return pending&(1<<(sig-1)) != 0
 }
 
+// ErrCannotDisconnect means that this process lacks the system call that Disconnect needs. A reload keeps the daemon's system call filter.
+var ErrCannotDisconnect = errors.New("the daemon cannot call pidfd_getfd")
+
+// CanDisconnect reports whether this process has the system call that Disconnect needs.
+func CanDisconnect() bool {
+	_, err := unix.PidfdGetfd(-1, 0, 0)
+	return errors.Is(err, unix.EBADF)
+}
+
 // Disconnect shuts down the sockets of a suspended process of the server, so that nothing it writes later is delivered. It spares those
 // that the main process has too, such as a connection to the journal.
 func (s Server) Disconnect(pid int) error {
-	handle, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return err
+	handle, openErr := unix.PidfdOpen(pid, 0)
+	if openErr == nil {
+		defer unix.Close(handle)
 	}
-	defer unix.Close(handle)
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil || !strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", s.PID)) {
 		return fmt.Errorf("process %d does not belong to the server", pid)
 	}
+	if !CanDisconnect() {
+		return ErrCannotDisconnect
+	}
 	own, ownErr := sockets(pid)
 	shared, sharedErr := sockets(s.PID)
-	if err := errors.Join(ownErr, sharedErr); err != nil {
+	if err := errors.Join(openErr, ownErr, sharedErr); err != nil {
 		return err
 	}
 	for name, fd := range own {

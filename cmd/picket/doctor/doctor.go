@@ -104,6 +104,8 @@ type Facts struct {
 	// WithoutClientCheck lists the enabled groups that have no client check. It is unknown if NoService is set.
 	WithoutClientCheck []string
 	HasPingTargets     bool // unknown if NoService is set
+	// LacksAlertTargets is set if the cluster configuration is known to have none.
+	LacksAlertTargets bool
 
 	// Deprecated: Firewall and HealthFirewall are neither set nor evaluated. Use Inbound instead.
 	Firewall, HealthFirewall FirewallFacts

@@ -18,5 +18,8 @@ func (j *checker) checkSafeSetup() {
 			j.report(c.Subject, Bad, c.Text, c.Action)
 		}
 	}
+	if j.facts.LacksAlertTargets {
+		j.reportOKIfNoFindings("the configuration has no unsafe setting, but picket would notify nobody of a failure, because it has no alert target; see docs/how-to/monitoring.md")
+	}
 	j.reportOKIfNoFindings("the configuration has no unsafe setting")
 }

@@ -125,6 +125,7 @@ func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
 		return
 	}
 	f.Timing, f.HasPingTargets = &cl.Config.Timing, cl.Config.Connectivity != nil
+	f.LacksAlertTargets = len(cl.Config.Alerts) == 0
 	f.Fence, f.Deadlines = collectFenceFacts(cl, s), collectDeadlineCoverage(s)
 	f.Service = probeVIPInterfaces(cl, l.Node)
 	for _, g := range cl.Config.Groups {

@@ -227,15 +227,9 @@ func (h *commitHolder) awaitsStandbys(v resources.View) bool {
 func (h *commitHolder) isUnguarded(v resources.View) bool { return h.err != nil && h.awaitsStandbys(v) }
 
 func (h *commitHolder) trapConditions(v resources.View) []reason.Reason {
-	var why string
-	switch {
-	case h.isUnguarded(v):
-		why = "a commit that is canceled in the first 50 ms of its wait can be acknowledged without the standbys, because " + h.err.Error()
-	case h.trap != nil && h.awaitsStandbys(v) && !trap.CanDisconnect(): // The trap stays, because polling could acknowledge a commit.
-		why = fmt.Sprintf("pg_terminate_backend cannot end a suspended session, because %v until it is restarted with the current picket.service",
-			trap.ErrCannotDisconnect)
-	default:
-		return nil
+	if h.isUnguarded(v) {
+		why := "a commit that is canceled in the first 50 ms of its wait can be acknowledged without the standbys, because " + h.err.Error()
+		return []reason.Reason{h.newReason(v, reason.DatabaseCancelUnguarded, "why", why)}
 	}
-	return []reason.Reason{h.newReason(v, reason.DatabaseCancelUnguarded, "why", why)}
+	return nil
 }

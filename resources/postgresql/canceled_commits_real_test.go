@@ -239,7 +239,7 @@ func TestHeldCommitsWithoutPidfdGetfd(t *testing.T) {
 	}
 	a := p.a
 	p.denyPidfdGetfd()
-	if why := a.condition(reason.DatabaseCancelUnguarded); !strings.Contains(why, "pidfd_getfd") {
+	if why := a.condition(reason.DatabaseCancelUnguarded); why != "" { // picket.service denies the call.
 		t.Errorf("the condition is %q", why)
 	}
 	reconnect := p.cutOffStandby()

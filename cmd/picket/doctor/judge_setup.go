@@ -19,7 +19,7 @@ func (j *checker) checkSafeSetup() {
 		}
 	}
 	if j.facts.LacksAlertTargets {
-		j.reportOKIfNoFindings("the configuration has no unsafe setting, but picket would notify nobody of a failure, because it has no alert target; see docs/how-to/monitoring.md")
+		j.reportOKIfNoFindings("the configuration has no unsafe setting, but no alert target, so nobody would be notified of a failure; see docs/how-to/monitoring.md")
 	}
 	j.reportOKIfNoFindings("the configuration has no unsafe setting")
 }

@@ -20,7 +20,7 @@ func IsPending(pid int, sig unix.Signal) bool {
 	return pending&(1<<(sig-1)) != 0
 }
 
-// ErrCannotDisconnect means that this process lacks the system call that Disconnect needs. A reload keeps the daemon's system call filter.
+// ErrCannotDisconnect means that this process lacks the system call that Disconnect needs. picket.service denies it by default.
 var ErrCannotDisconnect = errors.New("the daemon cannot call pidfd_getfd")
 
 // CanDisconnect reports whether this process has the system call that Disconnect needs.

@@ -43,7 +43,7 @@ func TestCommand(t *testing.T) {
 		"literal arguments": {commandOptions{Args: []string{"test", "$A; b", "=", "$A; b"}}, ""},
 		"environment":       {commandOptions{Shell: `test "$PICKET_NODE$FROM_DAEMON" = node1`}, ""},
 		"exit code":         {commandOptions{Args: []string{"false"}}, "code 1"},
-		"last output":       {commandOptions{Shell: `printf 'first line\nlast \033[2Jline\n'; exit 3`}, "code 3: last [2Jline"},
+		"last output":       {commandOptions{Shell: `printf 'first line\nlast \033[2Jline\n'; exit 3`}, "code 3: last line"},
 		"echoed argument":   {commandOptions{Shell: `f() { echo "wrong: $2"; false; }; f --password canary123`}, "wrong: ***"},
 		"secret in output":  {commandOptions{Shell: `echo "cannot open postgres://a:$(echo can)ary@db"; false`}, "cannot open"},
 	} {

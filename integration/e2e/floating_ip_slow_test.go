@@ -63,10 +63,8 @@ func TestFloatingIPRecipe(t *testing.T) {
 			"        params:\n", "        monitor: {interval: 5s, timeout: 30s}\n        params:\n")...)
 		s.awaitFloatingIPOn(s.awaitAllRunning("").Owner)
 		for _, n := range s.Nodes {
-			s.awaitOnline(n)
-		}
-		for _, n := range s.Nodes {
 			s.proveDeviceIdentity(n)
+			s.awaitOnline(n)
 		}
 		s.runOn("node1", "picket", "wait", "healthy", "--timeout", "90s")
 	})

@@ -250,7 +250,7 @@ func (x *promotionTest) testFirstStart(s *scenario) {
 			s.runOn(n, "sh", "-ec", x.prepare(n))
 		}
 	}
-	list := []string{x.entry + ", promote: true, monitor: 2s, start_timeout: 2m, stop_timeout: 2m", "ip: " + storeAddr + "/24, interface: eth0"}
+	list := []string{x.entry + ", promote: true, monitor: 2s, start_timeout: 2m, stop_timeout: 4m10s", "ip: " + storeAddr + "/24, interface: eth0"}
 	if x.dataDir == agentPgHome { // The standby receives the last writes through the virtual IP, so that must stop last.
 		slices.Reverse(list)
 	}

@@ -86,10 +86,13 @@ func TestFloatingIPRecipe(t *testing.T) {
 	tc.runStep("a hung node is stopped before the route changes", func(s *scenario) {
 		hung := s.awaitAllRunning("").Owner
 		instance, earlier := ec2.Instances[s.NodeIndex(hung)], len(ec2.callsFromNodes())
+		s.fencesBefore = len(s.fenceHistory()) // The drills are in the history too.
 		s.must(s.Lab.PauseDaemon(s.ctx, hung))
 		s.awaitFloatingIPOn(s.awaitAllRunning(hung).Owner)
 		s.awaitOnline(hung) // Only a power cycle replaces the paused daemon.
-		s.assertFencedOnce(hung)
+		if list := s.newFences(); len(list) != 1 || list[0].Node != hung || list[0].State != "confirmed" {
+			s.Errorf("want one confirmed fence of %s, got %+v", hung, list)
+		}
 		changes := slices.DeleteFunc(ec2.callsFromNodes()[earlier:], func(p map[string]string) bool {
 			return strings.HasPrefix(p["Action"], "Describe")
 		})

@@ -90,9 +90,7 @@ func TestFloatingIPRecipe(t *testing.T) {
 		s.must(s.Lab.PauseDaemon(s.ctx, hung))
 		s.awaitFloatingIPOn(s.awaitAllRunning(hung).Owner)
 		s.awaitOnline(hung) // Only a power cycle replaces the paused daemon.
-		if list := s.newFences(); len(list) != 1 || list[0].Node != hung || list[0].State != "confirmed" {
-			s.Errorf("want one confirmed fence of %s, got %+v", hung, list)
-		}
+		s.assertFencedOnce(hung)
 		changes := slices.DeleteFunc(ec2.callsFromNodes()[earlier:], func(p map[string]string) bool {
 			return strings.HasPrefix(p["Action"], "Describe")
 		})

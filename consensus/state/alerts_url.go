@@ -85,13 +85,16 @@ func RedactURL(address string) string {
 // display only: the Raft log holds the complete IDs, which all nodes must continue to resolve to the same
 // targets.
 func RedactTargets(text string) string {
-	return webhookTargetID.ReplaceAllStringFunc(text, func(id string) string {
+	text = webhookTargetID.ReplaceAllStringFunc(text, func(id string) string {
 		if address := strings.TrimPrefix(id, "webhook:"); IsSecretURL(address) {
 			return "webhook:" + RedactURL(address)
 		}
 		return id
 	})
+	return urlPassword.ReplaceAllString(text, "$1***@") // A program's recipient can be a URL too.
 }
+
+var urlPassword = regexp.MustCompile(`(://[^\s/:@]*:)[^\s/]+@`)
 
 // IsLoopback reports whether host refers to the local machine, so that traffic to it crosses no network.
 func IsLoopback(host string) bool {

@@ -117,6 +117,29 @@ func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 	return nil
 }
 
+// ObserveDisks applies reservation.Observe to each disk under a device (see CheckDevice), which may be a whole disk.
+func ObserveDisks(ctx context.Context, device string, own reservation.KeyFile) ([]reservation.Observation, error) {
+	return blockdev.Await(ctx, func() ([]reservation.Observation, error) { return observeDisks(&kernel{}, device, own) })
+}
+
+func observeDisks(sys system, device string, own reservation.KeyFile) ([]reservation.Observation, error) {
+	dev, _, err := sys.Device(devicePath(device))
+	if err != nil {
+		return nil, err
+	}
+	disks, err := sys.Disks(dev)
+	if err != nil {
+		return nil, err
+	}
+	seen := make([]reservation.Observation, len(disks))
+	for i, d := range disks {
+		if seen[i], err = reservation.Observe(d, own); err != nil {
+			return nil, err
+		}
+	}
+	return seen, nil
+}
+
 // Twin implements resources.IdentityReporter. It returns a warning that applies if another machine returns the
 // same text, in which case the disk could not distinguish the two machines. It returns "" if Options.Reserve is
 // not set or the identity cannot be determined.

@@ -203,3 +203,16 @@ func replaceOptions(t *testing.T, r *Filesystem, change func(*Options)) *Filesys
 	}
 	return next
 }
+
+// TestObserveDisks checks that the reservation of another node is found under any name of the device, and is left alone.
+func TestObserveDisks(t *testing.T) {
+	f := newFakeSystem()
+	f.reservations, f.links["/dev/disk/by-label/data"] = &fakeReservations{f: f, others: reservation.KeyOf(7)}, "/dev/vdb"
+	seen, err := observeDisks(f, "LABEL=data", "")
+	if err != nil || !slices.Equal(seen, []reservation.Observation{{Holder: reservation.KeyOf(7)}}) || f.reservations.mine != 0 {
+		t.Errorf("got %+v, %v, and the key %v", seen, err, f.reservations.mine)
+	}
+	if _, err := observeDisks(f, "LABEL=other", ""); err == nil {
+		t.Error("a missing device has passed")
+	}
+}

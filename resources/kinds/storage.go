@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/internal/storage"
 	"github.com/picket-ha/picket/resources/reservation"
 )
@@ -33,4 +34,9 @@ func ExamineAgentStorage(ctx context.Context, c state.ResourceConfig) *resources
 // this machine has registered.
 func TryDisk(ctx context.Context, path string, step reservation.TrialStep, own reservation.KeyFile) (reservation.Observation, error) {
 	return storage.TryDisk(ctx, path, step, own)
+}
+
+// ObserveDisks tests what each disk under the device of a disk or file system resource allows this machine to do. own is as for TryDisk.
+func ObserveDisks(ctx context.Context, device string, own reservation.KeyFile) ([]reservation.Observation, error) {
+	return filesystem.ObserveDisks(ctx, device, own)
 }

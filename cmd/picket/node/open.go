@@ -322,6 +322,9 @@ func (n *Node) createStatusComponents() error {
 		TryDisk: func(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error) {
 			return kinds.TryDisk(ctx, path, step, reservation.KeyFileIn(n.opt.StateDir))
 		},
+		ObserveDisks: func(ctx context.Context, device string) ([]reservation.Observation, error) {
+			return kinds.ObserveDisks(ctx, device, reservation.KeyFileIn(n.opt.StateDir))
+		},
 		Deadline:     n.inspector.CheckServiceDeadline,
 		Alerts:       sender.CheckTargets,
 		Watchdog:     n.watchdogGuard.CheckUsable,

@@ -47,6 +47,8 @@ type ExaminerOptions struct {
 	Replica func(state.ResourceConfig, resources.Cluster) (resources.Replica, error)
 	// TryDisk takes one step of the test of whether a disk enforces reservations. It may be nil.
 	TryDisk func(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error)
+	// ObserveDisks tests what each disk under a device allows this node to do, without changing it. It may be nil.
+	ObserveDisks func(ctx context.Context, device string) ([]reservation.Observation, error)
 	// Deadline returns why this node cannot apply the service deadline to a resource. It may be nil.
 	Deadline func(state.ResourceConfig) error
 	// Alerts returns the problems that may keep this node's alerts from arriving, keyed by target ID.
@@ -76,7 +78,7 @@ type Examiner struct {
 
 // NewExaminer returns an Examiner and registers its RPC handlers with calls.
 func NewExaminer(opts ExaminerOptions, calls cluster.CallMux) *Examiner {
-	r := &Examiner{ExaminerOptions: opts, dangers: localDangers{found: map[ids.Resource]danger{}}}
+	r := &Examiner{ExaminerOptions: opts, dangers: localDangers{found: map[ids.Resource]danger{}, disks: map[ids.Resource]diskTest{}}}
 	calls.Handle(callExamine, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var q examineRequest
 		if err := json.Unmarshal(c.Body, &q); err != nil {

@@ -29,6 +29,7 @@ type diskViews map[ids.Node]diskResponse
 // diskVerdict is the result of the test of one disk. It is zero if the disk has passed.
 type diskVerdict struct {
 	unsafe, untested string
+	untestable       bool     // the disk supports no command that would show whether it rejects a node
 	unreleased       bool     // the trial reservation may still exist
 	user             ids.Node // a node that uses the disk and is not the group's owner
 }
@@ -56,7 +57,8 @@ func (r *Examiner) testDisks(ctx context.Context, c config.Cluster, s state.Stat
 			if !res.IsDisk() || len(g.Nodes) < 2 || r.Shadow {
 				continue
 			}
-			isNew := slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return !hadResource(enabledGroup(s.Config, g.Name), n, res) })
+			hadDisk := func(n ids.Node) bool { return hadResource(enabledGroup(s.Config, g.Name), n, res) }
+			isNew := slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return !hadDisk(n) })
 			if !isNew && !dry {
 				continue
 			}
@@ -89,10 +91,19 @@ func (r *Examiner) testDisks(ctx context.Context, c config.Cluster, s state.Stat
 					v.dangers = append(v.dangers, d.OneLine())
 				}
 				v.warnings = append(v.warnings, d.OneLine())
-			case verdict.untested != "":
-				d.Text = fmt.Sprintf("picket has not verified that %s enforces reservations: %s", res.Device(), verdict.untested)
-				d.Fix = "see docs/how-to/shared-storage.md"
+			case verdict.untestable && !g.Proof().NeedsFencing():
+				d.Text = fmt.Sprintf("picket cannot verify that %s enforces reservations: %s", res.Device(), verdict.untested)
+				d.Fix = "remove 'proof' from the group, and configure fencing"
+				if !slices.ContainsFunc(g.Nodes, hadDisk) {
+					v.refusals = append(v.refusals, d.OneLine())
+				}
 				v.warnings = append(v.warnings, d.OneLine())
+			case verdict.untested != "": // Either fencing protects the data, or testActiveDisks completes the test.
+				d.Text = fmt.Sprintf("picket has not verified that %s enforces reservations: %s", res.Device(), verdict.untested)
+				if !g.Proof().NeedsFencing() {
+					d.Fix = "the nodes repeat the test while the group is running"
+				}
+				v.notes = append(v.notes, d.OneLine())
 			default:
 				d.Text = res.Device() + " enforces reservations: it has rejected a test write from each node that does not hold it"
 				v.notes = append(v.notes, d.OneLine())
@@ -162,6 +173,7 @@ func testDisk(nodes, others []ids.Node, owner ids.Node, mayReserve bool, query f
 func judgeDisk(nodes []ids.Node, views diskViews) (v diskVerdict) {
 	reserved := slices.IndexFunc(nodes, func(n ids.Node) bool { return views[n].Holder != 0 })
 	holders := map[reservation.Key]ids.Node{}
+	var unprobed ids.Node
 	for _, n := range nodes {
 		seen, answered := views[n]
 		switch {
@@ -170,7 +182,7 @@ func judgeDisk(nodes []ids.Node, views diskViews) (v diskVerdict) {
 		case seen.Error != "":
 			v.untested = fmt.Sprintf("the test failed on %s (%s)", n, seen.Error)
 		case reserved < 0:
-			v.untested = "it is not reserved yet, so repeat the command with --dry-run when the group is running"
+			v.untested = "it is not reserved yet"
 		case seen.Holder == 0:
 			return diskVerdict{unsafe: fmt.Sprintf("%s does not see the reservation that %s sees", n, nodes[reserved])}
 		case seen.Access == reservation.AccessUnenforced:
@@ -182,8 +194,11 @@ func judgeDisk(nodes []ids.Node, views diskViews) (v diskVerdict) {
 		case seen.Holds:
 			holders[seen.Holder] = n
 		case seen.Access != reservation.AccessRejected:
-			v.untested = fmt.Sprintf("%s has found no harmless way to test a write", n)
+			unprobed = n
 		}
+	}
+	if unprobed != "" {
+		v.untested, v.untestable = fmt.Sprintf("%s has found no harmless way to test a write", unprobed), true
 	}
 	return v
 }

@@ -39,7 +39,8 @@ func TestDiskTrial(t *testing.T) {
 			return diskViews{"a": {Observation: free}, "b": {Observation: c.before}}
 		})
 		matches := func(got, want string) bool { return (got == "") == (want == "") && strings.Contains(got, want) }
-		if reserved || v.unreleased || trials != c.trials || !matches(v.unsafe, c.unsafe) || !matches(v.untested, c.untested) {
+		if reserved || v.unreleased || trials != c.trials || !matches(v.unsafe, c.unsafe) || !matches(v.untested, c.untested) ||
+			v.untestable != (name == "no probe") {
 			t.Errorf("%s: the verdict is %+v after %d trials, and reserved is %v", name, v, trials, reserved)
 		}
 	}

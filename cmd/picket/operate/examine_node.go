@@ -156,6 +156,9 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 			if slices.Contains(q.NeedCoverage, x.ID) {
 				o = r.examineCoverage(x, o)
 			}
+			if o == nil || o.Works { // A node that cannot reach the disks has that obstacle instead.
+				r.testActiveDisks(ctx, x)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if o != nil {

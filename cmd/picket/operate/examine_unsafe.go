@@ -1,6 +1,8 @@
 package operate
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"sync"
 
@@ -15,6 +17,7 @@ import (
 type localDangers struct {
 	mu    sync.Mutex
 	found map[ids.Resource]danger
+	disks map[ids.Resource]diskTest
 }
 
 type danger struct {
@@ -53,11 +56,13 @@ func (r *Examiner) Conditions() (out []plan.Condition) {
 			delete(r.dangers.found, id)
 		}
 	}
+	maps.DeleteFunc(r.dangers.disks, func(_ ids.Resource, t diskTest) bool { return !r.reliesOnReservation(&s, t.resource) })
+	describe := func(id ids.Resource) string { return cmp.Or(r.dangers.found[id].text, r.dangers.disks[id].danger()) }
 	for _, g := range s.Config.Groups {
-		if i := slices.IndexFunc(g.Resources, func(x state.ResourceConfig) bool { return r.dangers.found[x.ID].text != "" }); i >= 0 {
+		if i := slices.IndexFunc(g.Resources, func(x state.ResourceConfig) bool { return describe(x.ID) != "" }); i >= 0 {
 			id := g.Resources[i].ID
 			why := reason.New(reason.ResourceUnsafe, "resource", string(id), "group", string(g.Name), "node", string(r.Self()),
-				"why", reason.NameNode(r.dangers.found[id].text, ""))
+				"why", reason.NameNode(describe(id), ""))
 			out = append(out, plan.Condition{Subject: string(r.Self()) + ":" + string(g.Name), Reason: why})
 		}
 	}

@@ -25,7 +25,6 @@ groups:
       - filesystem: /srv/nfs
         device: /dev/shared/data
         type: ext4
-        options: data_err=abort
       - systemd: nfsdcld.service
       - systemd: nfs-server.service
         may_run_twice: true # The kernel of a failed node can still serve reads, so clients must mount only the virtual IP.

@@ -20,7 +20,7 @@ func writeTree(t *testing.T, files map[string]string) string {
 	return root
 }
 
-// TestFstab checks that a line is refused whichever name it gives the disk, and only if it takes effect by itself.
+// TestFstab checks that a line is refused whichever name it gives the disk, and only if it takes effect automatically.
 func TestFstab(t *testing.T) {
 	sys := newFakeSystem()
 	sys.devices["/dev/vdc"] = devno{254, 32}

@@ -1,6 +1,7 @@
 package filesystem
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -46,6 +47,32 @@ func secondDeviceOption(options string) string {
 func (c deviceHead) hasExternalJournal() bool {
 	const at = extSuper + 0xD0
 	return c.fsType() == "ext" && len(c.data) >= at+16 && [16]byte(c.data[at:]) != [16]byte{}
+}
+
+// hasJournal reports whether an ext file system has a journal (the flag has_journal of s_feature_compat).
+func (c deviceHead) hasJournal() bool {
+	const at, flag = extSuper + 0x5C, 4
+	return c.fsType() == "ext" && len(c.data) >= at+4 && binary.LittleEndian.Uint32(c.data[at:])&flag != 0
+}
+
+// mountData returns the data argument of mount(2) for the file system on d.
+//
+// A successor takes several disks one at a time, so a former owner can still commit its journal when another disk has rejected the
+// contents of a file. ext4 does so unless it has the option data_err=abort, and a rename then replaces an intact file with an empty one.
+func (f *Filesystem) mountData(d device, head deviceHead) string {
+	spansDisks := len(f.coveringDisks) > 1
+	if f.reserveIsProof {
+		disks, _ := f.sys.Disks(d.dev) // The reservation has just succeeded.
+		spansDisks = len(disks) > 1
+	}
+	// Linux 6.15 and later reject the option for a file system that is mounted without a journal.
+	overrides := func(option string) bool {
+		return option == "noload" || option == "norecovery" || strings.HasPrefix(option, "data_err=")
+	}
+	if !spansDisks || !head.hasJournal() || f.opt.Type == "ext2" || slices.ContainsFunc(splitOptions(f.data), overrides) {
+		return f.data
+	}
+	return strings.TrimPrefix(f.data+",data_err=abort", ",")
 }
 
 // checkCoverage verifies that the file system on d is stored only on the disks that its group reserves, if its proof relies on them.

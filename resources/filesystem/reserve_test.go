@@ -216,3 +216,51 @@ func TestObserveDisks(t *testing.T) {
 		t.Error("a missing device has passed")
 	}
 }
+
+// severalDisks is a system on which every device spans two disks.
+type severalDisks struct{ *fakeSystem }
+
+func (s severalDisks) Disks(dev devno) ([]reservation.Disk, error) {
+	disks, err := s.fakeSystem.Disks(dev)
+	return slices.Repeat(disks, 2), err
+}
+
+// TestJournalAbortsOnRejectedData checks that data_err=abort is added where one disk can reject a former owner before another does, and
+// never where the kernel would refuse the mount.
+func TestJournalAbortsOnRejectedData(t *testing.T) {
+	for _, c := range []struct {
+		fsType, options           string
+		journal, several, isProof bool
+		want                      string
+	}{
+		{"ext4", "", true, true, true, "data_err=abort"},
+		{"ext3", "noatime,commit=1", true, true, true, "commit=1,data_err=abort"},
+		{"ext4", "data_err=ignore", true, true, true, "data_err=ignore"},
+		{"ext4", "ro,noload", true, true, true, "noload"},
+		{"ext2", "", true, true, true, ""},
+		{"ext4", "", false, true, true, ""},
+		{"ext4", "", true, false, true, ""},
+		{"ext4", "", true, true, false, ""},
+	} {
+		f := newFakeSystem()
+		f.reservations = &fakeReservations{f: f}
+		if c.journal {
+			f.head.data[extSuper+0x5C] = 0x3c // as mkfs.ext4 writes it
+		}
+		r := newTestFilesystem(t, f, func(o *Options) { o.Reserve, o.Type, o.Flags = true, c.fsType, c.options })
+		r.reserveIsProof = c.isProof
+		if c.several {
+			r.sys = severalDisks{f}
+		}
+		checkError(t, r.Start(t.Context(), 9, false), "")
+		if !slices.Equal(f.mountData, []string{c.want}) {
+			t.Errorf("%+v: mounted with %q", c, f.mountData)
+		}
+		if c.several && c.isProof { // The same applies to a group with 'disk' entries.
+			r.reserveIsProof, r.coveringDisks = false, []string{"/dev/sda", "/dev/sdb"}
+			if got := r.mountData(device{dev: vdb}, f.head); got != c.want {
+				t.Errorf("%+v: got %q with 'disk' entries", c, got)
+			}
+		}
+	}
+}

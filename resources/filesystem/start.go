@@ -125,7 +125,7 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	if err := f.refreshReservedVolume(ctx, d); err != nil {
 		return err
 	}
-	if _, err := f.inspectDevice(ctx, d.node); err != nil {
+	if head, err = f.inspectDevice(ctx, d.node); err != nil {
 		return err
 	}
 	if err := f.runFsck(ctx, d.node); err != nil {
@@ -136,7 +136,7 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	}
 	f.ops.SetStep("mount(2)")
 	pollDevice(ctx, busyDeviceWait, func() bool {
-		err = f.sys.Mount(d.node, f.opt.Mount, f.opt.Type, f.flags, f.data)
+		err = f.sys.Mount(d.node, f.opt.Mount, f.opt.Type, f.flags, f.mountData(d, head))
 		return !errors.Is(err, unix.EBUSY)
 	})
 	if err != nil {

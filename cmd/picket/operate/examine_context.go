@@ -14,10 +14,8 @@ import (
 func (a examineResponse) obstacleInGroup(c *state.Config, g state.GroupConfig, i int) *resources.Obstacle {
 	r := g.Resources[i]
 	failsOver := len(g.Nodes) > 1
-	if failsOver && nfsserver.IsServer(r) {
-		if text := nfsserver.Problem(r, startedBefore(c, g, i), a.NFS); text != "" {
-			return &resources.Obstacle{Text: text, Unsafe: true, Works: true}
-		}
+	if text := a.nfsProblem(c, g, i); failsOver && text != "" {
+		return &resources.Obstacle{Text: text, Unsafe: true, Works: true}
 	}
 	o, found := a.Resources[r.ID]
 	switch {
@@ -27,6 +25,29 @@ func (a examineResponse) obstacleInGroup(c *state.Config, g state.GroupConfig, i
 		return nil
 	}
 	return &o
+}
+
+// nfsProblem explains why NFS clients would lose their locks when resource i of group g moves, or returns "".
+func (a examineResponse) nfsProblem(c *state.Config, g state.GroupConfig, i int) string {
+	switch r := g.Resources[i]; {
+	case nfsserver.IsServer(r):
+		return nfsserver.Problem(r, startedBefore(c, g, i), a.NFS)
+	case nfsserver.IsWritableExport(r) && !hasMovingNFSServer(c, g):
+		return nfsserver.ExportProblem(startedBefore(c, g, i))
+	}
+	return ""
+}
+
+// hasMovingNFSServer reports whether g, or a group that g depends on, starts an NFS server after a file system.
+func hasMovingNFSServer(c *state.Config, g state.GroupConfig) bool {
+	for gc := range c.GroupAndDependencies(g.Name) {
+		for i, r := range gc.Resources {
+			if nfsserver.MovesWithStorage(r, startedBefore(c, *gc, i)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // startedBefore returns the resources that precede resource i in group g, and those of the groups that g depends on.

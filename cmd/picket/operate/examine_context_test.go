@@ -44,6 +44,9 @@ func TestNFSServerMustKeepLocks(t *testing.T) {
 		return []state.ResourceConfig{sharedMount, {ID: "ocf:nfs", OCF: &state.OCFResource{Provider: "heartbeat", Agent: "nfsserver", Params: params}}}
 	}
 	complete := []state.ResourceConfig{sharedMount, unit("nfsdcld.service"), unit("nfs-server.service")}
+	export := func(options string) state.ResourceConfig {
+		return state.ResourceConfig{ID: "ocf:export", OCF: &state.OCFResource{Provider: "heartbeat", Agent: "exportfs", Params: []state.Param{{Name: "options", Value: options}}}}
+	}
 	good := nfsserver.Settings{ClientDir: "/srv/nfs/clients", Scope: "files"}
 	infoDir, scope := state.Param{Name: "nfs_shared_infodir", Value: "/srv/nfs/info"}, state.Param{Name: "nfs_server_scope", Value: "files"}
 	for _, c := range []struct {
@@ -59,6 +62,12 @@ func TestNFSServerMustKeepLocks(t *testing.T) {
 		{complete, nfsserver.Settings{ClientDir: good.ClientDir, Scope: "files", Version3: true}, "nfsconf --set nfsd vers3 n"},
 		{[]state.ResourceConfig{sharedMount, unit("nfs-server.service")}, good, "- systemd: nfsdcld.service"},
 		{agent(infoDir, scope), nfsserver.Settings{}, ""},
+		{append(agent(infoDir, scope), export("rw")), good, ""},
+		{append(complete, export("rw")), good, ""},
+		{[]state.ResourceConfig{sharedMount, export("rw")}, good, "'- systemd: nfs-server.service' after the file system"},
+		{[]state.ResourceConfig{unit("nfs-server.service"), sharedMount, export("rw")}, good, "after the file system"},
+		{[]state.ResourceConfig{sharedMount, export("sync,ro")}, good, ""},
+		{[]state.ResourceConfig{export("rw")}, good, ""},
 		{agent(infoDir), good, "nfs_server_scope"},
 		{agent(scope), good, "nfs_shared_infodir: /srv/nfs/nfsinfo"},
 	} {

@@ -13,7 +13,7 @@ import (
 
 const guide = " (see 'Prepare an NFS server' in docs/how-to/shared-storage.md)"
 
-// Settings are those of one node.
+// Settings holds one node's NFS server settings.
 type Settings struct {
 	// ClientDir is where nfsdcld records the clients that may reclaim their locks, without symbolic links.
 	ClientDir string `json:"client_dir"`
@@ -39,14 +39,8 @@ func hasUnit(r state.ResourceConfig, names ...string) bool {
 // Problem explains why the clients of the server r would lose their locks, and how to prevent that. It returns "" if
 // they would not. before lists the resources that start before r, and s is nil if the settings are unknown.
 func Problem(r state.ResourceConfig, before []state.ResourceConfig, s *Settings) string {
-	var mounts, fixes []string
-	for _, b := range before {
-		if b.Filesystem != nil {
-			mounts = append(mounts, b.Filesystem.Mount)
-		} else if dir := agentParam(b, "Filesystem", "directory"); dir != "" {
-			mounts = append(mounts, path.Clean(dir))
-		}
-	}
+	var fixes []string
+	mounts := mountPoints(before)
 	if len(mounts) == 0 {
 		return "" // Nothing that the server exports moves with it.
 	}
@@ -71,6 +65,36 @@ func Problem(r state.ResourceConfig, before []state.ResourceConfig, s *Settings)
 		need(s.Scope == "", "give the server the same scope on every node")
 	}
 	return describe(fixes...)
+}
+
+// MovesWithStorage reports whether r is a server to which Problem applies. before is as for Problem.
+func MovesWithStorage(r state.ResourceConfig, before []state.ResourceConfig) bool {
+	return IsServer(r) && len(mountPoints(before)) > 0
+}
+
+// IsWritableExport reports whether r exports a directory from one node at a time, and clients may be able to write to it.
+func IsWritableExport(r state.ResourceConfig) bool {
+	return isAgent(r, "exportfs") && !r.RunsEverywhere() && !slices.Contains(strings.Split(agentParam(r, "exportfs", "options"), ","), "ro")
+}
+
+// ExportProblem is like Problem for an export whose server does not move with its storage. Such a server has no record of the clients, and
+// is not in its grace period when the export arrives, so it grants their locks to others.
+func ExportProblem(before []state.ResourceConfig) string {
+	if len(mountPoints(before)) == 0 {
+		return ""
+	}
+	return describe("list '- systemd: nfsdcld.service' and '- systemd: nfs-server.service' after the file system, and run no other NFS server on these nodes")
+}
+
+func mountPoints(list []state.ResourceConfig) (mounts []string) {
+	for _, b := range list {
+		if b.Filesystem != nil {
+			mounts = append(mounts, b.Filesystem.Mount)
+		} else if dir := agentParam(b, "Filesystem", "directory"); dir != "" {
+			mounts = append(mounts, path.Clean(dir))
+		}
+	}
+	return mounts
 }
 
 // Disagreement is like Problem for settings that must be the same on two nodes.

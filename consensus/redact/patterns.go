@@ -26,24 +26,30 @@ const (
 	// secretNameExpr matches the end of a name that indicates a secret value.
 	secretNameExpr = `(?:(?:passw(?:or)?d|passphrase|secret|token|community|credential|cookie|authorization|hexadecimal_kg|` +
 		`(?:api|access|auth|routing|integration|private|license|ssh)[_-]?key)[\w-]*|` +
-		`(?:pass|pwd|[_-]pw|psk|\bcred)(?:[_-]?file)?|(?:key|identity|url|header)[_-]?file)`
+		`(?:pass|pwd|[_-]pw|psk|\bcred)(?:[_-]?file)?|(?:account|storage|libsodium)[_-]?key|(?:key|identity|url|header)[_-]?file)`
+	// secretCommandExpr matches the end of the name of a command that prints a secret, such as ssl_passphrase_command.
+	secretCommandExpr = `(?:passw(?:or)?d|passphrase|secret|token)[_-](?:command|cmd)`
 	// valueExpr matches a single word or a quoted string, including one whose quotes a log has escaped.
-	valueExpr = `("(?:[^"\\\n]|\\.)*"|'(?:[^'\n]|'')*'|\\"[^\n]*?\\"|\S+)`
+	valueExpr = `("(?:[^"\\\n]|\\.|"")*"|'(?:[^'\n]|'')*'|\\"[^\n]*?\\"|\S+)`
 	// argumentsExpr matches what lies between a program and one of its options, in a command line or in a list.
 	argumentsExpr = `["']?,?[ \t](?:[^\n|;&]*?[ \t])?["']?`
 	// literalExpr matches an argument that does not begin with a shell expansion.
 	literalExpr = `("[^"$\n][^"\n]*"|'[^'\n]+'|[^\s$"'\\,]\S*)`
+	// printedExpr matches a shell command that prints fixed text, and captures that text. A leading '%' belongs to a format or a placeholder.
+	printedExpr = `(?:\becho(?:[ \t]+-[neE]+)*[ \t]|\bprintf(?:[ \t]+[\\"']*%s[\\n"']*)?[ \t]|<<<)[ \t]*'??` +
+		`("[^"$%\x60\n][^"\n]*"|'[^'%\n][^'\n]*'|\\"[^$%\x60\n][^\n]*?\\"|[^\s$%\x60"'\\;|&<>-](?:[^\n;|&<>"']*[^\s;|&<>"'])?)`
 )
 
 var (
-	secretNamePattern = regexp.MustCompile(`(?i)` + secretNameExpr + `$`)
-	fileNamePattern   = regexp.MustCompile(`(?i)(file|path|script|dir|cred|credentials?|(private|ssh)[_-]?key)$`)
+	secretNamePattern    = regexp.MustCompile(`(?i)` + secretNameExpr + `$`)
+	secretCommandPattern = regexp.MustCompile(`(?i)` + secretCommandExpr + `$`)
+	fileNamePattern      = regexp.MustCompile(`(?i)(file|path|script|dir|cred|credentials?|(private|ssh)[_-]?key)$`)
 	// nonSecretValuePattern matches values that are not secret despite their name: empty and boolean values, standard input,
-	// relative paths, picket's {file: PATH} references, the IDs of Proxmox API tokens, the next option, and the expansions of a shell.
-	nonSecretValuePattern = regexp.MustCompile(`(?i)^(|-|(~|\.\.?)/.*|true|false|yes|no|on|off|none|null|\{(["']?file\b.*)?|[^\s@=]+@[^\s!=]+![^\s=]+|` +
+	// OpenSSL's other sources, relative paths, picket's {file: PATH} references, the IDs of Proxmox API tokens, the next option, and the expansions of a shell.
+	nonSecretValuePattern = regexp.MustCompile(`(?i)^(|-|stdin|file:/.*|env:\w+|fd:\d+|(~|\.\.?)/.*|true|false|yes|no|on|off|none|null|\{(["']?file\b.*)?|[^\s@=]+@[^\s!=]+![^\s=]+|` +
 		`(?-i:--[a-z][a-z-]*(=.*)?|\$[A-Z_][A-Z0-9_]*)|"?\$\(.*|\$\{\w+\}?)$`)
 	// aboutSecretPattern matches the names of settings that only concern a secret, such as password_encryption.
-	aboutSecretPattern = regexp.MustCompile(`(?i)[_.-](encryption|command|cmd|ttl|timeout|length|lifetime|expiry|type|method|prompt)$`)
+	aboutSecretPattern = regexp.MustCompile(`(?i)[_.-](encryption|command|cmd|ttl|timeout|length|lifetime|expiry|type|method|prompt|fd|stdin)$`)
 
 	// settingPatterns capture a name in their first group and its value in the second.
 	settingPatterns = []*regexp.Regexp{
@@ -64,6 +70,7 @@ var (
 		{IPMIOption, regexp.MustCompile(`(?:ipmitool|lanplus).*?\s-k[ \t]*` + valueExpr)},
 		{IPMIOption, regexp.MustCompile(`(?:ipmitool|lanplus).*?\s-y[ \t]*` + valueExpr)},
 		{Credentials, regexp.MustCompile(`://[^\s/:@]*:([^\s/]+)@`)},
+		{NamedSecret, regexp.MustCompile(`(?i:` + secretCommandExpr + `)["']?[ \t]*[=:][^\n]*?` + printedExpr)},
 		{Credentials, regexp.MustCompile(`B(?:earer|asic) ([\w.~+/=-]{8,})`)},
 	}
 	// clientPasswordPatterns capture a password in their first group.
@@ -75,6 +82,12 @@ var (
 		regexp.MustCompile(`clustercheck["']?[ \t,]+["']?\w+["']?[ \t,]+` + literalExpr),
 		regexp.MustCompile(`(?:CLI_AUTH=|(?i:X-Auth): *)` + literalExpr),
 		regexp.MustCompile(`sshpass["', \t]+-p["', \t]*` + literalExpr),
+		regexp.MustCompile(`lftp` + argumentsExpr + `(?:-u|--user)["', \t]+[^\s,]+,` + literalExpr),
+		regexp.MustCompile(`smbclient` + argumentsExpr + `(?:-U|--user=?)["', \t]*[^\s%]+%` + literalExpr),
+		regexp.MustCompile(`openssl["', \t]+(?:enc|aes[\w-]+)` + argumentsExpr + `-[kK]["']?[ \t,]+` + literalExpr),
+		regexp.MustCompile(`\b7z[arz]?` + argumentsExpr + `-p` + literalExpr),
+		regexp.MustCompile(`\b(?:un)?zip` + argumentsExpr + `-P["']?[ \t,]+` + literalExpr),
+		regexp.MustCompile(printedExpr + `[ \t]*\|[^\n|;&]*(?:--passphrase-fd|--password-stdin|-pass(?:in)? stdin)`),
 		regexp.MustCompile(`(?:sqlplus|rman)` + argumentsExpr + `\w+/(\w[^\s@"'/]*)@`),
 		regexp.MustCompile(`curl` + argumentsExpr + `(?:-[fksSL]*u|--user["',\s=])["', \t]*[^\s:]*:` + literalExpr),
 		regexp.MustCompile(`(?i)(?:^|[\n"']|\\n)(?:auth|pass) (?:[\w-]+ )?(\S+?)(?:\r|\\r)`),
@@ -88,6 +101,10 @@ func IsSecret(name, value string) bool {
 	return secretNamePattern.MatchString(name) && !aboutSecretPattern.MatchString(name) && !IsSecretFile(name, value) &&
 		!nonSecretValuePattern.MatchString(value)
 }
+
+// IsSecretCommand reports whether the name of a setting indicates that its value is a command that prints a secret. FindByPattern
+// recognizes a secret in such a command only after that name.
+func IsSecretCommand(name string) bool { return secretCommandPattern.MatchString(name) }
 
 // IsSecretFile reports whether the name of a setting indicates that its value is the path of a file that
 // contains a secret.

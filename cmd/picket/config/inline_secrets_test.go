@@ -46,6 +46,83 @@ func TestSecretInEveryKey(t *testing.T) {
 	if planted < 500 {
 		t.Errorf("only %d secrets were planted", planted)
 	}
+	for key, values := range postgresqlSecrets {
+		for _, value := range values {
+			file := postgresqlWith(key, value)
+			_, err := ParseCluster("c.yaml", []byte(file))
+			isCanary := func(v SecretValue) bool { return strings.Contains(v.Text, "canary") }
+			if err == nil || strings.Contains(err.Error(), "canary") || !slices.ContainsFunc(FindSecrets(file).Values, isCanary) {
+				t.Errorf("%s: %s: got %v, want a refusal that masks the secret", key, value, err)
+			}
+		}
+	}
+}
+
+// postgresqlSecrets holds, by parameter, the ways in which a PostgreSQL resource can contain a secret.
+var postgresqlSecrets = map[string][]string{
+	"ssl_passphrase_command": {
+		"echo canary", "/bin/echo -n 'a canary'", `echo "canary"`, "echo my own canary", "printf canary", `printf '%s\n' canary`,
+		"sh -c 'echo canary'", "echo canary | base64 -d", "cat <<< canary",
+	},
+	"archive_command": {
+		"PGPASSWORD=canary barman-wal-archive backup db %p",
+		"AWS_SECRET_ACCESS_KEY=canary wal-g wal-push %p",
+		"WALG_LIBSODIUM_KEY=canary wal-g wal-push %p",
+		"AZURE_STORAGE_KEY=canary barman-cloud-wal-archive azure://x db %p",
+		"az storage blob upload --account-key canary -f %p",
+		"azcopy copy %p 'https://x.example.org/wal/%f?sv=2024&sig=canary'",
+		"pgbackrest --repo1-cipher-pass=canary archive-push %p",
+		"sshpass -p canary scp %p backup:wal/",
+		"curl -T %p -u ann:canary ftp://backup/",
+		"lftp -u ann,canary -e 'put %p' backup",
+		"smbclient //backup/wal -U ann%canary -c 'put %p %f'",
+		"openssl enc -aes256 -k canary -in %p -out /wal/%f",
+		"openssl enc -aes256 -pass pass:canary -in %p -out /wal/%f",
+		"gpg --batch --passphrase canary -o /wal/%f -c %p",
+		"echo canary | gpg --batch --passphrase-fd 0 -o /wal/%f -c %p",
+		"7z a -pcanary /wal/%f.7z %p",
+		"zip -P canary /wal/%f.zip %p",
+	},
+	"restore_command":  {"echo 'canary' | openssl enc -d -aes256 -pass stdin -in /wal/%f -out %p", "wget --password=canary -O %p ftp://backup/%f"},
+	"primary_conninfo": {"host=db password=canary"},
+	"app.conninfo":     {"host=db password = 'a canary'", "sslpassword=canary", "postgresql://ann:canary@db/", "postgresql://db/?password=canary"},
+	"pg_hba": {
+		"host all all samenet ldap ldapbasedn=dc=x ldapbindpasswd=canary",
+		`host all all samenet ldap ldapbasedn="dc=x" ldapbindpasswd="a canary"`,
+		"host all all samenet radius radiusservers=a radiussecrets=canary",
+		`host all all samenet radius radiusservers="a,b" radiussecrets="""a canary"",""another canary"""`,
+	},
+}
+
+// postgresqlWith returns a file with one PostgreSQL parameter, or one rule if key is pg_hba.
+func postgresqlWith(key, value string) string {
+	setting := fmt.Sprintf("parameters:\n    %s: %q", key, value)
+	if key == "pg_hba" {
+		setting = fmt.Sprintf("pg_hba:\n    - %q", value)
+	}
+	return fillTemplate("resource", "- postgresql: 15/main\n  max_loss: 16MB\n  "+setting)
+}
+
+// TestPostgreSQLCommandsWithoutSecret checks the commands that take their secret from elsewhere, as the advice demands.
+func TestPostgreSQLCommandsWithoutSecret(t *testing.T) {
+	for key, values := range map[string][]string{
+		"ssl_passphrase_command": {
+			"cat /etc/picket/db.secret", `echo "$(cat /etc/picket/db.secret)"`, `printf '%s' "$PHRASE"`, "echo -n $PHRASE",
+			"systemd-ask-password %p", "echo %p >&2; head -1 /etc/picket/db.secret", "echo `cat /etc/picket/db.secret`",
+		},
+		"archive_command": {
+			"echo archiving; cp -p %p /wal/%f", "echo %f | logger", "gzip -k %p", "zip /wal/%f.zip %p",
+			"gpg --batch --passphrase-fd 0 -o /wal/%f -c %p < /etc/picket/db.secret",
+			"openssl enc -aes256 -pass file:/etc/picket/db.secret -in %p -out /wal/%f",
+			"smbclient //backup/wal -U ann -c 'put %p %f'", "WALG_LIBSODIUM_KEY_PATH=/etc/key wal-g wal-push %p",
+		},
+	} {
+		for _, value := range values {
+			if err := parseClusterText(postgresqlWith(key, value)); err != nil {
+				t.Errorf("%s: %v", value, err)
+			}
+		}
+	}
 }
 
 // TestInlineSecretsAreUnsafe checks that a secret refuses a new file with advice, that a stored file keeps its meaning, and

@@ -126,6 +126,8 @@ func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
 	default:
 		if name == "ipmitool" {
 			text = name + " " + text
+		} else if redact.IsSecretCommand(name) {
+			text = name + ": " + text
 		}
 		found, files := redact.InArguments(text)
 		s.Files = append(s.Files, files...)

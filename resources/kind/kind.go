@@ -72,8 +72,8 @@ type Kind struct {
 	// text is shown after the words "has every write". Caveat may be nil or return "" if nothing can be
 	// lacking.
 	Caveat func(c state.ResourceConfig) string
-	// Unverified reports whether picket cannot read the replicas itself, so that the in-sync set rests on the word of
-	// another program. It may be nil.
+	// Unverified reports whether picket cannot read the replicas itself, so that the in-sync set depends on what
+	// another program reports. It may be nil.
 	Unverified func(c state.ResourceConfig) bool
 	// Detaches is set if the kind supports "proof: replication". Its standbys must obey resources.View.Deposed, and unless
 	// it has a Caveat, its primary must wait for the whole in-sync set even without a daemon.

@@ -514,7 +514,7 @@ type CopyStatus struct {
 	// Complete is true if the replica is in sync, which means that the Raft log records it as having every
 	// acknowledged write.
 	Complete bool `json:"complete,omitempty"`
-	// Unverified is true if Complete rests only on the word of an agent, because picket cannot read the replica itself.
+	// Unverified is true if Complete is based only on what an agent reports, because picket cannot read the replica itself.
 	Unverified bool `json:"unverified,omitempty"`
 	// Async is true if the node is among the group's async_nodes. ReplayDelayS is its replay delay in seconds.
 	Async        bool    `json:"async,omitempty"`

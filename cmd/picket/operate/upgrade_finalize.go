@@ -22,7 +22,7 @@ var upgradeFinalize = Verb{
 can be downgraded; "picket status" shows this. This command enables the features of the new
 version, after which older versions can no longer read the Raft log. No group stops or moves.
 The command is refused while any node runs an older version, and does nothing if no upgrade is
-pending. picket takes this step by itself a week after the last node has been upgraded.`,
+pending. picket does this automatically a week after the last node has been upgraded.`,
 	},
 	Run: runFinalize,
 }

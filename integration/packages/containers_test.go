@@ -82,9 +82,6 @@ func newContainerCluster(t *testing.T, release, runtime, unitHeading string) *la
 	s.runSteps(readSteps(t, containersPage, unitHeading)...)
 	s.formCluster()
 	s.runSteps(readSteps(t, containersPage, "Apply the configuration")...)
-	if strings.Contains(s.lastOutput, "containers.md") {
-		t.Errorf("picket apply warns about the example's container:\n%s", s.lastOutput)
-	}
 	return s
 }
 
@@ -125,7 +122,7 @@ func (s *lab) testFrozenContainer() {
 
 // testContainerOutsideUnit checks a container that does not react to SIGTERM, in a unit whose stop command fails. With
 // --cgroups=split, a switchover still ends the container. Without that option, the container survives its unit, and
-// picket warns about it.
+// picket refuses that unit.
 func (s *lab) testContainerOutsideUnit() {
 	const (
 		unit            = "/etc/systemd/system/web.service"
@@ -137,8 +134,8 @@ func (s *lab) testContainerOutsideUnit() {
 	s.awaitContainerOnlyOn("node1")
 
 	node2.mustRun("sh", "-ec", "sed -i '/^ExecStart=/s/--cgroups=split//' "+unit+"; "+breakStop)
-	if out := node2.mustRun("picket", "apply", "--dry-run", "/root/container/cluster.yaml"); !strings.Contains(out, "docs/how-to/containers.md") {
-		s.tb.Errorf("picket apply does not warn about the container:\n%s", out)
+	if out, err := node2.tryRun("picket", "apply", "--dry-run", "/root/container/cluster.yaml"); err == nil || !strings.Contains(out, "--cgroups=split") {
+		s.tb.Errorf("picket apply does not refuse the container: %v\n%s", err, out)
 	}
 	node2.mustRun("sh", "-ec", "systemctl start web; "+freezeContainer+"systemctl stop web")
 	node2.awaitOutput("node2", "curl --silent 127.0.0.1")

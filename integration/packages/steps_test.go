@@ -84,7 +84,7 @@ var (
 )
 
 // runSteps runs each step at a terminal. The command must succeed and print the lines that the page shows below
-// it.
+// it, and picket apply must not warn.
 func (s *lab) runSteps(list ...step) {
 	s.tb.Helper()
 	for _, st := range list {
@@ -112,6 +112,9 @@ func (s *lab) runSteps(list ...step) {
 			}
 			if strings.HasPrefix(command, "picket") {
 				s.tb.Logf("%s# %s\n%s", name, command, s.lastOutput)
+			}
+			if strings.HasPrefix(command, "picket apply") && strings.Contains(s.lastOutput, "warning:") {
+				s.tb.Errorf("%s# %s: a configuration from the manual causes a warning", name, command)
 			}
 		}
 	}

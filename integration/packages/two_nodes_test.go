@@ -13,9 +13,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// twoNodeCluster is a lab with a two-node database cluster. It tracks the rows that were acknowledged to the
+// databaseCluster is a lab with a replicated database. It tracks the rows that were acknowledged to the
 // client.
-type twoNodeCluster struct {
+type databaseCluster struct {
 	*lab
 	lastRow      int
 	acknowledged []int
@@ -28,7 +28,7 @@ func TestTwoMachines(t *testing.T) {
 	if s == nil {
 		return
 	}
-	p, node1, node2 := &twoNodeCluster{lab: s}, s.nodes["node1"], s.nodes["node2"]
+	p, node1, node2 := &databaseCluster{lab: s}, s.nodes["node1"], s.nodes["node2"]
 	defer p.logOnFailure()
 	began := time.Now()
 	s.runSteps(readSteps(t, postgreSQLPage, "Build the cluster")...)
@@ -66,7 +66,7 @@ func TestTwoMachines(t *testing.T) {
 }
 
 // awaitHealthy waits until the database runs on owner and the cluster would survive the loss of either node.
-func (p *twoNodeCluster) awaitHealthy(owner string) {
+func (p *databaseCluster) awaitHealthy(owner string) {
 	p.tb.Helper()
 	p.runSteps(step{nodes: []string{owner}, command: "picket status", body: []string{
 		"state OK", "survives the loss of any one node", "the witness vote is stored at the BMC of " + owner, "db started running " + owner,
@@ -74,7 +74,7 @@ func (p *twoNodeCluster) awaitHealthy(owner string) {
 }
 
 // reboot shuts a machine down gracefully and boots it again. Its BMC reports throughout that the power is on.
-func (p *twoNodeCluster) reboot(name string) {
+func (p *databaseCluster) reboot(name string) {
 	n := p.nodes[name]
 	_, _ = n.tryRun("systemctl", "reboot") // The shutdown may kill the command.
 	wait.Until(p.tb, 3*time.Minute, name+" is down", func() bool { _, err := n.tryRun("true"); return err != nil })
@@ -90,7 +90,7 @@ func (n *node) query(timeout, sql string) (string, error) {
 
 // writeRowsDuring writes numbered rows from the node client before, during and after the call of event. It
 // checks that writes resume and that no acknowledged row is lost.
-func (p *twoNodeCluster) writeRowsDuring(client *node, what string, event func()) {
+func (p *databaseCluster) writeRowsDuring(client *node, what string, event func()) {
 	p.tb.Helper()
 	var (
 		rows         atomic.Int64
@@ -123,7 +123,7 @@ func (p *twoNodeCluster) writeRowsDuring(client *node, what string, event func()
 	p.tb.Logf("%s: writes paused for %v; all %d acknowledged rows are there", what, longestPause.Round(100*time.Millisecond), len(p.acknowledged))
 }
 
-func (p *twoNodeCluster) assertNoRowsLost(client *node) {
+func (p *databaseCluster) assertNoRowsLost(client *node) {
 	p.tb.Helper()
 	out, err := client.query("1m", "select n from t")
 	if err != nil {
@@ -137,7 +137,7 @@ func (p *twoNodeCluster) assertNoRowsLost(client *node) {
 	}
 }
 
-func (p *twoNodeCluster) logOnFailure() {
+func (p *databaseCluster) logOnFailure() {
 	for name, n := range p.nodes {
 		if p.tb.Failed() && n.IsOn() {
 			out, _ := n.tryRun("sh", "-c", "picket status; journalctl --no-pager -o short-precise -n 120 -u picket")

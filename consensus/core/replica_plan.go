@@ -46,6 +46,20 @@ func PlanReplica(s *state.State, id ids.Resource, f ReplicaFacts) ReplicaPlan {
 	return p
 }
 
+// ConfigAfter returns the configuration with which to manage a replica that currently has the given one. Config remains that of
+// a reconfigured resource until the owner has settled the change, by which time the owner has already started the new one.
+func (p ReplicaPlan) ConfigAfter(current state.ResourceConfig) state.ResourceConfig {
+	if p.View.Passive {
+		return current // Applying a new configuration would restart the replica.
+	}
+	if g, _ := groupHoldingResource(p.state, p.id); g != nil && g.Owner.Node == p.View.Self {
+		if i := slices.IndexFunc(g.Held, func(r state.ResourceConfig) bool { return state.SameParameters(r, current) }); i >= 0 {
+			return g.Held[i]
+		}
+	}
+	return p.Config
+}
+
 // IsOwner reports whether this node owns the group that holds the resource.
 func (p ReplicaPlan) IsOwner() bool {
 	g, _ := groupHoldingResource(p.state, p.id)

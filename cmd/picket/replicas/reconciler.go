@@ -214,8 +214,8 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan, stop bool) 
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 	}
 	v, conf := p.View, p.Config
-	if old := rec.snapshot(); v.Passive && old.Replica != nil {
-		conf = old.conf // Applying a new configuration would restart the replica.
+	if old := rec.snapshot(); old.Replica != nil {
+		conf = p.ConfigAfter(old.conf)
 	}
 	x, err := rec.ensureReplica(ctx, conf)
 	if err != nil {

@@ -462,3 +462,29 @@ func TestChangedIntervalKeepsReplica(t *testing.T) {
 		})
 	})
 }
+
+// TestReconfiguredPrimaryKeepsItsNewParameters checks the time between the restart of a reconfigured primary and the owner's
+// report of it, in which the log still lists the old parameters as well.
+func TestReconfiguredPrimaryKeepsItsNewParameters(t *testing.T) {
+	runScenario(t, func(w *testEnv) {
+		old := w.grant("n1")
+		epoch := w.state().Group("db").Epoch
+		if err := old.Start(w.t.Context(), epoch, false); err != nil {
+			w.t.Fatal(err)
+		}
+		w.expectCalls("promote")
+
+		changed := w.conf.Groups[0].Resources[0]
+		changed.OCF = &state.OCFResource{Provider: "test", Agent: "data", Params: []state.Param{{Name: "port", Value: "1"}}}
+		w.conf.Groups[0].Resources = []state.ResourceConfig{changed}
+		w.applyConfig()
+		w.expectCalls("")
+		if err := errors.Join(old.Stop(w.t.Context()), w.replicas.OwnerResource(changed, "the data").Start(w.t.Context(), epoch, false)); err != nil {
+			w.t.Fatal(err)
+		}
+		w.expectCalls("demote halt promote")
+		if len(w.state().Group("db").Dropped) != 1 {
+			w.t.Error("the old parameters are no longer in the log")
+		}
+	})
+}

@@ -98,9 +98,9 @@ func TestShadowBesidePacemaker(t *testing.T) {
 		for _, n := range s.Nodes {
 			before[n] = s.groupFootprint(n)
 		}
-		out, err := s.Lab.Run(s.ctx, "node1", "sh", "-c", "cibadmin -Q | picket import pacemaker -")
-		if s.must(err); out.Code != 0 || !strings.Contains(out.Stdout, "heartbeat:Dummy") {
-			s.Fatalf("exit code %d: %s%s", out.Code, out.Stdout, out.Stderr)
+		out := s.importRunningPacemaker()
+		if !strings.Contains(out.Stdout, "heartbeat:Dummy") {
+			s.Fatalf("the agent is missing: %s%s", out.Stdout, out.Stderr)
 		}
 		for _, m := range regexp.MustCompile(`-f /etc/picket/(\S+)`).FindAllStringSubmatch(out.Stdout, -1) {
 			for _, n := range s.Nodes {
@@ -156,4 +156,18 @@ func TestShadowBesidePacemaker(t *testing.T) {
 	if sent, err := tc.PowerCommands(t.Context(), 0); err != nil || len(sent) > 0 {
 		t.Errorf("power commands = %+v, %v; want none", sent, err)
 	}
+}
+
+// importRunningPacemaker imports the configuration of the lab's Pacemaker. That one leaves a fenced node off, which must be the only
+// behavior that the import reports as missing.
+func (s *scenario) importRunningPacemaker() netlab.Output {
+	s.Helper()
+	out, err := s.Lab.Run(s.ctx, "node1", "sh", "-c", "cibadmin -Q | picket import pacemaker -")
+	s.must(err)
+	_, missing, _ := strings.Cut(out.Stderr, "Missing from the cluster configuration:\n")
+	missing, _, _ = strings.Cut(missing, "\n\n")
+	if out.Code != 1 || !strings.Contains(out.Stderr, "stdout is valid") || strings.Count("\n"+missing, "\n  line ") != 1 || !strings.Contains(missing, "action=off") {
+		s.Fatalf("exit code %d: %s%s", out.Code, out.Stdout, out.Stderr)
+	}
+	return out
 }

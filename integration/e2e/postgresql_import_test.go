@@ -101,10 +101,7 @@ func (s *dbScenario) runUnderPacemaker(cib, prepare string) {
 // primary without restarting it.
 func (s *dbScenario) migrateToPicket() {
 	before := s.serverStartTime("node1")
-	out, err := s.Lab.Run(s.ctx, "node1", "sh", "-c", "cibadmin -Q | picket import pacemaker -")
-	if s.must(err); out.Code != 0 {
-		s.Fatalf("exit code %d: %s%s", out.Code, out.Stdout, out.Stderr)
-	}
+	out := s.importRunningPacemaker()
 	requireInstruction := func(words string) {
 		s.Helper()
 		if !strings.Contains(strings.Join(strings.Fields(out.Stderr), " "), words) {

@@ -174,13 +174,13 @@ func TestPostgreSQLSiteLoss(t *testing.T) {
 		s.must(s.Lab.StartDaemon(s.ctx, node))
 		s.awaitOutput(distantNode, "status", node+" member online")
 	}
-	apply := func(nodes ...string) {
-		s.runScript(distantNode, fmt.Sprintf(`printf 'cluster: demo\nnodes: {%s: {}}\ngroups: {db: {nodes: [%s], resources: [{postgresql: %s/main}]}}\n' >/run/new.yaml`,
-			strings.Join(nodes, ": {}, "), strings.Join(nodes, ", "), db.version))
+	apply := func(options string, nodes ...string) {
+		s.runScript(distantNode, fmt.Sprintf(`printf 'cluster: demo\nnodes: {%s: {}}\ngroups: {db: {nodes: [%s], resources: [{postgresql: %s/main%s}]}}\n' >/run/new.yaml`,
+			strings.Join(nodes, ": {}, "), strings.Join(nodes, ", "), db.version, options))
 		s.runPicket(distantNode, "apply", "/run/new.yaml")
 	}
 	startOver(distantNode, "init", "--cluster", "demo")
-	apply(distantNode)
+	apply("", distantNode)
 	out := s.awaitOutput(distantNode, "status", "has only an asynchronous replica", "written since", "accept-loss")
 	t.Log(out)
 	out = strings.Join(strings.Fields(out), " ")
@@ -206,7 +206,7 @@ func TestPostgreSQLSiteLoss(t *testing.T) {
 	}
 	token := regexp.MustCompile(`picket1\.\w+\.\w+`).FindString(s.awaitOutput(distantNode, "token create", "picket1."))
 	startOver("node1", "join", s.linkAddr(distantNode), "--token", token)
-	apply(distantNode, "node1")
+	apply(", min_standbys: 0", distantNode, "node1")
 	s.awaitTrueOn("node1", "select array_agg(n order by n) = '{-3,-2}' from rows where n < 0")
 	t.Log("the old data is kept in", s.runScript("node1", "ls -d $D.*/base"))
 }

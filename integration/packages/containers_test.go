@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/integration/testns"
+	"github.com/picket-ha/picket/integration/wait"
 )
 
 const containersPage = "../../docs/how-to/containers.md"
@@ -122,7 +124,7 @@ func (s *lab) testFrozenContainer() {
 
 // testContainerOutsideUnit checks a container that does not react to SIGTERM, in a unit whose stop command fails. With
 // --cgroups=split, a switchover still ends the container. Without that option, the container survives its unit, and
-// picket refuses that unit.
+// picket reports the unit as unsafe.
 func (s *lab) testContainerOutsideUnit() {
 	const (
 		unit            = "/etc/systemd/system/web.service"
@@ -134,9 +136,13 @@ func (s *lab) testContainerOutsideUnit() {
 	s.awaitContainerOnlyOn("node1")
 
 	node2.mustRun("sh", "-ec", "sed -i '/^ExecStart=/s/--cgroups=split//' "+unit+"; "+breakStop)
-	if out, err := node2.tryRun("picket", "apply", "--dry-run", "/root/container/cluster.yaml"); err == nil || !strings.Contains(out, "--cgroups=split") {
-		s.tb.Errorf("picket apply does not refuse the container: %v\n%s", err, out)
+	if out := node2.mustRun("picket", "apply", "--dry-run", "/root/container/cluster.yaml"); !strings.Contains(out, "--cgroups=split") {
+		s.tb.Errorf("picket apply does not say how to correct the unit:\n%s", out)
 	}
+	wait.Until(s.tb, 3*time.Minute, "the status reports the unit", func() bool {
+		out, _ := node3.tryRun("picket", "status")
+		return strings.Contains(out, "RESOURCE_UNSAFE")
+	})
 	node2.mustRun("sh", "-ec", "systemctl start web; "+freezeContainer+"systemctl stop web")
 	node2.awaitOutput("node2", "curl --silent 127.0.0.1")
 }

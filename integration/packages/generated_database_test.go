@@ -14,11 +14,11 @@ func TestGeneratedDatabase(t *testing.T) {
 	p, node3 := &databaseCluster{lab: s}, s.nodes["node3"]
 	defer p.logOnFailure()
 	onNode3 := func(command string) step { return step{nodes: []string{"node3"}, command: command} }
-	s.formCluster()
-	s.runSteps(step{nodes: nodeNames, command: "apt install postgresql"},
+	s.runSteps(step{nodes: nodeNames, command: "apt install ./picket_*.deb postgresql"},
 		onNode3("echo 'host all all 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/17/main/pg_hba.conf"))
 	node3.mustRun("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 0 as n"`)
 	p.acknowledged = []int{0}
+	s.formCluster()
 	s.runSteps(onNode3("picket config new 192.168.60.201 postgresql --alert admin@example.org >cluster.yaml"), onNode3("picket apply cluster.yaml"))
 
 	owner := s.awaitAllGroupsRunning()

@@ -206,8 +206,7 @@ func (d *dbServer) createRoles(ctx context.Context) error {
 	if err != nil || d.hasRoles(ctx, password) {
 		return err
 	}
-	const local = "set local synchronous_commit = local; "
-	_, err = d.query(ctx, local+`do $$ begin
+	_, err = d.query(ctx, `set local synchronous_commit = local; do $$ begin
 		if to_regrole('`+localRole+`') is null then create role `+localRole+`; end if;
 		if to_regrole('`+remoteRole+`') is null then create role `+remoteRole+`; end if; end $$;
 		alter role `+localRole+` login superuser password null;
@@ -215,11 +214,25 @@ func (d *dbServer) createRoles(ctx context.Context) error {
 		grant execute on function pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text),
 			pg_read_binary_file(text, bigint, bigint, boolean) to `+remoteRole)
 	if err == nil && d.conn == nil {
-		d.conn, err = d.connect(ctx) // Do not set the password through psql, whose arguments all users can see.
+		d.conn, err = d.connect(ctx)
 	}
-	if err == nil {
-		_, err = execSQL(ctx, d.conn, local+"alter role "+remoteRole+" login replication password '"+scramVerifier(password)+"'")
+	if err != nil {
+		return err
 	}
+	return d.setReplicationPassword(ctx, password)
+}
+
+// unrecordedSessionOptions also keep a statement out of pg_stat_activity and pg_stat_statements, and out of the log if it fails.
+const unrecordedSessionOptions = sessionOptions + " -c track_activities=off -c pg_stat_statements.track=none -c log_min_error_statement=panic"
+
+// setReplicationPassword never uses psql, whose arguments all users can see.
+func (s *diskState) setReplicationPassword(ctx context.Context, password string) error {
+	c, err := s.connectWith(ctx, unrecordedSessionOptions+" -c synchronous_commit=local")
+	if err != nil {
+		return err
+	}
+	defer c.Close(ctx)
+	_, err = execSQL(ctx, c, "alter role "+remoteRole+" login replication password '"+scramVerifier(password)+"'")
 	return err
 }
 

@@ -36,7 +36,7 @@ func TestSimulateEntryUpdatesInPlace(t *testing.T) {
 		got, later := simulate(s, resources), simulate(unmanaged, resources)
 		switch {
 		case want == "" && len(got) == 0 && len(later) == 0:
-		case len(got) != 1 || got[0].Kind != plan.StepChange || got[0].Node != "n1" || got[0].Text != "n1 updates group g0000 while it keeps running: it "+want:
+		case len(got) != 1 || got[0].Kind != plan.StepChange || got[0].Node != "n1" || got[0].Text != "n1 updates group g0000 in place: it "+want:
 			t.Errorf("%s: %+v", resources, got)
 		case len(later) != 1 || later[0].Kind != plan.StepLater || later[0].Text != "group g0000 is not changed while it is unmanaged or its node is in maintenance mode; afterward, n1 "+want:
 			t.Errorf("%s: %+v", resources, later)

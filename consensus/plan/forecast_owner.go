@@ -85,7 +85,7 @@ func (w *world) updateInPlace(g state.Group) bool {
 			Kind:  StepChange,
 			Node:  g.Owner.Node,
 			Group: g.Name,
-			Text:  fmt.Sprintf("%s updates group %s while it keeps running: it %s", g.Owner.Node, g.Name, changes),
+			Text:  fmt.Sprintf("%s updates group %s in place: it %s", g.Owner.Node, g.Name, changes),
 		})
 	}
 	if c := w.findStartBlocker(g, added); c != nil {

@@ -124,6 +124,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 	if err := r.forecastApply(ctx, s, set, exam, op.Force, &a); err != nil {
 		return a, err
 	}
+	a.Steps = withRestartSteps(a.Steps, exam.Restarts)
 	if err := r.refuseLossySwitchover(ctx, op, set); err != nil {
 		return a, err
 	}

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
@@ -101,4 +103,12 @@ func withRestarts(changes []string, restarts map[ids.Group]string) []string {
 		changes = append(changes, restarts[g])
 	}
 	return changes
+}
+
+// withRestartSteps adds the restarts of databases to the steps of a forecast, which cannot foresee them either.
+func withRestartSteps(steps []control.Step, restarts map[ids.Group]string) []control.Step {
+	for _, g := range slices.Sorted(maps.Keys(restarts)) {
+		steps = append(steps, control.Step{Kind: plan.StepChange, Group: string(g), Text: restarts[g]})
+	}
+	return steps
 }

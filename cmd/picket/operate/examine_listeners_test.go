@@ -8,7 +8,10 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -48,7 +51,13 @@ func TestListenChecks(t *testing.T) {
 			results.responses[n] = examineResponse{Listeners: map[ids.Resource]postgresql.ListenForecast{check.Resource.ID: f}}
 		}
 		var v examineReport
-		changes := withRestarts(w.state.DescribeChanges(&next.Config), results.reportListeners(&next.Config, &w.state, &v))
+		restarts := results.reportListeners(&next.Config, &w.state, &v)
+		changes := withRestarts(w.state.DescribeChanges(&next.Config), restarts)
+		forecast, _ := plan.SimulateEntry(w.state, w.facts(), state.Entry{Cmd: state.ConfigSet{Base: w.state.Revision, Config: next.Config}}, plan.Assumptions{})
+		steps := fmt.Sprint(withRestartSteps(status.ForecastSteps(forecast), restarts))
+		if strings.Contains(steps, "postgresql:15/main restarts") != c.restarts || c.restarts && strings.Contains(steps, "keeps running") {
+			t.Errorf("%s: the steps are %s", name, steps)
+		}
 		says := func(text string) bool {
 			return slices.ContainsFunc(changes, func(line string) bool { return strings.Contains(line, text) })
 		}

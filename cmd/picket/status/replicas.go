@@ -66,7 +66,10 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 			}
 		}
 		out.Complete, out.Text = true, strings.TrimSpace("has every acknowledged write "+out.Caveat)
-		if out.Unverified {
+		switch c := v.State.LatestReplicaReport(r.ID, n); {
+		case c != nil && (c.Is == state.CopyFailed || c.Is == state.CopyLost):
+			out.Text = "was in sync until it failed, but may have lost data since"
+		case out.Unverified:
 			out.Text = "can take over according to its agent, but picket cannot verify its data"
 		}
 	case out.Async:

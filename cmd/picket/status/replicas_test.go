@@ -220,3 +220,15 @@ func TestUnverifiedReplica(t *testing.T) {
 		}
 	}
 }
+
+// TestBrokenReplicaIsNotSaidToHaveEveryWrite checks a member of the in-sync set whose data may be gone.
+func TestBrokenReplicaIsNotSaidToHaveEveryWrite(t *testing.T) {
+	for _, is := range []state.CopyState{state.CopyFailed, state.CopyLost} {
+		scene := statustest.NewReplicatedScene(t).ReportReplica(statustest.DataResource, state.Copy{Node: "node1", Is: is, Why: "the data directory is empty"})
+		r := state.ResourceConfig{ID: statustest.DataResource, Copies: state.Promoted}
+		c := renderReplica(scene.View, r, scene.State.Replica(r.ID), "node1")
+		if !c.Complete || c.Text != "was in sync until it failed, but may have lost data since; the data directory is empty" {
+			t.Errorf("%s: got %+v", is, c)
+		}
+	}
+}

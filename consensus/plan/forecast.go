@@ -65,6 +65,8 @@ type Step struct {
 	Group ids.Group
 	// Reason is the cause of the step. It is zero if the step simply follows from the previous one.
 	Reason reason.Reason
+	// Assumed is set if Node is only an assumption, because the data on the nodes has yet to decide. Text then names no node.
+	Assumed bool
 	// Text describes the step in one sentence.
 	Text string
 }

@@ -93,12 +93,15 @@ func (w *world) reportReplica(gc state.GroupConfig, r state.ResourceConfig, n id
 	case previous == nil && r.Copies == state.Followed:
 		c.Is = state.CopyBusy
 	case previous == nil && n == cmp.Or(w.initialOwners[g.Name], g.MoveTo, gc.Nodes[0]):
-		c.Origin = "assumed"
+		c.Origin = assumedOrigin
 	case c.Is == state.CopyStopped && !g.Stopped:
 		c.Is, c.Why = state.CopyReady, ""
 		if w.s.Replica(r.ID).Version == 0 && n == cmp.Or(g.MoveTo, gc.Nodes[0]) {
-			c.Origin = "assumed"
+			c.Origin = assumedOrigin
 		}
+	}
+	if c.Origin == assumedOrigin && r.Copies == state.Promoted && len(gc.Nodes) > 1 && g.LastEpoch == 0 && g.MoveTo == "" && w.s.Replica(r.ID).Version == 0 {
+		w.undecided[g.Name] = r.ID
 	}
 	if g.LapseAt != 0 && r.Copies == state.Promoted && n != g.Owner.Node && canDetach(&w.s, r.ID, n) {
 		c.Detached = g.Epoch
@@ -107,4 +110,32 @@ func (w *world) reportReplica(gc state.GroupConfig, r state.ResourceConfig, n id
 		c.After, c.Score, c.Primary = g.LastEpoch, 0, false // The previous owner has demoted its replica.
 	}
 	return (previous == nil || c != *previous) && w.tryApply(state.ReplicaReport{Resource: r.ID, Copy: c})
+}
+
+// assumedOrigin marks the replica that a forecast assumes to have the data.
+const assumedOrigin = "assumed"
+
+// markIfAssumed rewords the grant or the start of a group whose node depends on data that picket has not seen yet.
+func (w *world) markIfAssumed(s Step) Step {
+	if len(w.undecided) == 0 || s.Kind != StepGrant && s.Kind != StepStart {
+		return s
+	}
+	r := w.undecidedResource(s.Group)
+	if r == "" {
+		return s
+	}
+	text := fmt.Sprintf("group %s is granted to the node with the newest data of %s, or waits for an operator if picket cannot tell which that is", s.Group, r)
+	if s.Kind == StepStart {
+		text = fmt.Sprintf("that node starts group %s: %s", s.Group, state.JoinResources(w.running[s.Group]))
+	}
+	return Step{Kind: s.Kind, Node: s.Node, Group: s.Group, Assumed: true, Text: text}
+}
+
+// undecidedResource returns the resource whose unknown data decides where group g runs, or "".
+func (w *world) undecidedResource(g ids.Group) ids.Resource {
+	r := w.undecided[g]
+	for _, anchor := range cmp.Or(w.s.Config.Group(g), &state.GroupConfig{}).With {
+		r = cmp.Or(r, w.undecidedResource(anchor))
+	}
+	return r
 }

@@ -23,6 +23,8 @@ type world struct {
 	attemptLimits map[uint64]int
 	// initialOwners maps each group that was served at the start of the forecast to its owner.
 	initialOwners map[ids.Group]ids.Node
+	// undecided maps a group to its resource whose data is only assumed to be on the group's first node.
+	undecided map[ids.Group]ids.Resource
 	// running holds the resources that each group's owner is running. deferredAt holds the configuration for
 	// which a deferred update of the group has already been recorded.
 	running    map[ids.Group][]state.ResourceConfig
@@ -56,6 +58,7 @@ func newWorld(s state.State, f Facts, a Assumptions) *world {
 		assume:        a,
 		attemptLimits: map[uint64]int{},
 		running:       map[ids.Group][]state.ResourceConfig{},
+		undecided:     map[ids.Group]ids.Resource{},
 		deferredAt:    map[ids.Group]uint64{},
 	}
 	w.initialOwners = w.servedGroups()
@@ -115,7 +118,7 @@ func (w *world) settleConnectivity() {
 	}
 }
 
-func (w *world) addStep(s Step) { w.out.Steps = append(w.out.Steps, s) }
+func (w *world) addStep(s Step) { w.out.Steps = append(w.out.Steps, w.markIfAssumed(s)) }
 
 func (w *world) isLost(n ids.Node) bool { return slices.Contains(w.assume.Lost, n) }
 

@@ -72,7 +72,11 @@ func (p *placement) unknownInitialData(s *state.State, best *fallback, args []st
 		return withoutNode(why).WithRemedy(reason.Do("correct the resource's version, name and data_dir in the cluster configuration, or restore its data"),
 			reason.Run("only if you want an empty database, run", "picket postgresql create-empty "+string(p.group.Name)).Risky())
 	}
-	return withoutRecommendation(why, s.Replica(r).Since, reason.Do("compare the data on the nodes"))
+	compare := "compare the data on the nodes"
+	if p.conf.Resource(r).OCF != nil {
+		compare += ", as described in docs/how-to/replicated-agents.md"
+	}
+	return withoutRecommendation(why, s.Replica(r).Since, reason.Do(compare))
 }
 
 // describeInitialData explains why no replica has been chosen, and gives the evidence that the nodes have reported.

@@ -15,6 +15,9 @@ import (
 func ForecastSteps(r plan.Forecast) []control.Step {
 	out := []control.Step{}
 	for _, s := range r.Steps {
+		if s.Assumed {
+			s.Node = ""
+		}
 		out = append(out,
 			control.Step{Kind: s.Kind, Node: string(s.Node), Group: string(s.Group), Code: string(s.Reason.Code), Text: s.Text})
 	}

@@ -15,7 +15,8 @@ var (
 	// dlmAgents depend on the kernel's distributed lock manager, which gets its membership from Corosync.
 	dlmAgents = []string{"pacemaker:controld", "pacemaker:o2cb", "ocfs2:o2cb", "heartbeat:clvm", "lvm2:clvmd"}
 	// datalessAgents are promotable, but their replicas store nothing that a promotion could erase.
-	datalessAgents = []string{"pacemaker:Stateful", "heartbeat:Stateful", "heartbeat:conntrackd", "heartbeat:sg_persist", "heartbeat:mpathpersist"}
+	datalessAgents = []string{"pacemaker:Stateful", "heartbeat:Stateful", "heartbeat:conntrackd", "heartbeat:sg_persist", "heartbeat:mpathpersist",
+		"heartbeat:SAPInstance"}
 	// pacemakerOnlyAgents are components of Pacemaker itself.
 	pacemakerOnlyAgents = []string{"pacemaker:remote", "pacemaker:ClusterMon", "heartbeat:ClusterMon"}
 )
@@ -23,6 +24,17 @@ var (
 // storesData reports whether the replicas of a promotable agent may have data of their own.
 func (a *Agent) storesData() bool {
 	return !slices.Contains(datalessAgents, a.opt.Provider+":"+a.opt.Agent)
+}
+
+// switchoverLoss returns ReplicaStatus.Unreplicated for a primary. A switchover is known to lose nothing only if picket verifies it, or
+// if no write is acknowledged without the replicas that may take over.
+func (r *replica) switchoverLoss() string {
+	isSynchronous := r.opt.Provider+":"+r.opt.Agent == "heartbeat:pgsql" &&
+		slices.ContainsFunc(r.opt.Params, func(p state.Param) bool { return p.Name == "rep_mode" && p.Value == "sync" })
+	if !r.storesData() || r.logReader() != nil || isSynchronous {
+		return ""
+	}
+	return "any unreplicated writes"
 }
 
 // CopiesData reports whether a new replica of a promotable agent is known to receive all data automatically.

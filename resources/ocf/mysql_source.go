@@ -98,13 +98,17 @@ func (r *replica) saveSource(ctx context.Context, isRunning bool) (err error) {
 // recordBase publishes the data with which the local server is about to be promoted.
 func (r *replica) recordBase(ctx context.Context, promotion string) error {
 	if !r.erasesPositions() {
-		return nil
+		return r.recordRedisBase(ctx, promotion)
 	}
 	previous, err := r.server.readPosition(ctx)
 	if err != nil || previous.History == "" {
 		return err
 	}
-	value := encode(base{promotion, previous})
+	return r.setBase(ctx, base{promotion, previous})
+}
+
+func (r *replica) setBase(ctx context.Context, began base) error {
+	value := encode(began)
 	return r.setAttribute(ctx, attributeKey{name: basePrefix + r.opt.Instance, forever: true}, &value)
 }
 

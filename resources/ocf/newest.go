@@ -142,16 +142,19 @@ func (r *replica) checkNewest(ctx context.Context) error {
 	}
 	positions, interrupted := r.readPositions(ctx, b), r.wasInterrupted(ctx)
 	own, hasOwn := positions[b.Self]
+	isOutdated := hasOwn && r.hasOutdatedDump(b, own)
 	for _, p := range b.Nodes {
 		other, hasOther := positions[p.Name]
 		switch {
 		case p.Name == b.Self:
 		case hasOther && !hasOwn:
 			return fmt.Errorf("the position of the replica cannot be read, so picket cannot compare it with that on %s", p.Name)
-		case hasOther && r.server.lacks(own, other, p.Complete):
+		case hasOther && r.server.lacks(own, other, p.Complete || isOutdated):
 			return behindError{fmt.Errorf("the replica lacks writes that the replica on %s has", p.Name)}
 		case interrupted && b.canTakeOver(p) && !(hasOther && r.server.lacks(other, own, true)):
 			return behindError{crashError(p.Name)}
+		case isOutdated && !hasOther && !own.Empty: // A server that restarts empty saves no dump, so neither would the other.
+			return unreadPeerError(p)
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package ocf
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -48,5 +49,33 @@ func TestReplicaOutlivesFailedMonitor(t *testing.T) {
 				t.Errorf("the replica is %+v, want %s", c, test.want)
 			}
 		})
+	}
+}
+
+// TestUnverifiedSwitchoverNeedsConsent checks which primaries report that a switchover may lose writes.
+func TestUnverifiedSwitchoverNeedsConsent(t *testing.T) {
+	t.Parallel()
+	for agent, want := range map[string]bool{
+		"suse:SAPHana": true, "heartbeat:db2": true, "heartbeat:pgsql async": true, "heartbeat:pgsql sync": false, "heartbeat:pgsqlms": false,
+		"heartbeat:redis": false, "heartbeat:mariadb": false, "heartbeat:mysql": false, "pacemaker:Stateful": false, "heartbeat:conntrackd": false,
+	} {
+		name, mode, _ := strings.Cut(agent, " ")
+		a := &Agent{opt: Options{Params: []state.Param{{Name: "rep_mode", Value: mode}}}}
+		a.opt.Provider, a.opt.Agent, _ = strings.Cut(name, ":")
+		if got := newReplica(a, nil).switchoverLoss(); (got != "") != want {
+			t.Errorf("%s: the loss is %q", agent, got)
+		}
+	}
+
+	p := newPairFixture(t, "")
+	p.setOwner("node1", 10)
+	checkError(t, "promotion", p.Start(t.Context(), 10, false), "")
+	if c := p.reconcileOnce(); c.Unreplicated == "" {
+		t.Errorf("the primary of an unknown agent reports %+v", c)
+	}
+	checkError(t, "demotion", p.Stop(t.Context()), "")
+	p.setOwner("", 0)
+	if c := p.reconcileOnce(); c.Unreplicated != "" {
+		t.Errorf("the demoted replica reports %+v", c)
 	}
 }

@@ -68,6 +68,7 @@ func redisPosition(info record) position {
 	if branch := info.number("second_repl_offset"); branch > 0 { // It is the first offset of the current history, or -1.
 		p.Previous, p.Unwritten = info["master_replid2"], branch > p.Offset
 	}
+	p.LosesOffset = info.number("aof_enabled") != 0
 	p.Empty = info.number("loading") == 0 && info.number("number_of_libraries") == 0
 	for _, value := range info {
 		if strings.HasPrefix(value, "keys=") { // INFO lists only the databases that have keys.

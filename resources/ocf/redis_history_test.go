@@ -3,6 +3,10 @@ package ocf
 import (
 	"encoding/json"
 	"testing"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
 )
 
 // TestRedisWithAnOldDump compares a primary with a replica outside the in-sync set that has followed the promotion from A to B.
@@ -38,4 +42,29 @@ func FuzzPositions(f *testing.F) {
 			t.Errorf("neither %+v nor %+v could be promoted", a, b)
 		}
 	})
+}
+
+// TestOutdatedDump checks which servers on node1 count as having gone back to before a promotion that began at offset 500 of history B.
+func TestOutdatedDump(t *testing.T) {
+	r := &replica{server: redisServer{}}
+	for name, c := range map[string]struct {
+		promoted, last ids.Node
+		info           record
+		want           bool
+	}{
+		"an old dump":                  {"node2", "node2", record{"master_replid": "A", "master_repl_offset": "100"}, true},
+		"a dump of the former replica": {"node1", "node1", record{"master_replid": "B", "master_repl_offset": "400"}, true},
+		"a current dump":               {"node1", "node1", record{"master_replid": "C", "master_repl_offset": "500"}, false},
+		"a replica that has lagged":    {"node2", "node2", record{"master_replid": "B", "master_repl_offset": "400"}, false},
+		"an append-only file":          {"node1", "node1", record{"master_replid": "X", "aof_enabled": "1"}, false},
+		"another primary was adopted":  {"node2", "node1", record{"master_replid": "A", "master_repl_offset": "100"}, false},
+	} {
+		b := clusterView{View: resources.View{Self: "node1", Attributes: []state.Attribute{
+			{Name: basePrefix, Value: encode(base{promotionID(c.promoted, 7), position{History: "B", Offset: 500}})},
+			{Name: lastPrimaryPrefix, Value: encode(lastPrimary{Node: c.last})},
+		}}}
+		if got := r.hasOutdatedDump(b, redisPosition(c.info)); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
 }

@@ -175,3 +175,36 @@ func TestRedisRestartsEmpty(t *testing.T) {
 		t.Errorf("the empty server is %+v, and the replica has %s keys; want it lost, and %d keys", b.peer(), c.count(a), c.rows-1)
 	}
 }
+
+// TestRedisRestartsWithAnOldDump checks that a dump from several promotions ago does not erase the keys of a replica.
+func TestRedisRestartsWithAnOldDump(t *testing.T) {
+	c := newRedisCluster(t)
+	if c == nil {
+		return
+	}
+	a, b := c.a, c.b
+	a.firstStart("node1")
+	b.awaitInSync()
+	a.redis("save")
+	dump, err := os.ReadFile(a.dir + "/dump.rdb")
+	c.must(err)
+	for _, next := range []*serverNode{b, a} {
+		next.other().demote()
+		next.takeOver()
+		next.other().awaitInSync()
+	}
+	b.breakLink()
+	b.awaitReported("link to the primary is down")
+	a.killServer()
+	a.demote()
+	c.must(a.replica.Halt(c.ctx()))
+	c.must(os.WriteFile(a.dir+"/dump.rdb", dump, 0o644))
+	a.checkRefused("lacks writes that the replica on node2 has")
+	if c.count(a) != "1" || c.count(b) != fmt.Sprint(c.rows-1) {
+		t.Fatalf("the servers have %s and %s keys, want 1 and %d", c.count(a), c.count(b), c.rows-1)
+	}
+
+	t.Log("the replica's node is down")
+	c.changePeer(b.name, func(p *resources.Peer) { p.Up = false })
+	a.checkRefused("older than the last promotion")
+}

@@ -91,6 +91,9 @@ var startingStatus = resources.ReplicaStatus{Is: state.CopyBusy, Why: "the repli
 // reconcile does the work of Tend.
 func (r *replica) reconcile(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	primary := resources.ReplicaStatus{Is: state.CopyReady, Primary: true, Origin: string(v.Self)}
+	if v.Owner == v.Self {
+		primary.Unreplicated = r.switchoverLoss()
+	}
 	switch {
 	case r.opt.Cluster == nil || v.Passive && !v.Founded:
 		return r.probeWithoutRaftLog(ctx, primary)

@@ -63,7 +63,7 @@ func (r *replica) recordFault(ctx context.Context, f replicationFault) error {
 // awaitLink reads the state of replication until settled accepts it or the attempts are used up, and returns the last result.
 func (r *replica) awaitLink(ctx context.Context, primary ids.Node, settled func(link) bool) (link, error) {
 	for try := 1; ; try++ {
-		l, err := r.server.readLink(ctx, primary)
+		l, err := r.logReader().readLink(ctx, primary)
 		if err != nil {
 			return l, fmt.Errorf("the state of replication cannot be read: %w", err)
 		}
@@ -84,10 +84,12 @@ func (r *replica) recordReplicationState(ctx context.Context, promotion string) 
 	b := r.clusterView()
 	primary, current := b.primary()
 	switch {
-	case r.server == nil:
+	case r.logReader() == nil:
 		return r.recordFault(ctx, replicationFault{}) // An earlier resource with the same name may have left a fault.
 	case promotion == "" || promotion != current || primary == b.Self:
 		return nil
+	case r.server == nil: // While there is a primary, the agent's score says whether the replica has caught up.
+		return r.recordFault(ctx, replicationFault{})
 	case promotion == promotionID(primary, 0): // A replica of an adopted primary may know it under any name.
 		primary = ""
 	}
@@ -126,13 +128,13 @@ func (r *replica) excludeDisconnected(ctx context.Context, before clusterView) (
 // recordLogEnd publishes the position that the replicas of a demoted primary have to reach. If that fails, the replicas
 // treat the demotion like a crash.
 func (r *replica) recordLogEnd(ctx context.Context, promotion string) {
-	if r.server == nil {
+	if r.logReader() == nil {
 		return
 	}
 	ctx, cancel := withTimeoutFraction(ctx, 3, time.Hour)
 	defer cancel()
 	value := ""
-	if end, err := r.server.readLogEnd(ctx); err == nil && promotedNode(promotion) == r.opt.Node {
+	if end, err := r.logReader().readLogEnd(ctx); err == nil && promotedNode(promotion) == r.opt.Node {
 		value = strings.TrimSpace(fmt.Sprintf("%s|%d %d %s", promotion, end.File, end.Offset, end.History))
 		_ = r.recordSource(ctx, promotion, end, true)
 	}
@@ -161,10 +163,11 @@ var errReceiving = errors.New("the replica is still receiving the last writes of
 // caller must hold agentLock.
 func (r *replica) recordFaultIfWritesMissing(ctx context.Context, promotion string) error {
 	b, node := r.clusterView(), promotedNode(promotion)
-	if r.server == nil || node == b.Self || r.notifiedDemotion == promotion || b.recordedReplicationFault(b.Self).isConfirmed() {
+	end := b.logEnd(promotion)
+	canCheck := r.server != nil || r.logReader() != nil && end.Offset != 0
+	if !canCheck || node == b.Self || r.notifiedDemotion == promotion || b.recordedReplicationFault(b.Self).isConfirmed() {
 		return nil
 	}
-	end := b.logEnd(promotion)
 	isCatchingUp := func(l link) bool { return !l.hasReached(end) && l.receiving }
 	l, err := r.awaitLink(ctx, "", func(l link) bool { return !isCatchingUp(l) })
 	_, successor := r.clusterView().primary()

@@ -13,14 +13,19 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// A server is a database that picket queries itself, because its agent does not reliably report the state of the data.
-type server interface {
-	// readPosition returns the end of the data that a promotion of this server would keep.
-	readPosition(ctx context.Context) (position, error)
+// A logReader shows whether a replica has received the last writes of a demoted primary.
+type logReader interface {
 	// readLink returns the state of replication. primary is the expected source, or "" if that is unknown.
 	readLink(ctx context.Context, primary ids.Node) (link, error)
 	// readLogEnd returns the position that link.received must reach after this server has been demoted.
 	readLogEnd(ctx context.Context) (position, error)
+}
+
+// A server is a database that picket queries itself, because its agent does not reliably report the state of the data.
+type server interface {
+	logReader
+	// readPosition returns the end of the data that a promotion of this server would keep.
+	readPosition(ctx context.Context) (position, error)
 	// lacks reports whether the positions prove that an in-sync replica at own lacks writes of a replica at other.
 	lacks(own, other position, isOtherInSync bool) bool
 }
@@ -30,6 +35,14 @@ var servers = map[string]func(*replica) server{
 	"heartbeat:redis":   func(r *replica) server { return redisServer{r} },
 	"heartbeat:mariadb": func(r *replica) server { return mariaDBServer{sqlServer{r}} },
 	"heartbeat:mysql":   func(r *replica) server { return mySQLServer{sqlServer{r}} },
+}
+
+// logReader returns nil if picket cannot verify a switchover.
+func (r *replica) logReader() logReader {
+	if r.opt.Provider+":"+r.opt.Agent == "heartbeat:pgsqlms" {
+		return pafReader{r}
+	}
+	return r.server
 }
 
 // isUnverified implements [kind.Kind.Unverified].
@@ -48,6 +61,8 @@ type position struct {
 	// Empty is set if the server provably has no data.
 	Empty    bool `json:"empty,omitempty"`
 	Writable bool `json:"writable,omitempty"`
+	// LosesOffset is set if a restart of the server resets its offset, although it keeps its data.
+	LosesOffset bool `json:"-"`
 }
 
 // compare returns a positive number if p is further along than o, provided that their offsets are comparable.

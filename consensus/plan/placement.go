@@ -23,6 +23,8 @@ type placement struct {
 	// releaseReason, if set, is why the owner must release the group. releaseWait, if set, names a dependent
 	// group that must stop first.
 	releaseReason, releaseWait reason.Reason
+	// lossWait is set if the group stays on its owner although it is due to move, because that would lose data.
+	lossWait reason.Reason
 	// quorumShutdown is set if clean shutdowns are about to end quorum (see quorumShutdownReason).
 	quorumShutdown    reason.Reason
 	verdicts          []Verdict
@@ -115,6 +117,7 @@ func (c *situation) place() {
 	}
 	if (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && c.v.canRevoke(g) {
 		c.releaseReason = c.findReleaseReason(c.s, c.f, c.v, c.reserved, c.constraints, c.all, c.at)
+		c.postponeLossyRelease()
 		c.postponeBlockedRelease()
 	}
 	c.dormant, c.placed = c.constraints.isDormant(c.all, c.at) || c.isFailoverBlocked(), true
@@ -301,7 +304,7 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 		return p.quorumShutdown
 	case evicting != state.Unrestricted:
 		return x.restrictionReason(&f, evicting, p.group)
-	case !slices.Contains(p.conf.Nodes, x.node.Name):
+	case !slices.Contains(p.conf.Nodes, x.node.Name) && p.lossWait.IsZero():
 		return reason.New(reason.NodeNotListed, "node", owner)
 	case !state.SameResources(p.group.Held, p.conf.Resources) && !s.AwaitsResourceRelease(p.group, reserved):
 		return reason.New(reason.ConfigChanged)
@@ -323,7 +326,7 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 		return reason.Reason{}
 	case !x.self && x.fact.Age > 2*timingOf(s).Interval:
 		return reason.Reason{} // The owner may have just failed, and other groups would stop for a move that never happens.
-	case p.group.MoveTo == p.best.Node:
+	case p.group.MoveTo == p.best.Node && p.lossWait.IsZero():
 		return reason.New(reason.Moved, "node", string(p.best.Node))
 	case p.group.Why.Code == reason.PowerOffRisked && x.excluded.Code == reason.LateAttempt:
 		return x.excluded

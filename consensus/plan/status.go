@@ -60,6 +60,7 @@ var runningReasons = []func(*situation) reason.Reason{
 	(*situation).awaitsDisk,
 	(*situation).failsClientCheck,
 	(*situation).lacksResource,
+	(*situation).awaitsConsent,
 	(*situation).awaitsMove,
 	(*situation).lacksHealthCheck,
 	(*situation).followsReplica,
@@ -188,6 +189,7 @@ func (c *situation) awaitsDependents() reason.Reason { return c.releaseWait }
 func (c *situation) awaitsDisk() reason.Reason       { return c.s.DiskWaitReason(c.group) }
 func (c *situation) failsClientCheck() reason.Reason { return c.clientCheckStatus(&c.s, c.f) }
 func (c *situation) lacksResource() reason.Reason    { return c.missingResource }
+func (c *situation) awaitsConsent() reason.Reason    { return c.lossWait }
 func (c *situation) awaitsMove() reason.Reason       { return c.pendingMoveReason(c.group.Owner.Node) }
 func (c *situation) lacksHealthCheck() reason.Reason { return c.failedTrialReason() }
 func (c *situation) followsReplica() reason.Reason   { return c.readStatus(&c.s) }

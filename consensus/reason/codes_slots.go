@@ -14,11 +14,15 @@ const (
 	DatabaseSubscriptionAltered Code = "DATABASE_SUBSCRIPTION_ALTERED"
 	DatabaseSubscriptionAsync   Code = "DATABASE_SUBSCRIPTION_ASYNC"
 	RefusedSwitchoverLoss       Code = "REFUSED_SWITCHOVER_LOSS"
+	SwitchoverWaits             Code = "SWITCHOVER_WAITS"
 )
 
 var slotCatalogue = []definition{
 	{RefusedSwitchoverLoss, Info, Informs, "{why}",
-		Remedy{Do("see 'Switch over' in docs/how-to/postgresql.md"), Do("to accept that loss, repeat the command with --accept-loss").Risky()}},
+		Remedy{Do("see 'Data loss' in docs/concepts/replication.md"), Do("to accept that loss, repeat the command with --accept-loss").Risky()}},
+	{SwitchoverWaits, Warning, NeedsRepair | Noteworthy,
+		"group {group} stays on {node} although {why}, because a switchover would lose {loss}",
+		Remedy{Do("see 'Data loss' in docs/concepts/replication.md"), Do("to accept that loss, move the group with --accept-loss").Risky()}},
 	{DatabaseSlotAbandoned, Warning, NeedsRepair | Standing,
 		"the standby of {resource} on {node} retains WAL for the unused replication slots {slots}",
 		Remedy{Run("unless a consumer still needs a slot, drop it on {node}", "select pg_drop_replication_slot('NAME')")}},

@@ -92,6 +92,7 @@ func (cmd Grant) apply(c applyContext) Result {
 	if len(gc.PreferApart) > 0 && !gc.Failback && g.MoveTo != cmd.To.Node && g.MoveTerm.IsZero() {
 		g.MoveTo = "" // A move that was kept to override 'prefer_apart' must not act as a failback.
 	}
+	g.MoveAcceptsLoss = false
 	g.Owner = cmd.To
 	g.Epoch = ids.Epoch(c.index)
 	g.Phase = PhaseGranted

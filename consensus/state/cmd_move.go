@@ -16,12 +16,17 @@ type Move struct {
 	To       ids.Node      `json:"to"`
 	Operator string        `json:"operator"`
 	For      time.Duration `json:"for,omitempty"`
+	// AcceptLoss becomes Group.MoveAcceptsLoss (format 11).
+	AcceptLoss bool `json:"accept_loss,omitempty"`
 }
 
 func (cmd Move) apply(c applyContext) Result {
 	gc := c.s.Config.Group(cmd.Group)
 	if gc == nil || c.s.Group(cmd.Group) == nil {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
+	}
+	if cmd.AcceptLoss && !c.has(RuleUnreplicatedData) {
+		return Result{Refused: c.s.MissingRuleReason("a move that accepts a loss", RuleUnreplicatedData)}
 	}
 	if r := checkOverrideDuration(cmd.For); !r.OK() {
 		return r
@@ -48,6 +53,7 @@ func (cmd Move) apply(c applyContext) Result {
 	if cmd.To == "" || (stays && !c.s.keepsCompletedMove(gc, cmd.To, false) && cmd.For == 0) {
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 	}
+	g.MoveAcceptsLoss = cmd.AcceptLoss && g.MoveTo != "" && !stays
 	g.Failures = slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == cmd.To })
 	if cmd.To != "" {
 		g.clearEvictionsFrom(cmd.To)

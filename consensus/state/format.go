@@ -259,6 +259,9 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 		entries = entries || s.Nodes[i].Falls != nil
 	}
 	for i := range s.Groups {
+		if g := &s.Groups[i]; g.MoveAcceptsLoss && !s.Has(RuleUnreplicatedData) {
+			violate("format", "the move of group %s has a field that requires format 11", g.Name)
+		}
 		entries = entries || s.Groups[i].Left != nil
 		for _, f := range s.Groups[i].Failures {
 			hasWallClockTimes, entries = hasWallClockTimes || f.Times != nil, entries || f.Recent != nil

@@ -249,7 +249,7 @@ const (
 	RuleBootstrapSecretExpires Rule = 11
 	// RuleFormerOwnersBindConfig refuses a configuration that promises a single instance of what a former owner may still run.
 	RuleFormerOwnersBindConfig Rule = 11
-	// RuleUnreplicatedData lets a primary report the data that a switchover would lose.
+	// RuleUnreplicatedData lets a primary report the data that a switchover would lose, and a move accept that loss.
 	RuleUnreplicatedData Rule = 11
 	// RuleFailoverCancelsMove ends the pending move of a replicated resource when its owner fails.
 	RuleFailoverCancelsMove Rule = 11

@@ -243,6 +243,9 @@ type Group struct {
 	// when the time limit in MoveTerm expires.
 	MoveTo   ids.Node       `json:"move_to,omitempty"`
 	MoveTerm OverrideExpiry `json:"move_term,omitzero"`
+	// MoveAcceptsLoss is set if the move may lose the data that only a primary has. It means nothing without MoveTo, and ends with
+	// the next grant, because a move that remains in effect can cause further switchovers (format 11).
+	MoveAcceptsLoss bool `json:"move_accepts_loss,omitempty"`
 	// Unmanaged is set while an operator has forbidden picket to start or stop the group's resources.
 	// UnmanagedTerm is the time limit of that override, if any.
 	Unmanaged     bool           `json:"unmanaged,omitempty"`

@@ -101,6 +101,9 @@ func (b *fakeBackend) Status(context.Context) (control.Status, error) {
 		s.Groups = []control.GroupStatus{{Name: "web", Owner: "node1"}}
 		s.Conditions = []control.Condition{{Code: "DATABASE_SLOT_AT_RISK", Subject: "web", Text: "a switchover loses feed"}}
 	}
+	if b.state == "database" {
+		s = withDatabase(s)
+	}
 	if b.state == "led" {
 		s.Source = control.SourceLeader
 	}
@@ -196,6 +199,8 @@ func (b *fakeBackend) Operate(_ context.Context, op control.Operation) (control.
 	b.ops = append(b.ops, fmt.Sprintf("%s %s %s %s", op.Kind, op.Group, op.Resource, op.To))
 	b.mu.Unlock()
 	switch {
+	case b.state == "database":
+		return answerAsDatabase(op)
 	case strings.Contains(op.Text, "canary"):
 		return control.Answer{}, control.Usage("the daemon was sent a password")
 	case op.Node == "owner" || strings.Contains(op.Text, "# refuse"):

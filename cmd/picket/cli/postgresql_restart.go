@@ -139,7 +139,23 @@ func (x *rollingRestart) plan(ctx context.Context) ([]ids.Node, error) {
 	if x.switchover && x.servers.AwaitsPrimary(ids.Node(g.Owner)) {
 		return nil, control.Refused("", "a switchover cannot lower max_connections or a similar limit", "omit --switchover")
 	}
+	if err := x.refuseLossySwitchover(ctx, order); err != nil {
+		return nil, err
+	}
 	return order, x.refuseProblems()
+}
+
+// refuseLossySwitchover refuses the switchover before any server is restarted for it. If the primary does not answer, the move decides.
+func (x *rollingRestart) refuseLossySwitchover(ctx context.Context, order []ids.Node) error {
+	primary := ids.Node(x.db.group.Owner)
+	if !x.switchover || x.acceptLoss || !slices.Contains(order, primary) {
+		return nil
+	}
+	var loss string
+	if err := x.askDatabase(ctx, x.db, string(primary), &loss, postgresql.RequestSwitchoverLoss, ""); err != nil || loss == "" {
+		return nil
+	}
+	return operate.SwitchoverRefusal(ids.Resource(x.db.resource), primary, sanitizeLine(loss))
 }
 
 // involves reports whether the command depends on a node's server. An asynchronous one must be named, so that its loss

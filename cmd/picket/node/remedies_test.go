@@ -129,7 +129,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.PingLost, reason.PingRefused, reason.PlaceTaken, reason.PowerSupplyOff, reason.ReachesLess,
 		reason.ReadOnPrimary, reason.ReadUnfit, reason.NobodyAlerted, reason.ResourceUnsafe,
 		reason.DatabaseSlotAbandoned, reason.DatabaseSlotAtRisk, reason.DatabaseSlotInvalid, reason.DatabaseSlotLags,
-		reason.RefusedSwitchoverLoss, reason.DatabaseSettingRaised, reason.DatabaseCancelUnguarded, reason.DatabaseStatementTimeout,
+		reason.RefusedSwitchoverLoss, reason.SwitchoverWaits, reason.DatabaseSettingRaised, reason.DatabaseCancelUnguarded, reason.DatabaseStatementTimeout,
 		reason.DatabaseSlotNotSynced, reason.DatabaseSubscriptionAsync, reason.DatabaseArchiveFailing, reason.WaitsForDetach,
 		reason.DatabaseFileOverwritten, reason.DatabaseCommitsBlocked, reason.PoolHasMinimum,
 		reason.DatabaseConfigInvalid, reason.DatabaseSettingOverridden, reason.DatabaseSettingRemoved, reason.DatabaseSettingsRejected,

@@ -23,9 +23,10 @@ group was unmanaged.
 
 The command is refused while a manually promoted replica is a primary, because picket would
 demote it and discard the writes that only it has.`,
-		Flags: addForceDemotionFlag,
+		Flags: addResumeFlags,
 	},
-	already: func(op control.Operation) string { return "group " + op.Group + " is already managed" },
+	movesGroups: true,
+	already:     func(op control.Operation) string { return "group " + op.Group + " is already managed" },
 	waits: func(o *prediction, op control.Operation) []wait {
 		name := ids.Group(op.Group)
 		if findGroupView(o.forecast.Groups, name).Is(state.GroupUnmanaged) {
@@ -39,7 +40,8 @@ demote it and discard the writes that only it has.`,
 	},
 }
 
-func addForceDemotionFlag(f Flags, op *control.Operation) func() error {
+func addResumeFlags(f Flags, op *control.Operation) func() error {
+	AddAcceptLossFlag(f, &op.AcceptLoss)
 	f.BoolVar(&op.Force, "accept-data-loss", false, "demote a manually promoted primary and lose the writes that only it has")
 	return func() error { return nil }
 }

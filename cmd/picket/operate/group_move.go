@@ -166,7 +166,8 @@ func (r *Operations) moveToTarget(ctx context.Context, op control.Operation, s s
 		return withWaits(a, r.verbs[op.Kind], op, r.predictCurrent(ctx)), nil
 	}
 	// The checks below can fail in the middle of a switchover, for example while the target's replica is promoted.
-	if isMovingTo(g, op) {
+	addsConsent := op.AcceptLoss && s.Has(state.RuleUnreplicatedData) && !g.MoveAcceptsLoss && g.Owner.Node != to && g.Phase == state.PhaseStarted
+	if isMovingTo(g, op) && !addsConsent {
 		if findGroupView(v.Plan.Groups, g.Name).Is(state.GroupHeld) {
 			if err := refuseIfStaysHeld(r.predictCurrent(ctx), op); err != nil {
 				return control.Answer{}, err
@@ -217,7 +218,8 @@ func (r *Operations) commitMove(ctx context.Context, op control.Operation) (cont
 	if others := antiColocatedGroupsOn(&s, name, to); len(others) > 0 {
 		text += fmt.Sprintf("; these groups must not share a node with it and will move away first: %s", strings.Join(others, ", "))
 	}
-	return r.commit(ctx, op, state.Move{Group: name, To: to, Operator: operatorNameWithReason(op), For: op.For}, text)
+	move := state.Move{Group: name, To: to, Operator: operatorNameWithReason(op), For: op.For, AcceptLoss: op.AcceptLoss && s.Has(state.RuleUnreplicatedData)}
+	return r.commit(ctx, op, move, text)
 }
 
 // awaitConfirmedNICs reports whether heartbeats are seen on the target's interfaces within moveWaitTimeout. They pause

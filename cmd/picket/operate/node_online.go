@@ -23,10 +23,11 @@ or if "failback", "prefer_apart" or "replica_of" in the cluster configuration ca
 
 The command is refused while a manually promoted replica on NODE is a primary, because picket
 would demote it and discard the writes that only it has.`,
-		Flags: addForceDemotionFlag,
+		Flags: addResumeFlags,
 	},
-	already: func(op control.Operation) string { return op.Node + " is not on standby or in maintenance" },
-	waits:   availabilityWaits,
+	movesGroups: true,
+	already:     func(op control.Operation) string { return op.Node + " is not on standby or in maintenance" },
+	waits:       availabilityWaits,
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		cmd := state.NodeMode{Node: ids.Node(op.Node), Operator: operatorNameWithReason(op)}
 		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("%s is no longer on standby or in maintenance", op.Node))

@@ -22,7 +22,7 @@ const lossQueryTimeout = 3 * time.Second
 
 // AddAcceptLossFlag registers the flag of every command that can move a primary.
 func AddAcceptLossFlag(f Flags, accept *bool) {
-	f.BoolVar(accept, "accept-loss", false, "move a database even if that loses replication slots or the rows of unlogged tables")
+	f.BoolVar(accept, "accept-loss", false, "move a primary even if that loses data that is not replicated")
 }
 
 // switchover is a move of the primary of a resource. to is "" if the target is not known yet.
@@ -36,6 +36,10 @@ func (r *Operations) refuseLossySwitchover(ctx context.Context, op control.Opera
 	s := r.State()
 	if op.AcceptLoss || len(promotableResourceNodes(&s.Config)) == 0 {
 		return nil
+	}
+	if move, ok := cmd.(state.Move); ok { // Otherwise the forecast would show the planner waiting for consent.
+		move.AcceptLoss = s.Has(state.RuleUnreplicatedData)
+		cmd = move
 	}
 	after, res := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
 	if !res.OK() {
@@ -51,13 +55,26 @@ func (r *Operations) refuseLossySwitchover(ctx context.Context, op control.Opera
 	var losses []string
 	for _, x := range findSwitchovers(&s, &after, before.view.Plan, o != nil) {
 		if loss := r.switchoverLoss(ctx, &s, x); loss != "" {
-			losses = append(losses, "a switchover of "+string(x.resource.ID)+" from "+string(x.from)+" would lose "+loss)
+			losses = append(losses, describeSwitchoverLoss(x.resource.ID, x.from, loss))
 		}
 	}
 	if len(losses) == 0 {
 		return nil
 	}
-	return cluster.RefusalError(reason.New(reason.RefusedSwitchoverLoss, "why", strings.Join(losses, "; ")))
+	return lossRefusal(strings.Join(losses, "; "))
+}
+
+// SwitchoverRefusal returns the error for a command that would move the primary of resource r, and thereby lose what loss describes.
+func SwitchoverRefusal(r ids.Resource, from ids.Node, loss string) error {
+	return lossRefusal(describeSwitchoverLoss(r, from, loss))
+}
+
+func describeSwitchoverLoss(r ids.Resource, from ids.Node, loss string) string {
+	return "a switchover of " + string(r) + " from " + string(from) + " would lose " + loss
+}
+
+func lossRefusal(why string) error {
+	return cluster.RefusalError(reason.New(reason.RefusedSwitchoverLoss, "why", why))
 }
 
 // findSwitchovers returns the primaries that move between the states before and after a command. It omits those that are leaving

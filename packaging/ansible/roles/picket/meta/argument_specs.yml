@@ -138,4 +138,4 @@ argument_specs:
       picket_accept_loss:
         type: bool
         default: false
-        description: Whether a drain may move a database that loses replication slots or the rows of unlogged tables.
+        description: Whether a drain may move a primary although that loses data, such as replication slots.

@@ -176,7 +176,15 @@ func TestEveryScheduleOfKeep(t *testing.T) {
 // stateWithRunningGroup returns a state in which node n1 runs group web.
 func stateWithRunningGroup(t *testing.T, c state.Config) state.State {
 	start := scenario.NewState()
-	for _, line := range []string{"admit n1 member eth0=10.0.0.1", "up n1 boot=a", "", "grant web n1", "started web"} {
+	var lines []string
+	for i, n := range c.Nodes {
+		admit := fmt.Sprintf("admit %s member eth0=10.0.0.%d", n.Name, i+1)
+		if i > 0 {
+			lines, admit = append(lines, "mint "+string(n.Name)), admit+" tok="+string(n.Name)
+		}
+		lines = append(lines, admit, fmt.Sprintf("up %s boot=%c", n.Name, 'a'+i))
+	}
+	for _, line := range append(lines, "", "grant web n1", "started web") {
 		var cmd state.Command = state.ConfigSet{Config: c}
 		if line != "" {
 			cmd, _ = scenario.ParseCommand(start, line)

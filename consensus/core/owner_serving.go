@@ -152,7 +152,7 @@ func (o *owner) updateServing(l *localGroup) {
 	s.owned, s.lifetime = g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.LapseAt == 0, 0
 	if s.owned {
 		s.lifetime = g.Proof().Lifetime
-		if len(g.Dropped) > 0 || g.MayBeKept || g.Coverage.Exposed {
+		if len(g.Dropped) > 0 || g.MayBeKept || g.Coverage.Exposed || len(g.Promised) > 0 {
 			s.lifetime = shorterLifetime(s.lifetime, (&state.GroupConfig{Resources: g.Held}).Proof().Lifetime)
 		}
 	}

@@ -79,6 +79,8 @@ type ReplicaStatus struct {
 	// Unreplicated describes the data that a switchover away from this replica would lose, as in "would lose the rows of ...". Such a
 	// switchover needs an operator's consent, and the group does not fail back. Like Why, it must not keep changing.
 	Unreplicated string
+	// Stalled lists the standbys that a primary keeps in the in-sync set because of View.KeepsStalled.
+	Stalled []ids.Node
 	// Detached is the response to View.Deposed. It is set if the replica confirms no further write of that primary, even
 	// after a restart of the service, the daemon or the machine.
 	Detached bool
@@ -174,6 +176,8 @@ type Peer struct {
 	// Complete is set if the node is in the in-sync set. Otherwise Behind records when and why it left the set.
 	Complete bool
 	Behind   state.OutOfSyncNode
+	// Stalled is state.State.IsStalled.
+	Stalled bool
 	// Async is set if no write may wait for the node. A node that has only just become asynchronous is still Complete until the
 	// owner has excluded it. Delay is its replay delay, which begins only then.
 	Async bool
@@ -184,6 +188,13 @@ type Peer struct {
 
 // Has reports whether the cluster has enabled the format of rule r.
 func (v View) Has(r state.Rule) bool { return v.Format >= r.Format() }
+
+// KeepsStalled reports whether standby p, which confirms no writes, stays in the in-sync set, given how many other standbys in the set
+// work. If its removal released no write, it would only prevent a failover. A replica can be repaired only outside the set, though.
+func (v View) KeepsStalled(p Peer, working int) bool {
+	needsRepair := p.Copy.Is == state.CopyFailed || p.Copy.Is == state.CopyLost || p.Copy.Cause == state.CauseResync
+	return v.Has(state.RuleStalledStandbys) && p.Complete && !p.Async && !needsRepair && state.BlocksWrites(working, v.Config.MinStandbys)
+}
 
 // Node returns the named node of the group, or the zero Peer if the group has no such node.
 func (v View) Node(name ids.Node) Peer {

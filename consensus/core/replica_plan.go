@@ -197,6 +197,7 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 			w.Unreplicated = was.Unreplicated
 		}
 	}
+	w.Stalled = state.JoinNodes(c.Stalled)
 	w = w.Clipped()
 	was, x := now.LatestReplicaReport(p.id, self), now.Replica(p.id)
 	// A node may have been added to the in-sync set after it reported that its data is lost.

@@ -151,6 +151,7 @@ func replicaPeer(s *state.State, x *state.Replica, n *state.Node, async *state.A
 		Up:       !n.Up.IsZero() && !n.Left && !s.IsMarkedForFencing(n.Name, n.Up.Boot) && !slices.Contains(silent, n.Name),
 		Silent:   slices.Contains(silent, n.Name) && !n.Left && !n.Leaving,
 		Complete: slices.Contains(x.Complete, n.Name),
+		Stalled:  s.IsStalled(x.Resource, n.Name),
 		Async:    async != nil,
 	}
 	if p.Async && !p.Complete {

@@ -51,6 +51,14 @@ func TestMinStandbys(t *testing.T) {
 	}
 }
 
+// TestStalledStandby checks that a stalled standby can stay in the in-sync set, provided that writes keep waiting for it. That they
+// are blocked anyway is not enough, because another standby can release them.
+func TestStalledStandby(t *testing.T) {
+	checkReplicas(t, replica.Config{Nodes: 3, Writes: 1, DefaultStandby: true, Stalls: true}, replica.None)
+	checkReplicas(t, replica.Config{Nodes: 2, Writes: 1, Delayed: 1, MinStandbys: 1, Stalls: true, Restores: true, Confirms: true}, replica.None)
+	checkReplicas(t, replica.Config{Nodes: 3, Writes: 1, DefaultStandby: true, Stalls: true, Without: replica.AwaitStalled}, replica.LostWrite)
+}
+
 // TestDefaultStandby checks that a write needs a standby exactly from the moment at which one has been in sync, until accept-loss.
 func TestDefaultStandby(t *testing.T) {
 	keepsPeak := wrapApply(func(s *state.State, _ state.ReplicaAccept) func(*state.State) {

@@ -60,7 +60,7 @@ func describeUnfinishedReturn(s *state.State, x *nodeView) string {
 				return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID)).Text()
 			case isReplicaBroken(c), r.Copies != state.Followed && c.Is != state.CopyReady:
 				return ReplicaReason(r, *c).Text()
-			case r.Copies == state.Promoted && !slices.Contains(s.Replica(r.ID).Complete, n):
+			case r.Copies == state.Promoted && !slices.Contains(s.WorkingReplicas(r.ID), n):
 				return "its replica of " + string(r.ID) + " is not in sync yet"
 			}
 		}

@@ -12,17 +12,23 @@ import (
 
 // tooFewStandbysReason returns the reason why the writes of a started group are waiting, or the zero Reason.
 func tooFewStandbysReason(s *state.State, g *state.Group) reason.Reason {
+	isOwner := func(n ids.Node) bool { return n == g.Owner.Node }
 	for i := range g.Held {
 		r := &g.Held[i]
 		if r.Copies != state.Promoted || g.Phase != state.PhaseStarted {
 			continue
 		}
-		if count, required := len(s.InSyncStandbys(g, r.ID)), s.RequiredStandbys(r); state.BlocksWrites(count, required) {
+		if count, required := len(slices.DeleteFunc(s.WorkingReplicas(r.ID), isOwner)), s.RequiredStandbys(r); state.BlocksWrites(count, required) {
 			return reason.New(reason.TooFewStandbys, "group", string(g.Name), "resource", string(r.ID),
 				"min", strconv.Itoa(required), "count", strconv.Itoa(count))
 		}
 	}
 	return reason.Reason{}
+}
+
+// stalledReason describes a replica for which State.IsStalled is true.
+func stalledReason(r ids.Resource, n ids.Node) reason.Reason {
+	return reason.New(reason.CopyBusy, "node", string(n), "resource", string(r), "why", "it confirms no new writes")
 }
 
 // minStandbysConditions reports the groups whose writes are waiting for more standbys.
@@ -51,7 +57,7 @@ func describeBlockedWrites(s *state.State, g *state.GroupConfig, without ...ids.
 		if r.Copies != state.Promoted {
 			continue
 		}
-		left := slices.DeleteFunc(slices.Clone(s.Replica(r.ID).Complete), func(n ids.Node) bool { return slices.Contains(without, n) })
+		left := slices.DeleteFunc(s.WorkingReplicas(r.ID), func(n ids.Node) bool { return slices.Contains(without, n) })
 		if required := s.RequiredStandbys(r); state.BlocksWrites(len(left)-1, required) {
 			return fmt.Sprintf("commits to %s wait for another standby, because min_standbys is %d", r.ID, required)
 		}

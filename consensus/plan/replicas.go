@@ -37,6 +37,8 @@ func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
 		switch c := s.LatestReplicaReport(r.ID, n); {
 		case p.reportsOverdue && r.Copies == state.Promoted && c != nil && c.Is == state.CopyReady && c.After != p.group.LastEpoch:
 			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
+		case s.IsStalled(r.ID, n) && p.group.MoveTo != n: // Only an operator can know that the fault is the primary's.
+			return stalledReason(r.ID, n)
 		case r.IsCheck() && n == p.checksWaivedOn:
 		case c == nil && owns, c != nil && c.Is == state.CopyReady:
 		case owns && r.Copies == state.Cloned && c.Is == state.CopyBusy: // The clone is new and about to start.
@@ -273,7 +275,7 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (state.Gr
 	var dataHolders []Verdict
 	for _, v := range p.verdicts {
 		if slices.Contains(nodes, v.Node) || slices.Contains(unreported, v.Node) {
-			if c := s.LatestReplicaReport(resource, v.Node); v.Reason.Code == reason.CopyBehind && c == nil {
+			if c := s.LatestReplicaReport(resource, v.Node); v.Reason.Code == reason.CopyBehind && (c == nil || c.Is == state.CopyStopped) {
 				return state.GroupStarting, reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
 			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
 				v.Reason = ReplicaReason(p.conf.Resource(resource), *c)
@@ -320,11 +322,11 @@ func KeepNodeListedAdvice(g ids.Group, n ids.Node) string {
 	return "keep " + string(n) + " in the nodes of group " + string(g) + " until another replica has caught up, then run: picket apply FILE"
 }
 
-// SoleInSyncReplica returns a resource whose only in-sync replica is on node n, and the resource's group. It
+// SoleInSyncReplica returns a resource whose only working in-sync replica is on node n, and the resource's group. It
 // returns empty values if there is no such resource.
 func SoleInSyncReplica(s *state.State, n ids.Node) (ids.Group, ids.Resource) {
 	for _, r := range s.Replicas {
-		if len(r.Complete) == 1 && r.Complete[0] == n {
+		if slices.Equal(s.WorkingReplicas(r.Resource), []ids.Node{n}) {
 			return s.GroupOf(r.Resource), r.Resource
 		}
 	}

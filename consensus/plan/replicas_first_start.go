@@ -25,7 +25,7 @@ func (p *placement) initialClaims(s *state.State, r ids.Resource) (claims []*sta
 }
 
 // stoppedClaimantWaitReason makes the first grant wait for an available node whose replica is still stopped. It has not looked at its
-// data yet, which may be newer than that of the first node to report.
+// data yet, which may be newer than that of the first node to report. From format 11 on, State.PromotionCandidates waits for any node.
 func (p *placement) stoppedClaimantWaitReason(s *state.State) reason.Reason {
 	for _, v := range p.verdicts {
 		if v.Reason.Code != reason.CopyBehind {

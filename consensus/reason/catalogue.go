@@ -831,7 +831,7 @@ var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, sl
 		"{node} is initializing its replica of {resource} and cannot take over {group} yet",
 		Remedy{Run("to see the progress, run", "picket why {group}")}},
 	{TooFewStandbys, Critical, Urgent,
-		"commits to {resource} are waiting, because min_standbys is {min} and the number of in-sync standbys is {count}; reads still work",
+		"commits to {resource} are waiting, because min_standbys is {min} and the number of working in-sync standbys is {count}; reads still work",
 		Remedy{Do("bring a standby back, or lower min_standbys in the cluster configuration"),
 			Run("to see the state of the standbys, run", "picket why {group}")}},
 	{CopyComplete, Info, Informs, "the replica of {resource} on {node} is in sync and can take over", nil},

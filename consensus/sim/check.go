@@ -141,7 +141,7 @@ func (w *World) checkLeaseExpiry(p *process) {
 		if p.audit.hasLeaseGrant {
 			from = max(from, p.audit.grantedRenewalAt)
 		}
-		if now > from+t.Lease+leaseSlack && !p.audit.stopRequested[run.group] && !w.mayBeKept(run.group, run.epoch) {
+		if now > from+t.Lease+leaseSlack && !run.byHand && !p.audit.stopRequested[run.group] && !w.mayBeKept(run.group, run.epoch) {
 			w.violationf("%s runs %s %v after its lease has ended and does not stop it", p.m.name, r, now-from-t.Lease)
 		}
 	}

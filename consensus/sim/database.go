@@ -76,6 +76,10 @@ type database struct {
 	// unlabelled is set if the system disk was replaced, so that the node does not know which epochs wrote its
 	// data.
 	unlabelled bool
+	// origin identifies the data that the disk had before the cluster was created, if it had any.
+	origin string
+	// hasSlot is set if the disk has data that is not replicated, and that is lost when the server follows another primary.
+	hasSlot bool
 	// lastInSyncAt is the last time at which the committed log had the node in the in-sync set.
 	lastInSyncAt time.Duration
 	// ignoresDetachUntil is the time until which the server keeps replicating although it was told to detach.
@@ -118,6 +122,7 @@ type primary struct {
 // standby is what a primary knows about another node.
 type standby struct {
 	awaited    bool          // Acknowledgements wait for this standby.
+	stalled    bool          // It is awaited although it has failed.
 	barrier    int           // The length of the history when awaited was set.
 	received   int           // The number of writes that it has confirmed.
 	caughtUpAt time.Duration // The last time at which it was connected and had every write from earlier rounds.

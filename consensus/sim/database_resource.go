@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -39,6 +41,9 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 		m.tendDRBD(v)
 	}
 	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data)), Detached: detached}
+	if db.hasSlot {
+		c.Unreplicated = "a replication slot"
+	}
 	if !db.unlabelled && db.damage == "" {
 		c.Position = db.data.end()
 	}
@@ -48,9 +53,11 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 	case !v.Passive && v.Node(v.Self).Complete && db.data.end().Precedes(v.Stop):
 		c.Is, c.Cause, c.Why = state.CopyLost, state.CauseBehindStop, "its data ends before the stop position"
 	case !v.Founded:
-		c.Origin = "empty"
+		c.Origin = cmp.Or(db.origin, "empty")
 	case !db.running:
 		c.Is, c.Why = state.CopyBusy, "it does not run"
+	case v.Node(v.Self).Stalled && m.hasDivergedFrom(m.w.machine(v.Owner)):
+		c.Is, c.Cause, c.Why = state.CopyBusy, state.CauseResync, "it has writes that the primary lacks"
 	case db.primary == nil && db.upstream == nil && v.Owner != "" && !v.Node(v.Self).Complete:
 		c.Is, c.Why = state.CopyBusy, "it waits for a primary"
 	}
@@ -61,6 +68,7 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 				c.Lag[n.Name] = p.lag(n.Name)
 			}
 		}
+		c.Stalled = p.findStalled(v)
 		p.countStandbys(v)
 		c.Confirmed = p.confirmPosition(v)
 		return c, p.nextInSyncChange(plan)
@@ -70,11 +78,32 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 
 func (p *primary) lag(n ids.Node) int64 { return int64(len(p.data)-p.standby(n).received) * writeSize }
 
+// hasFailed reports whether writes should no longer wait for a standby.
+func (p *primary) hasFailed(n resources.Peer) bool {
+	w, s := p.m.w, p.standby(n.Name)
+	isUp := n.Up || w.opt.Firewalls && n.Silent && p.isStreamingTo(w.machine(n.Name))
+	return n.Async || !isUp || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||
+		w.now-s.caughtUpAt > standbyTimeout || w.opt.Async && len(p.data)-s.received > maxAsyncLag
+}
+
+// findStalled marks and returns the failed standbys that stay in the in-sync set.
+func (p *primary) findStalled(v resources.View) (stalled []ids.Node) {
+	others := slices.DeleteFunc(slices.Clone(v.Nodes), func(n resources.Peer) bool { return n.Name == v.Self })
+	working := slices.DeleteFunc(slices.Clone(others), func(n resources.Peer) bool { return !n.Complete || p.hasFailed(n) })
+	for _, n := range others {
+		s := p.standby(n.Name)
+		if s.stalled = p.hasFailed(n) && v.KeepsStalled(n, len(working)); s.stalled {
+			stalled = append(stalled, n.Name)
+		}
+	}
+	return stalled
+}
+
 // countStandbys blocks or releases the writes, as min_standbys requires.
 func (p *primary) countStandbys(v resources.View) {
 	count := 0
 	for _, n := range v.Nodes {
-		if s := p.peers[n.Name]; n.Complete && s != nil && s.awaited {
+		if s := p.peers[n.Name]; n.Complete && s != nil && s.awaited && !s.stalled {
 			count++
 		}
 	}
@@ -133,7 +162,12 @@ func (m *machine) followPrimary(v resources.View) {
 		m.w.tracef("%s: discards %d writes that %s does not have", m.name, len(db.data)-len(db.data.commonPrefix(p.data)), owner.name)
 		db.data = db.data.commonPrefix(p.data)
 	}
-	db.upstream, db.unlabelled = p, false
+	db.upstream, db.unlabelled, db.hasSlot = p, false, false
+}
+
+// hasDivergedFrom reports whether m can reach the primary on owner, and has writes that this primary lacks.
+func (m *machine) hasDivergedFrom(owner *machine) bool {
+	return owner.db.primary != nil && m.w.canConnect(m, owner) && !owner.db.primary.data.extends(m.db.data)
 }
 
 // inSyncChange is a command that changes the in-sync set, together with the primary's reaction to its commit.
@@ -155,12 +189,8 @@ func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 			continue
 		}
 		s := p.standby(n.Name)
-		if w.opt.Firewalls && n.Silent && p.isStreamingTo(w.machine(n.Name)) {
-			n.Up = true
-		}
-		failed := n.Async || !n.Up || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||
-			w.now-s.caughtUpAt > standbyTimeout || w.opt.Async && len(p.data)-s.received > maxAsyncLag
-		switch {
+		switch failed := p.hasFailed(n); {
+		case s.stalled:
 		case failed && (n.Complete || s.awaited) && intact:
 			return &inSyncChange{plan.ExcludeEntry(n.Name, "it does not keep up", p.lag(n.Name)), func() {
 				s.awaited = false

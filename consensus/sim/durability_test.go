@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -103,29 +105,92 @@ func newPostgreSQLWorld(seed uint64, o Options) *World {
 	return w
 }
 
-// TestStalledStandbysBlockWrites checks that a primary with default settings acknowledges nothing alone, even after a reload or in
-// maintenance mode, and that one standby releases the writes.
+// interludes are the events that a scripted scenario must withstand at its critical moment. Each concerns machine m, and is over when
+// it returns.
+var interludes = []func(w *World, m *machine){
+	func(*World, *machine) {},
+	func(w *World, _ *machine) {
+		w.restartAllDaemons(200 * time.Millisecond)
+		w.run(10 * time.Second)
+	},
+	func(w *World, m *machine) {
+		w.submitOperatorCommand(state.NodeMaintenance{Node: m.name, Operator: "root"})
+		w.run(time.Second)
+		w.reload(m, nil)
+		w.run(10 * time.Second)
+		w.submitOperatorCommand(state.NodeMode{Node: m.name, Operator: "root"})
+		w.run(time.Second)
+	},
+	func(w *World, _ *machine) {
+		c := w.ledger.head.Config
+		c.Groups = slices.Clone(c.Groups)
+		c.Groups[0].Name += "-new"
+		w.applyUnconfirmed(c, state.MinConfirmWithin)
+		w.runUntil("the renaming is rolled back", func() bool { return w.stats.RolledBack > 0 })
+		w.run(20 * time.Second)
+	},
+	func(w *World, m *machine) {
+		m.hangDataDisk(5 * time.Second)
+		w.run(10 * time.Second)
+	},
+}
+
+// forEachInterlude runs play with each interlude and each of the given number of variants, and with more seeds in the slow tier.
+func forEachInterlude(t *testing.T, variants int, play func(seed uint64, variant int, interlude func(*World, *machine)) *World) {
+	t.Helper()
+	for i := range byTier(1, 8) * variants * len(interludes) {
+		play(uint64(i), i/len(interludes)%variants, interludes[i%len(interludes)]).reportViolations(t, uint64(i))
+	}
+}
+
+// primaryMachine waits for a primary, and returns its machine.
+func (w *World) primaryMachine() *machine {
+	isPrimary := func(m *machine) bool { return m.db.primary != nil }
+	w.runUntil("there is a primary", func() bool { return slices.ContainsFunc(w.machines, isPrimary) })
+	return w.machines[max(0, slices.IndexFunc(w.machines, isPrimary))]
+}
+
+// hasCondition reports whether the leader shows a condition with the given code.
+func (w *World) hasCondition(code reason.Code) bool {
+	return slices.ContainsFunc(w.leader().statusConditions(), func(c plan.Condition) bool { return c.Reason.Code == code })
+}
+
+// TestStalledStandbysBlockWrites checks that a primary with default settings acknowledges nothing alone, and that the status says so. One
+// standby must release the writes. If the primary is lost instead, a standby that has every acknowledged write must take over.
 func TestStalledStandbysBlockWrites(t *testing.T) {
-	for seed := range uint64(byTier(2, 40)) {
-		w := newPostgreSQLWorld(seed, Options{})
-		owner := w.machine(w.ledger.head.Groups[0].Owner.Node)
+	const oneRecovers, primaryFenced, primaryDetached, variants = 0, 1, 2, 3
+	forEachInterlude(t, variants, func(seed uint64, variant int, interlude func(*World, *machine)) *World {
+		detach := variant == primaryDetached
+		w := newPostgreSQLWorld(seed, Options{Confirm: true, Expiry: detach, Detach: detach, NoFence: detach})
+		owner := w.primaryMachine()
+		for _, m := range w.machines {
+			m.db.stalled = m != owner
+			w.run(time.Duration(seed%2) * 5 * time.Second) // The first standby then lacks acknowledged writes.
+		}
+		w.run(10 * time.Second)
+		interlude(w, owner)
+		owner = w.primaryMachine()
 		for _, m := range w.machines {
 			m.db.stalled = m != owner
 		}
-		w.run(10 * time.Second)
-		if seed%2 == 0 {
-			w.restartAllDaemons(200 * time.Millisecond)
+		if w.run(10 * time.Second); w.isDatabaseServed() || !w.hasCondition(reason.TooFewStandbys) {
+			w.violationf("writes are acknowledged (%t), or the status does not say that they wait", w.isDatabaseServed())
+		}
+		if variant == oneRecovers {
+			w.randomOtherMachine(owner).db.stalled = false
 		} else {
-			w.submitOperatorCommand(state.NodeMaintenance{Node: owner.name, Operator: "root"})
+			owner.keptOff = true
+			owner.powerOff("power cut")
+			for _, m := range w.machines {
+				m.db.stalled = false
+			}
 		}
-		w.run(20 * time.Second)
-		if set := w.ledger.head.Replica(dataResource).Complete; len(set) != 1 || w.isDatabaseServed() {
-			w.violationf("the in-sync set is %v, and writes are acknowledged: %t", set, w.isDatabaseServed())
-		}
-		w.randomOtherMachine(owner).db.stalled = false
 		w.runUntil("a write is acknowledged", w.isDatabaseServed)
-		w.reportViolations(t, seed)
-	}
+		if w.run(5 * time.Second); w.hasCondition(reason.TooFewStandbys) {
+			w.violationf("the status still says that writes wait")
+		}
+		return w
+	})
 }
 
 // TestDeafPrimaryKeepsStandbys checks that a database fails over although its primary has received no heartbeats.

@@ -42,3 +42,17 @@ var expiryMutants = []mutant{
 		{"state/proof.go", "on two nodes.\n\t\treturn RequiredProof{Kind: ProofFencing}", "on two nodes.\n\t\treturn RequiredProof{Kind: ProofNone}"},
 		{"state/proof.go", "r.Proof().Kind == ProofReservation && r.ID", "r.Filesystem != nil && r.ID"}}, 0, caughtByState},
 }
+
+// singleInstanceMutants each let a change of the configuration void a guarantee.
+var singleInstanceMutants = []mutant{
+	{"single instance: a change ignores a former owner", []sourceEdit{
+		{"state/cmd_config_set.go", `why != "" && c.has(RuleFormerOwnersBindConfig)`, "false"}}, 0, "TestServiceThatMovesToAFencedGroup"},
+	{"single instance: a promised resource may lapse", []sourceEdit{
+		{"state/proof.go", "g.HoldsPromisedResource() ||", "false ||"}}, 0, "TestServiceThatMovesToAFencedGroup"},
+	{"single instance: a rollback ignores a former owner", []sourceEdit{
+		{"state/confirmation.go", ", s.WhyFormerOwnerOverlaps(&s.Confirmation.Previous)", ""}}, 0, "TestServiceThatMovesToAFencedGroup"},
+	{"single instance: a rollback ends an operator's restriction", []sourceEdit{
+		{"state/confirmation.go", "s.WhyRestrictionEnds(&s.Confirmation.Previous), ", ""}}, 0, "TestRollbackBesideManualInstance"},
+	{"single instance: the health endpoint relies on a promise", []sourceEdit{
+		{"core/owner_serving.go", " || len(g.Promised) > 0", ""}}, 0, "TestPromiseThatIsWithdrawn"},
+}

@@ -55,6 +55,28 @@ var replicaMutants = []mutant{
 		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 0, caughtByPlan},
 }
 
+// primaryChoiceMutants each remove a rule about which replica becomes the primary.
+var primaryChoiceMutants = []mutant{
+	{"choice: a stalled standby leaves the set although it is required", []sourceEdit{
+		{"../resources/replica.go", "v.Has(state.RuleStalledStandbys) &&", "false &&"}}, 0, "TestStalledStandbysBlockWrites"},
+	{"choice: the status counts a stalled standby", []sourceEdit{
+		{"state/min_standbys.go", "return s.IsStalled(r, n)", "return false"}}, 0, "TestStalledStandbysBlockWrites"},
+	{"choice: a move outlasts the fence of the primary", []sourceEdit{
+		{"state/cmd_fence_confirm.go", "c.cancelInterruptedMove(g)", "_ = g"}}, 0, "TestFailoverDuringMove"},
+	{"choice: a move outlasts the detachment from the primary", []sourceEdit{
+		{"state/cmd_lapsed.go", "c.cancelInterruptedMove(c.mutableGroup(cmd.Group))", ""}}, 0, "TestFailoverDuringMove"},
+	{"choice: the first start ignores that the replicas differ", []sourceEdit{
+		{"state/replicas.go", "return c.Origin != claims[0].Origin", "return false"}}, 0, "TestFirstStart"},
+	{"choice: the first start does not wait for a stopped replica on a node that is down", []sourceEdit{
+		{"state/replicas.go", "s.Has(RuleFirstStartAwaitsStopped)", "false"}}, 0, "TestFirstStart"},
+	{"choice: status recommends a node in a tie", []sourceEdit{
+		{"plan/replicas_first_start.go", "return c.Origin != own.Origin && !isOlder", "return false && !isOlder"}}, 0, "TestFirstStart"},
+	{"choice: a failback destroys unreplicated data", []sourceEdit{
+		{"plan/switchover_loss.go", "if len(c.s.Replicas) == 0 ||", "if true ||"}}, 0, "TestUnreplicatedData"},
+	{"choice: a start does not prefer the replica with unreplicated data", []sourceEdit{
+		{"plan/replicas.go", `if c.Unreplicated != "" {`, "if false {"}}, 0, "TestUnreplicatedData"},
+}
+
 // divergenceMutants each remove one of the leader's reactions to diverged states.
 var divergenceMutants = []mutant{
 	{"divergence: nodes are still fenced while the states differ", []sourceEdit{

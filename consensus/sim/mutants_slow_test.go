@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-var mutantFilter = flag.String("mutant", "", "run only the mutants whose name contains this text")
+var mutantFilter = flag.String("mutant", "", "run only the mutants whose name or suite contains this text")
 
 // knownSeeds maps the names of mutants that take a long search to a seed that has detected them. That seed is
 // tried first. If a change to picket makes it ineffective, the search only takes longer, and the log of
@@ -51,7 +51,7 @@ var knownSeeds = map[string]uint64{
 // removal. The same tests must pass without a mutant.
 func TestMutants(t *testing.T) {
 	dir := t.TempDir()
-	list := slices.DeleteFunc(slices.Clone(allMutants), func(m mutant) bool { return !strings.Contains(m.name, *mutantFilter) })
+	list := slices.DeleteFunc(slices.Clone(allMutants), func(m mutant) bool { return !strings.Contains(m.name+" "+string(m.suite), *mutantFilter) })
 	files, err := writeOverlay(dir, list)
 	if err != nil {
 		t.Fatal(err)
@@ -84,8 +84,13 @@ func TestMutants(t *testing.T) {
 	}
 }
 
+func (s testSuite) isOneTest() bool { return strings.HasPrefix(string(s), "Test") }
+
 // dir returns the directory of the package whose tests must detect the mutant.
 func (m mutant) dir() string {
+	if m.suite.isOneTest() {
+		return filepath.Join("..", "sim")
+	}
 	switch m.suite {
 	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDetach, caughtByDeadline, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck,
 		caughtByReservedDisks, caughtByUnreached, caughtByStorageDrain, caughtByIsolation, caughtByStalledNode, caughtByPool, caughtByAlerts, caughtByAvailability:
@@ -100,6 +105,8 @@ func (m mutant) dir() string {
 func (m mutant) run(n int, program string) (string, error) {
 	tries := [][]string{{"-test.run", "TestScenarios"}, {"-test.run", "TestSeeds", "-seeds", fmt.Sprint(m.seeds), "-stop", "1"}}
 	switch seed := knownSeeds[m.name]; {
+	case m.suite.isOneTest():
+		tries = [][]string{{"-test.run", string(m.suite) + "$"}}
 	case m.suite == caughtByPower:
 		tries = [][]string{{"-test.run", "TestPower", "-from", fmt.Sprint(max(1, seed)), "-power-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByPairs:
@@ -218,6 +225,9 @@ func firstFailure(out string) (string, error) {
 // pkg is relative to this package.
 func buildTestProgram(dir, overlay, pkg string) (string, error) {
 	program := filepath.Join(dir, filepath.Base(pkg)+".test")
+	if _, err := os.Stat(program); err == nil { // Many suites share a package.
+		return program, nil
+	}
 	out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", program, pkg).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("the mutants do not build: %w\n%s", err, out)

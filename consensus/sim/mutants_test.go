@@ -18,7 +18,8 @@ type mutant struct {
 	suite testSuite
 }
 
-// testSuite selects the tests that must detect a mutant. The zero value selects TestScenarios and TestSeeds.
+// testSuite selects the tests that must detect a mutant. The zero value selects TestScenarios and TestSeeds. A value that
+// begins with "Test" is the name of one test of this package.
 type testSuite string
 
 // These suites are other tests of this package.
@@ -177,5 +178,5 @@ func TestMutantsFollowTheSource(t *testing.T) {
 }
 
 // allMutants lists the mutants that TestMutants runs.
-var allMutants = slices.Concat(safetyMutants, replicaMutants, detachMutants, availabilityMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
+var allMutants = slices.Concat(safetyMutants, replicaMutants, primaryChoiceMutants, singleInstanceMutants, detachMutants, availabilityMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
 	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, storageDrainMutants, isolationMutants, poolMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)

@@ -82,6 +82,8 @@ type runningResource struct {
 	volumeDisks []int
 	// hung is set if the resource serves no client and fails its health check until it is stopped.
 	hung bool
+	// byHand is set if an operator has started it, and no daemon knows of it.
+	byHand bool
 	// startedBy is the process that started or adopted the resource. It extends the lifetime, and restores an expired address.
 	startedBy *process
 	// inheritedBy is a process that found the address in its record. It extends the address only while that is present.

@@ -36,6 +36,9 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 	if report.Unreplicated != "" && !c.has(RuleUnreplicatedData) {
 		return Result{Refused: c.s.MissingRuleReason("the report of unreplicated data", RuleUnreplicatedData)}
 	}
+	if report.Stalled != "" && !c.has(RuleStalledStandbys) {
+		return Result{Refused: c.s.MissingRuleReason("the report of stalled standbys", RuleStalledStandbys)}
+	}
 	r := c.mutableReplica(cmd.Resource)
 	if r == nil {
 		return refuse(reason.RefusedUnknown, "what", "replicated resource", "name", clip(string(cmd.Resource)))
@@ -53,7 +56,7 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 // Clipped returns c with its strings truncated as they are in the state.
 func (c Copy) Clipped() Copy {
 	c.Why, c.Origin, c.Cause = clip(c.Why), clip(c.Origin), CopyCause(clip(string(c.Cause)))
-	c.Unreplicated = clip(c.Unreplicated)
+	c.Unreplicated, c.Stalled = clip(c.Unreplicated), clip(c.Stalled)
 	return c
 }
 

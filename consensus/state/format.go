@@ -290,6 +290,7 @@ func (s *State) hasNewerReplicaFields(x *Replica) bool {
 	return !s.Has(RuleRejoinedReplicas) && slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
 		!s.Has(RuleAsyncNodes) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Async != AsyncProgress{} }) ||
 		!s.Has(RuleUnreplicatedData) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Unreplicated != "" }) ||
+		!s.Has(RuleStalledStandbys) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Stalled != "" }) ||
 		!s.Has(RuleStopPosition) && x.Stop.Known() ||
 		!s.Has(RuleStandbyByDefault) && x.PeakStandbys != 0 ||
 		!s.Has(RuleReplicaCauses) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Cause != "" }) ||

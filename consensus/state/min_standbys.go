@@ -3,6 +3,7 @@ package state
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
 )
@@ -25,6 +26,23 @@ func (s *State) RequiredStandbys(r *ResourceConfig) int {
 		want = 1
 	}
 	return min(want, x.PeakStandbys)
+}
+
+// IsStalled reports whether node n is in the in-sync set of r, but the current primary reports that it confirms no writes. Such a
+// standby can take over, but does not count toward RequiredStandbys.
+func (s *State) IsStalled(r ids.Resource, n ids.Node) bool {
+	x := s.Replica(r)
+	return x != nil && slices.Contains(x.Complete, n) && slices.ContainsFunc(x.Copies, func(c Copy) bool {
+		return c.Stalled != "" && slices.Contains(strings.Split(c.Stalled, ", "), string(n)) &&
+			slices.ContainsFunc(s.Groups, func(g Group) bool {
+				return g.Owner.Node == c.Node && g.Owner.Boot == c.Boot && g.LapseAt == 0 && hasPromotable(g.Held, r)
+			})
+	})
+}
+
+// WorkingReplicas returns the in-sync set of r without the stalled standbys.
+func (s *State) WorkingReplicas(r ids.Resource) []ids.Node {
+	return cloneWithout(s.Replica(r).Complete, func(n ids.Node) bool { return s.IsStalled(r, n) })
 }
 
 // configuredStandbys returns the MinStandbys of a resource in the configuration, or 0 if it is not there.

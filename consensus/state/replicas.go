@@ -118,6 +118,8 @@ type Copy struct {
 	Async AsyncProgress `json:"async,omitzero"`
 	// Unreplicated describes the data that only this replica has, because it is or was the latest primary (format 11).
 	Unreplicated string `json:"unreplicated,omitempty"`
+	// Stalled names the standbys that a primary keeps in the in-sync set although they confirm no writes, as JoinNodes does (format 11).
+	Stalled string `json:"stalled,omitempty"`
 }
 
 // Position is the end of a replica's data. Unlike a score, it can be compared between replicas outside the in-sync set.
@@ -189,7 +191,8 @@ func (s *State) PromotionCandidates(g *GroupConfig, r ids.Resource) (nodes, unre
 	var claims []*Copy
 	for _, n := range g.Nodes {
 		switch c := s.LatestReplicaReport(r, n); {
-		case c == nil && s.Node(n) != nil, c != nil && c.Is == CopyFailed && c.Origin == "":
+		case c == nil && s.Node(n) != nil, c != nil && c.Is == CopyFailed && c.Origin == "",
+			c != nil && c.Is == CopyStopped && c.Origin == "" && s.Has(RuleFirstStartAwaitsStopped):
 			unreported = append(unreported, n)
 		case c != nil && c.Origin != "":
 			claims = append(claims, c)

@@ -258,4 +258,8 @@ const (
 	RuleStandbyByDefault Rule = 11
 	// RuleConfirmedPosition lets a running primary record a position that the in-sync set has reached.
 	RuleConfirmedPosition Rule = 11
+	// RuleStalledStandbys lets a primary keep a stalled standby in the in-sync set if its removal would release no write.
+	RuleStalledStandbys Rule = 11
+	// RuleFirstStartAwaitsStopped makes the first grant wait for every stopped replica, which has not examined its data.
+	RuleFirstStartAwaitsStopped Rule = 11
 )

@@ -20,7 +20,7 @@ func TestPostgreSQLDurability(t *testing.T) {
 		s.must(s.Apply(s.ctx, db.configFile(", min_standbys: 1")))
 		s.must(s.Lab.StopDaemon(s.ctx, s.standby))
 		s.Log(s.awaitOutput("node3", "status", "db is DOWN", "min_standbys is 1"))
-		s.awaitQueryResult("show synchronous_standby_names", `FIRST 1 ("picket: too few standbys")`)
+		s.awaitQueryResult("show synchronous_standby_names", `FIRST 2 ("`+s.standby+`", "picket: too few standbys")`)
 		s.must(s.Apply(s.ctx, db.configFile("")))
 		s.awaitWrites()
 		if s.serverStartTime(s.primary) != started {

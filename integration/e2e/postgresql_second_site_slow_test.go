@@ -85,7 +85,7 @@ func TestPostgreSQLSecondSite(t *testing.T) {
 		s.applySecondSite(", min_standbys: 1", secondSiteNodes)
 		s.awaitQueryResult("show synchronous_standby_names", `FIRST 1 ("`+s.standby+`")`)
 		s.must(s.Lab.StopDaemon(s.ctx, s.standby))
-		s.awaitQueryResult("show synchronous_standby_names", `FIRST 1 ("picket: too few standbys")`)
+		s.awaitQueryResult("show synchronous_standby_names", `FIRST 2 ("`+s.standby+`", "picket: too few standbys")`)
 	})
 	db.runDBScenario("change-of-mode", func(s *dbScenario) {
 		s.applySecondSite("", fmt.Sprintf("nodes: [%s], async_nodes: [%s, node4], replay_delay: {%[2]s: 1h}", s.primary, s.standby))

@@ -73,9 +73,19 @@ func TestMinStandbys(t *testing.T) {
 	a.tend()
 	p.must(a.db.Start(p.ctx(), a.View().Epoch, true)) // as after a restart of the daemon
 	a.sql("checkpoint")
-	if a.View().Node("b").Complete || a.sql("select count(*) from public.t") != "1" || len(commit) > 0 {
-		t.Fatal("the commit was acknowledged without a standby, or b is still in sync")
+	if !a.View().Node("b").Complete || len(a.tend().Stalled) != 1 || a.sql("select count(*) from public.t") != "1" || len(commit) > 0 {
+		t.Fatal("the commit was acknowledged without a standby, or b is not kept as a stalled standby")
 	}
+
+	t.Log("the standby releases the commit when it returns")
+	p.updatePeer("b", func(b *resources.Peer) { b.Stalled = true })
+	b.boot()
+	p.tendUntil("the commit returns", func() bool { return len(commit) > 0 && len(a.tend().Stalled) == 0 })
+	p.must(<-commit)
+	b.crash()
+	p.updatePeer("b", func(b *resources.Peer) { p.view.Owner, b.Stalled = "a", false })
+	commit = a.beginBlockedCommit()
+	a.tend()
 
 	t.Log("a standby can be rebuilt while commits wait, and releases them")
 	p.sh("rm -r " + b.db.dataDir)

@@ -133,8 +133,9 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	if !v.Node(v.Self).Complete {
 		return fmt.Errorf("%s may lack acknowledged writes", v.Self)
 	}
+	working := slices.DeleteFunc(otherNodes(v), func(p resources.Peer) bool { return !p.Complete || unavailableReason(p) != "" })
 	for _, p := range otherNodes(v) {
-		if why := unavailableReason(p); p.Complete && why != "" {
+		if why := unavailableReason(p); p.Complete && why != "" && !v.KeepsStalled(p, len(working)) {
 			d.inSync.tryExcludeFromInSyncSet(ctx, p.Name, why, 0, true)
 		}
 	}

@@ -59,7 +59,7 @@ func checkReinit(v resources.View, force bool) error {
 		return fmt.Errorf("%s is the last in-sync replica, so no other node has all writes: see: picket why %s", v.Self, v.Group)
 	case !owner.Up || !owner.Complete || !owner.Copy.Primary || v.Leaving:
 		return fmt.Errorf("group %s has no running primary: start the group, or see: picket why %[1]s", v.Group)
-	case v.Node(v.Self).Complete && len(inSync) == 1 && !force:
+	case v.Node(v.Self).Complete && len(inSync) == 1 && !v.Node(v.Self).Stalled && !force:
 		return fmt.Errorf("%s is the only in-sync standby, so no failover would be possible until it is rebuilt: to accept that, add --force", v.Self)
 	}
 	return checkOrderAllowed(v)

@@ -20,7 +20,7 @@ import (
 // isHandover is set for a healthy asynchronous primary, which must send its last WAL to any standby that it can reach.
 func shutdownMode(rec replicaRecord, v resources.View, isHandover bool) unix.Signal {
 	isReplaced := v.Deposed || v.Epoch > rec.Epoch || v.Founded && v.Owner == ""
-	// A primary that has quorum removes a silent standby from the in-sync set at once.
+	// A primary that has quorum removes a silent standby from the in-sync set at once, unless min_standbys requires it.
 	isCutOff := !v.Leaving && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete && p.Silent })
 	canHandOver := isHandover && slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete && p.Up && !p.Silent })
 	if rec.Promoted && (isReplaced || isCutOff && !canHandOver) {

@@ -21,7 +21,7 @@ const (
 	// noWALTimeout is how long a standby may receive nothing from a reachable primary before it is
 	// reinitialized.
 	noWALTimeout = 15 * time.Second
-	// hungServerTimeout is how long a standby outside the in-sync set may have ceased to respond before it is restarted.
+	// hungServerTimeout is how long a standby that is stalled or outside the in-sync set may have ceased to respond before it is restarted.
 	hungServerTimeout = time.Minute
 	// hangReportDelay is how long a standby must have ceased to respond before that is reported.
 	hangReportDelay = 5 * time.Second
@@ -122,6 +122,11 @@ func (f standbyFacts) isInSync() bool       { return f.view.Node(f.view.Self).Co
 func (f standbyFacts) isAttached() bool     { return f.record.Epoch == f.view.Epoch }
 func (f standbyFacts) reachesPrimary() bool { return f.primary != nil && f.primary.host != "" }
 
+// countsAsWorking reports whether the standby is in the in-sync set, and no primary has found it to be stalled.
+func (f standbyFacts) countsAsWorking() bool {
+	return f.isInSync() && !f.view.Node(f.view.Self).Stalled
+}
+
 // awaitsDelay reports whether a delayed standby still has WAL to replay. PostgreSQL connects to no primary before it needs more.
 func (f standbyFacts) awaitsDelay() bool {
 	return f.view.Node(f.view.Self).Delay > 0 && f.server.isResponsive() && !f.server.drained && !f.server.paused
@@ -138,7 +143,7 @@ func (f standbyFacts) mayHaveSurplusWAL() bool {
 // notStreamingStatus returns the status of a replica that works, but is not receiving WAL.
 func (f standbyFacts) notStreamingStatus() resources.ReplicaStatus {
 	switch {
-	case f.isInSync(): // The standby has every write, and must stay promotable because its primary may be dead.
+	case f.countsAsWorking(): // The standby has every write, and must stay promotable because its primary may be dead.
 		return readyStatus()
 	case f.awaitsDelay():
 		return readyStatus()
@@ -205,7 +210,7 @@ func (m *standbyMachine) decideServer(f standbyFacts, now time.Time) decision {
 	isRetry, sinceStart := !m.lastStart.at.IsZero(), now.Sub(m.lastStart.at)
 	// A running server does not notice that a missing locale has been installed.
 	needsStart := !f.server.isRunning() || f.needsRestart || f.server.refusal != nil && sinceStart > 2*startRetryDelay
-	isHung := !m.respondedAt.IsZero() && now.Sub(m.respondedAt) > hungServerTimeout && !f.isRecoveryBusy && !f.isInSync() && f.reachesPrimary()
+	isHung := !m.respondedAt.IsZero() && now.Sub(m.respondedAt) > hungServerTimeout && !f.isRecoveryBusy && !f.countsAsWorking() && f.reachesPrimary()
 	if (needsStart || isHung) && f.started == nil {
 		if isRetry {
 			m.lastStart.err = cmp.Or(m.lastStart.err, f.exitErr)
@@ -296,7 +301,7 @@ func (m *standbyMachine) decideReplication(f standbyFacts, now time.Time) decisi
 	case f.lacksWALSpace && !f.isInSync():
 		return decision{phase: phaseConnecting, status: failedStatus(fmt.Errorf("the standby cannot receive WAL, because the file system "+
 			"of pg_wal is full: free or add space, or replace the data with: %s", reinitAdvice(v)))}
-	case st.paused && !f.isInSync():
+	case st.paused && !f.countsAsWorking():
 		return decision{phase: phaseConnecting, status: busyStatus(warnReplayPaused)}
 	}
 	return decision{phase: phaseConnecting, status: f.notStreamingStatus()}
@@ -309,7 +314,7 @@ func (m *standbyMachine) decideAttachment(f standbyFacts, now time.Time) decisio
 		return decision{phase: phaseIdle, status: f.notStreamingStatus()}
 	case !f.server.isResponsive():
 		return m.decideResync(f, resyncPlan{cause: causeAhead}, now)
-	case f.server.paused && !f.isInSync():
+	case f.server.paused && !f.countsAsWorking():
 		return decision{phase: phaseReplaying, status: busyStatus(warnReplayPaused)}
 	case f.awaitsDelay() && m.trimmedIn != f.view.Epoch && f.mayHaveSurplusWAL():
 		m.trimmedIn = f.view.Epoch

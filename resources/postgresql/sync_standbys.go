@@ -146,6 +146,9 @@ func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLo
 	if maxLoss > 0 {
 		caughtUp = lag <= maxLoss/2
 	}
+	if p.Stalled && !(caughtUp && s.streaming) { // A new tracker has not seen the stall.
+		why = cmp.Or(why, "the standby has not caught up after a stall")
+	}
 	return why, why == "" && caughtUp && s.streaming && p.Copy.Is == state.CopyReady && !now.Before(w.notBefore)
 }
 
@@ -175,7 +178,9 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	c := readyStatus()
 	c.Lag, c.Synchronous = map[ids.Node]int64{}, k.MaxLoss == 0
 	var names, toInclude []ids.Node
-	for _, p := range peers {
+	failures, hasCaughtUp, working := make([]string, len(peers)), make([]bool, len(peers)), 0
+	for i := range peers {
+		p := &peers[i]
 		w, s := cmp.Or(k.trackers[p.Name], &standbyTracker{}), senders[p.Name]
 		k.trackers[p.Name] = w
 		if flushed := w.knownFlush(s); flushed > 0 {
@@ -184,11 +189,17 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 		if slices.Contains(active, missingStandby) {
 			w.notBefore = time.Time{} // A slow standby is better than no commits.
 		}
-		works, needsWAL := w.worksWhileSilent(p, s, position, askedAt)
+		works, needsWAL := w.worksWhileSilent(*p, s, position, askedAt)
 		if p.Up = p.Up || works; needsWAL {
 			_, _ = k.query(ctx, writeEmptyCommit) // The next call tries again.
 		}
-		why, caughtUp := w.evaluate(p, s, position, k.MaxLoss, time.Now())
+		failures[i], hasCaughtUp[i] = w.evaluate(*p, s, position, k.MaxLoss, time.Now())
+		if failures[i] == "" && p.Complete && slices.Contains(awaited, p.Name) {
+			working++
+		}
+	}
+	for i, p := range peers {
+		w, s, why, caughtUp := k.trackers[p.Name], senders[p.Name], failures[i], hasCaughtUp[i]
 		named := slices.Contains(awaited, p.Name)
 		if !named {
 			w.barrier.stop()
@@ -199,6 +210,8 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 			why = cmp.Or(why, "commits were not configured to wait for this standby")
 		}
 		switch counts := p.Complete || named || unawaited; {
+		case why != "" && named && !unawaited && v.KeepsStalled(p, working):
+			names, c.Stalled = append(names, p.Name), append(c.Stalled, p.Name)
 		case counts && why != "":
 			if !k.tryExcludeFromInSyncSet(ctx, p.Name, why, c.Lag[p.Name], !unawaited) {
 				// Omitting the name would release the waiting commits. Without the record, though, the name would hide
@@ -228,7 +241,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 	}
 	// An Include with an unknown outcome may have raised the minimum before an Exclude of this call.
 	v.Config.MinStandbys = max(v.Config.MinStandbys, k.cluster.View().Config.MinStandbys)
-	names = withMinStandbys(names, v)
+	names = withMinStandbys(names, v, c.Stalled...)
 	if err = k.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
 		if err = k.awaitSyncStandbyConfig(ctx, names); err == nil {
 			k.cluster.Wake()
@@ -250,10 +263,10 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 // missingStandby is not a valid name of a node, so commits wait for as long as synchronous_standby_names lists it.
 const missingStandby ids.Node = "picket: too few standbys"
 
-// withMinStandbys adds missingStandby to the nodes that commits wait for, if too few of them are in the in-sync set. One value
-// therefore both ends the wait for a failed standby and blocks the commits.
-func withMinStandbys(names []ids.Node, v resources.View) []ids.Node {
-	inSync := slices.DeleteFunc(slices.Clone(names), func(n ids.Node) bool { return !v.Node(n).Complete })
+// withMinStandbys adds missingStandby to the nodes that commits wait for, if too few of them are in the in-sync set and have not
+// stalled. One value therefore both ends the wait for a failed standby and blocks the commits.
+func withMinStandbys(names []ids.Node, v resources.View, stalled ...ids.Node) []ids.Node {
+	inSync := slices.DeleteFunc(slices.Clone(names), func(n ids.Node) bool { return !v.Node(n).Complete || slices.Contains(stalled, n) })
 	if state.BlocksWrites(len(inSync), v.Config.MinStandbys) {
 		return append(slices.Clone(names), missingStandby)
 	}

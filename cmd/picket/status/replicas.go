@@ -57,6 +57,8 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 	case r.Copies != state.Promoted:
 	case x.Version == 0:
 		out.Text = "the authoritative replica has not been chosen yet"
+	case v.State.IsStalled(r.ID, n):
+		out.Text = "has every acknowledged write, but confirms no new ones"
 	case slices.Contains(x.Complete, n):
 		owns := v.State.Group(v.State.GroupOf(r.ID)).Owner.Node == n
 		if k, _ := kinds.Lookup(r.Kind()); !owns && len(x.Complete) > 1 {

@@ -19,6 +19,7 @@ func (m *model) ownerSteps(w world) {
 			m.includeSteps(w, i)
 			if i != o {
 				m.excludeSteps(w, i)
+				m.stallStep(w, i)
 			}
 		}
 	} else {
@@ -186,7 +187,7 @@ func (m *model) delayedRequestSteps(w world, o op, i int, format string) {
 
 // stopPrimary stops the primary and gives the owner role r, without ending the ownership.
 func (m *model) stopPrimary(w *world, r role) {
-	w.role, w.primaryWrites, w.awaited, w.blocked = r, 0, 0, false
+	w.role, w.primaryWrites, w.awaited, w.stalled, w.blocked = r, 0, 0, 0, false
 	for _, r := range w.log.requests {
 		if r.include && r.sameEpoch && r.node != w.log.owner && m.enforces(CancelIncludes) {
 			w.pendingExcludes = w.pendingExcludes.with(r.node)

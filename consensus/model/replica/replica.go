@@ -47,6 +47,7 @@ const (
 	IncludeAfterStop   Rule = "the owner includes only a node that has reached the stop position"
 	BlockFromPromotion Rule = "a primary that is promoted with too few standbys blocks its writes"
 	BlockWithExclude   Rule = "the owner blocks its writes in the step in which it stops waiting for a required standby"
+	AwaitStalled       Rule = "the owner keeps waiting for a stalled standby that stays in the set"
 )
 
 // ExcludeBeforeAsync is the further rule for asynchronous nodes.
@@ -126,6 +127,8 @@ type Config struct {
 	MinStandbys int
 	// DefaultStandby makes the resource a postgresql one without min_standbys. It needs three nodes, and excludes Async and Detach.
 	DefaultStandby bool
+	// Stalls lets the owner stop counting a standby of the set toward the minimum, and count it again, at any time.
+	Stalls bool
 	// FirstStart begins with the standbys outside the set, as before their first base backup.
 	FirstStart bool
 	// Confirms extends Restores with the positions that a running primary records, and with restores after a crash.

@@ -31,6 +31,7 @@ type world struct {
 	awaited         nodeSet  // a write is acknowledged only when these nodes have it
 	pendingExcludes nodeSet  // exclusions that a demotion has requested and that are not committed yet
 	pendingStop     uint8    // the stop position that a demotion has submitted and that is not committed yet
+	stalled         nodeSet  // nodes of the set that do not count toward MinStandbys
 	blocked         bool     // no write is acknowledged, because of MinStandbys
 
 	// The remaining fields are known only to the checker.
@@ -115,7 +116,7 @@ func (w *world) isPrimary(i int) bool { return w.log.owner == i && w.role == pri
 // resetOwner discards the state of the current owner.
 func (w *world) resetOwner() {
 	w.role, w.primaryWrites, w.awaited, w.pendingExcludes = standby, 0, 0, 0
-	w.detached, w.pendingStop, w.blocked = 0, 0, false
+	w.detached, w.pendingStop, w.stalled, w.blocked = 0, 0, 0, false
 }
 
 // ownershipSteps yields the entries that a leader or an operator may propose for node i, regardless of what the

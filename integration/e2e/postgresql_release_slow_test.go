@@ -35,13 +35,15 @@ func testPostgreSQLFromRelease(t *testing.T, r release) {
 			}
 		}
 	}
-	db.omitsMinStandbys = r.format < state.RuleMinStandbys.Format()
+	db.omitsMinStandbys = true
 	db.runDBScenario("set-up", testDBSetup)
-	db.omitsMinStandbys = false
 	db.runDBScenario("upgrade-standby", install(current, "node2"))
 	db.runDBScenario("move-to-new", testDBSwitchover)
 	db.runDBScenario("move-to-old", testDBSwitchover)
 	db.runDBScenario("upgrade-others", install(current, "node3", "node1"))
+	if db.omitsMinStandbys {
+		t.Error("the status has not asked for min_standbys")
+	}
 	if r.format < parametersFormat {
 		db.runDBScenario("new-keys-are-refused", func(s *dbScenario) {
 			s.assertOutput(4, "picket upgrade finalize", db.configFile(", parameters: {work_mem: 8MB}"), "apply", "-")

@@ -23,7 +23,7 @@ type dbCluster struct {
 	*testCluster
 	version string
 	dbNodes []string
-	// omitsMinStandbys is set while a release that does not know that key reads the configuration.
+	// omitsMinStandbys is set for a file that an older release has accepted. awaitInSync adds the key when the status asks for it.
 	omitsMinStandbys bool
 	// lossAcceptedAt is the harness time at which an operator accepted data loss. Earlier rows may be missing.
 	lossAcceptedAt int64
@@ -174,6 +174,10 @@ func (s *dbScenario) awaitInSync() {
 	s.Helper()
 	s.awaitStatusWithin(settleTimeout, "db runs, and every node has all", func(st cluster.Status) bool {
 		s.updateRoles(st)
+		if s.db.omitsMinStandbys && hasCondition(st, "CONFIG_UNSAFE") {
+			s.db.omitsMinStandbys = false
+			s.db.omitsMinStandbys = s.Apply(s.ctx, s.db.configFile("")) != nil // An older leader may have taken over.
+		}
 		return s.HealthProblems(st) == "" && s.primary != "" && !hasCondition(st, "COPY_BEHIND") && !hasCondition(st, "COPY_FIRST")
 	})
 	s.awaitWrites()

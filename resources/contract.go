@@ -200,6 +200,8 @@ type Obstacle struct {
 	Shared bool
 	// Works is set if the resource can start anyway, which makes the obstacle a warning.
 	Works bool
+	// Announces is set in addition to Works if the text only says what picket will do, which makes the obstacle a note.
+	Announces bool
 	// Failing is set if the resource is a check that the node must pass before the group starts, and that it does not
 	// pass at the moment. The group then avoids the node, but a configuration is not refused for this reason.
 	Failing bool

@@ -62,8 +62,12 @@ func (d *Database) findObstacle(ctx context.Context) *resources.Obstacle {
 	if len(notes) == 0 {
 		return nil
 	}
-	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true}
+	onlyRestarts := len(notes) == 1 && strings.Contains(notes[0], restartsOnce)
+	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true, Announces: onlyRestarts}
 }
+
+// restartsOnce announces what the adoption of nearly every server with the default settings involves.
+const restartsOnce = " will be restarted once, because replication requires a change to "
 
 // missingProgramNotes returns a warning if programs are missing that some distributions do not package with the server.
 func (p instanceConfig) missingProgramNotes() []string {
@@ -109,7 +113,7 @@ func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err
 			notes = append(notes, text)
 		}
 	}
-	note(restart != "", d.Describe()+" will be restarted once, because replication requires a change to "+restart)
+	note(restart != "", d.Describe()+restartsOnce+restart)
 	note(restart == "" && !d.control.rewindable, d.Describe()+" runs without wal_log_hints until it is restarted or moved, "+
 		"so after a crash this node would need a full base backup")
 	note(r[0][0] == "t", "picket will replace the current synchronous_standby_names")

@@ -169,14 +169,28 @@ func presentAddresses(addrs []netip.Addr) []netip.Addr {
 func (p listenPlan) allowAbsentAddresses() {
 	present := presentAddresses(p.added)
 	for _, a := range p.added {
-		file := "/proc/sys/net/ipv6/ip_nonlocal_bind"
-		if a.Is4() {
-			file = "/proc/sys/net/ipv4/ip_nonlocal_bind"
-		}
 		if !slices.Contains(present, a) {
-			_ = os.WriteFile(file, []byte("1\n"), 0o644) // listenConditions reports the consequence.
+			_ = os.WriteFile(nonlocalBindFile(a), []byte("1\n"), 0o644) // listenConditions reports the consequence.
 		}
 	}
+}
+
+func nonlocalBindFile(a netip.Addr) string {
+	if a.Is4() {
+		return "/proc/sys/net/ipv4/ip_nonlocal_bind"
+	}
+	return "/proc/sys/net/ipv6/ip_nonlocal_bind"
+}
+
+// lockedSysctl returns the file of a sysctl that the plan needs and that picket cannot set, as in many containers, or "".
+func (p listenPlan) lockedSysctl() string {
+	for _, a := range p.added {
+		file := nonlocalBindFile(a)
+		if value, _ := os.ReadFile(file); string(value) == "0\n" && unix.Access(file, unix.W_OK) != nil {
+			return file
+		}
+	}
+	return ""
 }
 
 // unboundAddresses returns the addresses of the plan on which the running server does not listen.
@@ -227,6 +241,8 @@ type ListenForecast struct {
 	RulesFile string       `json:"rules_file,omitempty"`
 	// Unbound lists the other virtual IPs on which the server does not listen yet.
 	Unbound []netip.Addr `json:"unbound,omitempty"`
+	// LockedSysctl is the file of a sysctl without which the server cannot listen on a virtual IP, if picket cannot set it.
+	LockedSysctl string `json:"locked_sysctl,omitempty"`
 }
 
 // ForecastListening examines the virtual IPs of a new cluster configuration. It changes nothing.
@@ -236,7 +252,7 @@ func (d *Database) ForecastListening(ctx context.Context, virtualIPs []netip.Pre
 		return ListenForecast{}
 	}
 	p := d.gatherListenFacts(d.declaredAddresses(), nil, virtualIPs, nil).plan()
-	return ListenForecast{p.closed, d.configuredRulesFile(hbaFile), d.unboundAmong(p.added)}
+	return ListenForecast{p.closed, d.configuredRulesFile(hbaFile), d.unboundAmong(p.added), p.lockedSysctl()}
 }
 
 // declaredAddresses returns what chosenAddresses will return once the cluster configuration has been applied.

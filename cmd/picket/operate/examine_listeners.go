@@ -73,6 +73,10 @@ func (e examineResults) reportListeners(c *state.Config, s *state.State, v *exam
 				if i := among(ips.Primary, f.Unbound); i >= 0 && g != nil && s.IsRunning(g) && g.Owner.Node == n && s.GroupOf(r.ID) == gc.Name {
 					restarts[gc.Name] = fmt.Sprintf("%s restarts on %s to listen on %s, which ends its sessions", r.ID, n, ips.Primary[i].Addr())
 				}
+				if f.LockedSysctl != "" {
+					v.refusals = append(v.refusals, fmt.Sprintf("%s cannot listen on its virtual IPs on %s, where picket cannot write to %s: "+
+						"set that sysctl to 1, or set listen_addresses to '*' under 'parameters'", r.ID, n, f.LockedSysctl))
+				}
 				if len(f.Closed) == 0 || isReported {
 					continue
 				}

@@ -25,13 +25,14 @@ func TestListenChecks(t *testing.T) {
 	moved := strings.Replace(db, ".50", ".51", 1)
 	for name, c := range map[string]struct {
 		groups, asked            string
-		closed                   bool
+		closed, locked           bool
 		refused, warns, restarts bool
 	}{
 		"unchanged":                      {groups: db},
 		"colocated group":                {groups: db + app},
 		"new address":                    {groups: moved, asked: "[10.1.0.51/24]", restarts: true},
 		"exposed address":                {groups: moved, asked: "[10.1.0.51/24]", closed: true, refused: true},
+		"read-only sysctl":               {groups: moved, asked: "[10.1.0.51/24]", locked: true, restarts: true},
 		"only a colocated group":         {groups: bare + app, asked: "[10.2.0.9/24]", restarts: true},
 		"only a colocated group, closed": {groups: bare + app, asked: "[10.2.0.9/24]", closed: true, warns: true},
 	} {
@@ -48,6 +49,9 @@ func TestListenChecks(t *testing.T) {
 			if asked = fmt.Sprint(check.VirtualIPs); c.closed {
 				f = postgresql.ListenForecast{Closed: f.Unbound}
 			}
+			if c.locked {
+				f.LockedSysctl = "/proc/sys/net/ipv4/ip_nonlocal_bind"
+			}
 			results.responses[n] = examineResponse{Listeners: map[ids.Resource]postgresql.ListenForecast{check.Resource.ID: f}}
 		}
 		var v examineReport
@@ -61,7 +65,7 @@ func TestListenChecks(t *testing.T) {
 		says := func(text string) bool {
 			return slices.ContainsFunc(changes, func(line string) bool { return strings.Contains(line, text) })
 		}
-		if asked != c.asked || (len(v.dangers) == 1) != c.refused || (len(v.warnings) == 1) != c.warns ||
+		if asked != c.asked || (len(v.dangers) == 1) != c.refused || (len(v.warnings) == 1) != c.warns || (len(v.refusals) > 0) != c.locked ||
 			says("postgresql:15/main restarts") != c.restarts || c.restarts && says("keeps running") {
 			t.Errorf("%s: asked about %q, reports %+v, changes %q", name, asked, v, changes)
 		}

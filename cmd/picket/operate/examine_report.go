@@ -51,7 +51,7 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 				if f.obstacle.Invalid && slices.ContainsFunc(f.nodes, func(n ids.Node) bool { return !hadResource(old.Group(g.Name), n, r) }) {
 					v.refusals = append(v.refusals, line)
 				}
-				if f.providedBy != "" || enabledGroup(c.Config, g.Name) == nil {
+				if f.providedBy != "" || f.obstacle.Announces || enabledGroup(c.Config, g.Name) == nil {
 					v.notes = append(v.notes, line)
 					continue
 				}

@@ -1,6 +1,7 @@
 # PostgreSQL 17 on Debian 13, with streaming replication between three nodes and no shared disk. The database is on node1,
 # and can already be in use. On node2 and node3, only install the package:
 #   node2# apt install postgresql
+#   node3# apt install postgresql
 # Allow client connections on node1. picket copies the rule to the other nodes:
 #   node1# echo 'host all all 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/17/main/pg_hba.conf
 cluster: demo

@@ -2,7 +2,10 @@
 
 package packages
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestGeneratedDatabase applies the unedited output of picket config new to three machines without fence devices. The database is on
 // the node that the file lists last, and its rows must survive a power cut.
@@ -19,7 +22,15 @@ func TestGeneratedDatabase(t *testing.T) {
 	node3.mustRun("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 0 as n"`)
 	p.acknowledged = []int{0}
 	s.formCluster()
-	s.runSteps(onNode3("picket config new 192.168.60.201 postgresql --alert admin@example.org >cluster.yaml"), onNode3("picket apply cluster.yaml"))
+	s.runSteps(onNode3("picket config new 192.168.60.201 postgresql --alert admin@example.org >cluster.yaml"))
+
+	const sysctl = "/proc/sys/net/ipv4/ip_nonlocal_bind"
+	s.nodes["node2"].mustRun("mount", "--bind", "-o", "ro", sysctl, sysctl)
+	if out, err := node3.tryRun("picket", "apply", "/root/cluster.yaml"); err == nil || !strings.Contains(out, sysctl) {
+		t.Fatalf("the file is not refused although node2 could not listen on the virtual IP: %v\n%s", err, out)
+	}
+	s.nodes["node2"].mustRun("umount", sysctl)
+	s.runSteps(onNode3("picket apply cluster.yaml"))
 
 	owner := s.awaitAllGroupsRunning()
 	p.writeRowsDuring(s.nodes["node2"], "the primary loses its power", func() { _ = s.nodes[owner].PowerOff() })

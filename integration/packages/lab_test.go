@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/integration/bmcsim"
+	"github.com/picket-ha/picket/integration/smtptest"
 	"github.com/picket-ha/picket/integration/testns"
 )
 
@@ -114,7 +115,29 @@ func (s *lab) powerOn(name string) {
 	n.port = fmt.Sprintf("port%d", bootCount.Load())
 	connectToSwitch(s.tb, s.lan, n.machine, n.port)
 	n.mustRun("ip", "route", "add", "default", "via", "192.168.60.1")
+	n.startMailRelay()
 	n.on.Store(true)
+}
+
+// startMailRelay gives the machine the mail server to which the examples and the tutorials send their alerts.
+func (n *node) startMailRelay() {
+	n.mustRun("sh", "-c", "echo 127.0.0.1 mail.example.org >>/etc/hosts")
+	handle, err := netns.GetFromPid(n.pid)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	defer handle.Close()
+	var listener net.Listener
+	if err := (&testns.NS{Handle: handle}).Do(func() (err error) {
+		listener, err = net.Listen("tcp", "127.0.0.1:25")
+		return err
+	}); err != nil {
+		n.t.Fatal(err)
+	}
+	go new(smtptest.Server).Serve(listener)
+	kill := n.kill
+	n.kill = func() { _ = listener.Close(); kill() } // The socket would keep the machine's network interfaces alive.
+	n.t.Cleanup(n.kill)
 }
 
 // connectToSwitch moves the far end of a machine's veth pair into lan and attaches it to the bridge under the

@@ -26,6 +26,7 @@ echo "node$4" >etc/hostname
 mount -t proc proc proc
 mount --bind proc/sys proc/sys
 mount -o remount,bind,ro proc/sys
+mount --bind /proc/sys/net proc/sys/net # These settings belong to the machine's own network namespace.
 mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t tmpfs -o mode=755 tmpfs dev

@@ -73,6 +73,8 @@ var primaryChoiceMutants = []mutant{
 		{"plan/replicas_first_start.go", "return c.Origin != own.Origin && !isOlder", "return false && !isOlder"}}, 0, "TestFirstStart"},
 	{"choice: a failback destroys unreplicated data", []sourceEdit{
 		{"plan/switchover_loss.go", "if len(c.s.Replicas) == 0 ||", "if true ||"}}, 0, "TestUnreplicatedData"},
+	{"choice: a move destroys unreplicated data without consent", []sourceEdit{
+		{"plan/switchover_loss.go", `g.MoveTo != "" && g.MoveAcceptsLoss`, `g.MoveTo != ""`}}, 0, "TestMoveOfUnreplicatedData"},
 	{"choice: a start does not prefer the replica with unreplicated data", []sourceEdit{
 		{"plan/replicas.go", `if c.Unreplicated != "" {`, "if false {"}}, 0, "TestUnreplicatedData"},
 }

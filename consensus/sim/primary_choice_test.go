@@ -154,3 +154,26 @@ func TestUnreplicatedData(t *testing.T) {
 		return w
 	})
 }
+
+// TestMoveOfUnreplicatedData checks that a move destroys a slot only after an operator has accepted that.
+func TestMoveOfUnreplicatedData(t *testing.T) {
+	forEachInterlude(t, 1, func(seed uint64, _ int, interlude func(*World, *machine)) *World {
+		w := newPostgreSQLWorld(seed, Options{Confirm: true})
+		owner := w.primaryMachine()
+		target := w.randomOtherMachine(owner)
+		owner.db.hasSlot = true
+		interlude(w, owner)
+		w.run(10 * time.Second)
+		move := state.Move{Group: dataGroup, To: target.name, Operator: "root"}
+		w.submitOperatorCommand(move)
+		w.run(time.Second)
+		w.reload(owner, nil)
+		if w.run(15 * time.Second); !owner.db.hasSlot || !w.isDatabaseServed() {
+			w.violationf("the slot of %s is lost, or no write is acknowledged", owner.name)
+		}
+		move.AcceptLoss = true
+		w.submitOperatorCommand(move)
+		w.runUntil("the group moves", func() bool { return target.db.primary != nil })
+		return w
+	})
+}

@@ -17,6 +17,9 @@ func FuzzDisk(f *testing.F) {
 		if fsType := c.fsType(); fsType != "" && fsType != "ext" && fsType != "xfs" && fsType != "btrfs" || c.isMultiDevice() && fsType != "btrfs" || c.hasRecordedErrors() && fsType != "ext" {
 			t.Errorf("%q, damaged %v", fsType, c.hasRecordedErrors())
 		}
+		if (c.hasJournal() || c.hasExternalJournal()) && c.fsType() != "ext" {
+			t.Errorf("%q has an ext journal", c.fsType())
+		}
 	})
 }
 

@@ -229,7 +229,7 @@ func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
 	m, errsBefore := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.omittedErrs
 	to := f
 	tls, server := field{}, ""
-	if s := describeValue(f.val); s == "a mapping" || s == "this value" {
+	if s := describeValue(f.val); s == "a mapping" || s == "this value" || isMeantAsMapping(f.val) {
 		to = field{}
 		for _, k := range r.readMapping(f.val, "mail", mailExample) {
 			switch {

@@ -14,6 +14,12 @@ import (
 // isNotSinglePair reports whether a list entry is anything other than one key-value pair without braces.
 func isNotSinglePair(n ast.Node) bool { return isFlowMapping(n) || len(mappingPairs(n)) != 1 }
 
+// isMeantAsMapping reports whether n is a list in brackets that holds only keys with their values.
+func isMeantAsMapping(n ast.Node) bool {
+	s, ok := n.(*ast.SequenceNode)
+	return ok && s.IsFlowStyle && len(s.Values) > 0 && !slices.ContainsFunc(s.Values, isNotSinglePair)
+}
+
 // isMeantAsList reports whether n is a mapping in braces that was probably meant as a list, because it holds
 // only words without values or only several complete entries.
 func isMeantAsList(n ast.Node) bool {

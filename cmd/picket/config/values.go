@@ -75,7 +75,7 @@ func (d *document) readMapping(n ast.Node, subject, example string) []field {
 		if s, ok := n.(*ast.SequenceNode); ok && len(s.Values) == 0 {
 			d.failWithCorrection(n, correction{"value", "[]", []string{"{}"}, "write %s"}, "%s must be a mapping of keys to values, not a list", subject)
 			return nil
-		} else if ok && s.IsFlowStyle && !slices.ContainsFunc(s.Values, isNotSinglePair) {
+		} else if isMeantAsMapping(n) {
 			d.failWithEdit(n, replaceBracketsEdit("{}"), "replace [ and ] with { and }", "%s must be a mapping of keys to values, not a list", subject)
 			return nil
 		}

@@ -200,15 +200,19 @@ func TestPostgreSQLSiteLoss(t *testing.T) {
 	t.Log(s.awaitOutput(distantNode, "status", "db"), s.awaitOutput("node3", "status", "node4"))
 	s.awaitTrueOn(distantNode, "insert into rows values (-3) returning true")
 
+	// The old site may have failed over, and its standby may be in the middle of a rewind. Only its primary is sure to have the data.
+	st, err := s.StatusFromNode(s.ctx, "node3")
+	s.must(err)
+	s.updateRoles(st)
 	s.runPicket("node3", "group", "stop", "db", "--wait")
-	for _, n := range s.Nodes[1:3] {
+	for _, n := range []string{s.standby, "node3"} {
 		s.must(s.Lab.StopDaemon(s.ctx, n))
 	}
 	token := regexp.MustCompile(`picket1\.\w+\.\w+`).FindString(s.awaitOutput(distantNode, "token create", "picket1."))
-	startOver("node1", "join", s.linkAddr(distantNode), "--token", token)
-	apply(", min_standbys: 0", distantNode, "node1")
-	s.awaitTrueOn("node1", "select array_agg(n order by n) = '{-3,-2}' from rows where n < 0")
-	t.Log("the old data is kept in", s.runScript("node1", "ls -d $D.*/base"))
+	startOver(s.primary, "join", s.linkAddr(distantNode), "--token", token)
+	apply(", min_standbys: 0", distantNode, s.primary)
+	s.awaitTrueOn(s.primary, "select array_agg(n order by n) = '{-3,-2}' from rows where n < 0")
+	t.Log("the old data is kept in", s.runScript(s.primary, "ls -d $D.*/base"))
 }
 
 func (s *dbScenario) linkAddr(node string) string {

@@ -56,8 +56,8 @@ func (s storageTest) machineFaults() []storageFault {
 func TestStorageFailover(t *testing.T) {
 	s := startStorageLab(t)
 	// node3 lacks the paths, and might use the disks under other names, so apply makes no trial reservation.
-	if out := s.form(3, "", storageGroup); !strings.Contains(out, "repeat the command with --dry-run") {
-		t.Error("apply does not say how to verify the disks")
+	if out := s.form(3, "", storageGroup); !strings.Contains(out, "the nodes repeat the test while the group is running") {
+		t.Error("apply does not say that the disks are verified later")
 	}
 	s.expectVerifiedDisks(storageGroup, s.retry(s.l.Machines[0], "picket apply --dry-run /tmp/cluster.yaml"))
 	// The writer keeps running while the disks change hands, and a new daemon then finds the stack in use.

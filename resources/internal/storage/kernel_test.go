@@ -104,7 +104,8 @@ func TestInGuest(t *testing.T) {
 	g.checkGrowth()
 	g.checkFormerOwner()
 	g.checkAbortedFilesystem()
-	g.checkMovedVolume()
+	g.checkMovedVolume(false)
+	g.checkMovedVolume(true)
 	g.checkLayouts()
 	g.checkSingleDisk()
 	g.checkOpenVolumes()
@@ -199,8 +200,8 @@ func (g *guest) checkAbortedFilesystem() {
 	g.stop(fs)
 }
 
-// checkMovedVolume lets another node move a volume that stays active here. A mount with 'reserve: true' must use the new extents.
-func (g *guest) checkMovedVolume() {
+// checkMovedVolume lets another node move a volume that stays active here. A mount must use the new extents.
+func (g *guest) checkMovedVolume(reserve bool) {
 	// The two volumes exchange their extents in the metadata, but not in this kernel.
 	g.sh(`lvm lvcreate -n moved -L 4M my-vg /dev/sda; lvm lvcreate -n copy -L 4M my-vg /dev/sda
 for name in moved copy; do mkdir -p /tmp/$name; touch /tmp/$name/$name; /bin/mke2fs -qt ext4 -d /tmp/$name /dev/my-vg/$name; done
@@ -208,8 +209,8 @@ lvm lvchange -an my-vg/copy; lvm vgcfgbackup -f /tmp/vg my-vg
 set -- $(lvm lvs --noheadings -o uuid my-vg/moved my-vg/copy)
 busybox sed -i "s/$1/SWAP/; s/$2/$1/; s/SWAP/$2/; s/moved {/old {/; s/copy {/moved {/" /tmp/vg
 lvm vgcfgrestore --config global/activation=0 -y -f /tmp/vg my-vg`)
-	g.want(g.examine(g.mount("/dev/my-vg/moved")), "would mount old data")
-	fs := &state.FilesystemResource{Mount: "/data", Device: "/dev/my-vg/moved", Type: "ext4", Reserve: true, ReserveLife: time.Second}
+	g.want(g.examine(g.mount("/dev/my-vg/moved")), "")
+	fs := &state.FilesystemResource{Mount: "/data", Device: "/dev/my-vg/moved", Type: "ext4", Reserve: reserve, ReserveLife: time.Second}
 	r := g.create(filesystem.Kind, state.ResourceConfig{Filesystem: fs})
 	g.want(g.start(r), "")
 	g.sh("test -e /data/copy")

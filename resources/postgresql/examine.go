@@ -46,10 +46,11 @@ func (d *Database) findObstacle(ctx context.Context) *resources.Obstacle {
 	if o := d.tlsObstacle(); o != nil {
 		return o
 	}
+	var restart string
 	var notes []string
 	var err error
 	if d.isRunningPrimary() && !d.hasNoUserData() && d.rec.System == "" {
-		notes, err = d.adoptionSideEffects(ctx)
+		restart, notes, err = d.adoptionSideEffects(ctx)
 	}
 	if err != nil {
 		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in through the Unix socket (%v): "+
@@ -59,15 +60,15 @@ func (d *Database) findObstacle(ctx context.Context) *resources.Obstacle {
 		return o
 	}
 	notes = slices.Concat(notes, d.missingProgramNotes())
+	onlyRestarts := len(notes) == 0 // The adoption of nearly every server with the default settings involves a restart.
+	if restart != "" {
+		notes = slices.Insert(notes, 0, d.Describe()+" will be restarted once, because replication requires a change to "+restart)
+	}
 	if len(notes) == 0 {
 		return nil
 	}
-	onlyRestarts := len(notes) == 1 && strings.Contains(notes[0], restartsOnce)
 	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true, Announces: onlyRestarts}
 }
-
-// restartsOnce announces what the adoption of nearly every server with the default settings involves.
-const restartsOnce = " will be restarted once, because replication requires a change to "
 
 // missingProgramNotes returns a warning if programs are missing that some distributions do not package with the server.
 func (p instanceConfig) missingProgramNotes() []string {
@@ -97,23 +98,21 @@ func (d *Database) versionMismatch(ctx context.Context) string {
 	return ""
 }
 
-// adoptionSideEffects lists the effects that taking over the running primary would have.
-func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err error) {
-	restart, err := d.settingsNeedingRestart(ctx)
-	if err != nil {
-		return nil, err
+// adoptionSideEffects returns the settings for which taking over the running primary would restart it, and its other effects.
+func (d *Database) adoptionSideEffects(ctx context.Context) (restart string, notes []string, err error) {
+	if restart, err = d.settingsNeedingRestart(ctx); err != nil {
+		return "", nil, err
 	}
 	r, err := d.psql(ctx, `select current_setting('synchronous_standby_names') <> '',
 		current_setting('synchronous_commit') not in ('on', 'remote_apply')`)
 	if err != nil {
-		return nil, err
+		return "", nil, err
 	}
 	note := func(when bool, text string) {
 		if when {
 			notes = append(notes, text)
 		}
 	}
-	note(restart != "", d.Describe()+restartsOnce+restart)
 	note(restart == "" && !d.control.rewindable, d.Describe()+" runs without wal_log_hints until it is restarted or moved, "+
 		"so after a crash this node would need a full base backup")
 	note(r[0][0] == "t", "picket will replace the current synchronous_standby_names")
@@ -123,7 +122,7 @@ func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err
 	note(len(overrides) > 0, "picket will override "+joinOverrides(overrides))
 	note(!d.debian && exists("/etc/systemd/system/multi-user.target.wants/"+d.unit),
 		"picket starts the server from now on, so run on each node: systemctl disable "+d.unit)
-	return append(notes, d.slotAdoptionNotes(ctx)...), nil
+	return restart, append(notes, d.slotAdoptionNotes(ctx)...), nil
 }
 
 // settingsNeedingRestart returns a comma-separated list of the running server's settings that prevent

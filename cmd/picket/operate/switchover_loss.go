@@ -46,6 +46,9 @@ func (r *Operations) refuseLossySwitchover(ctx context.Context, op control.Opera
 		return nil // The proposal reports the refusal.
 	}
 	before := r.takeSnapshot(ctx)
+	if _, changesConfig := cmd.(state.ConfigSet); changesConfig {
+		before.state = withSuspensionsExpired(before.state)
+	}
 	o := predictFrom(ctx, before, cmd)
 	if o != nil {
 		after = o.forecast.State
@@ -62,6 +65,22 @@ func (r *Operations) refuseLossySwitchover(ctx context.Context, op control.Opera
 		return nil
 	}
 	return lossRefusal(strings.Join(losses, "; "))
+}
+
+// withSuspensionsExpired ends maintenance mode and unmanaged mode wherever they have a time limit. Nobody can be asked for consent
+// when that limit expires.
+func withSuspensionsExpired(s state.State) state.State {
+	var terms []state.OverrideExpiry
+	for _, n := range s.Nodes {
+		terms = append(terms, n.MaintenanceTerm)
+	}
+	for _, g := range s.Groups {
+		terms = append(terms, g.UnmanagedTerm)
+	}
+	for _, t := range slices.DeleteFunc(terms, state.OverrideExpiry.IsZero) {
+		s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: state.Expire{Entry: t.Entry}})
+	}
+	return s
 }
 
 // SwitchoverRefusal returns the error for a command that would move the primary of resource r, and thereby lose what loss describes.

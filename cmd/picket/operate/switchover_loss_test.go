@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -53,6 +54,8 @@ func isLossRefusal(err error) bool {
 func TestLossySwitchoversAreRefused(t *testing.T) {
 	const anchor = "  db: {nodes: [node1, node2], resources: [{systemd: db}]}\n"
 	onlyNode2 := clusterText(strings.Replace(replicatedGroup, "node1, node2", "node2, node3", 1))
+	const pinned = "  db: {nodes: [node1], resources: [{systemd: db}]}\n"
+	separate := control.Operation{Kind: Apply, Text: clusterText(replicatedWith("apart: db") + pinned), Force: true}
 	stop := applyAndSettle(state.GroupMode{Group: web, Stopped: true})
 	for name, c := range map[string]struct {
 		groups  string
@@ -71,6 +74,10 @@ func TestLossySwitchoversAreRefused(t *testing.T) {
 			op: control.Operation{Kind: "group-start", Group: "web"}},
 		"standby while the other node is on standby": {prepare: applyAndSettle(state.NodeMode{Node: node2, Standby: true}),
 			op: control.Operation{Kind: "node-standby", Node: "node1"}},
+		"constraint during maintenance with a time limit": {groups: replicatedGroup + pinned, op: separate,
+			prepare: applyAndSettle(state.NodeMaintenance{Node: node1, For: time.Hour})},
+		"constraint while unmanaged with a time limit": {groups: replicatedGroup + pinned, op: separate,
+			prepare: applyAndSettle(state.GroupManage{Group: web, Unmanaged: true, For: time.Hour})},
 		"drain": {prepare: confirmProbes, op: control.Operation{Kind: NodeDrain, Node: "node1"}},
 	} {
 		t.Run(name, func(t *testing.T) {

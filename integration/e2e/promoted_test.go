@@ -261,7 +261,8 @@ func (x *promotionTest) testFirstStart(s *scenario) {
 		s.pollUntil("the group waits for a choice", func() bool {
 			out, err := s.PicketQuiet(s.ctx, "node3", "why", "store")
 			text := strings.Join(strings.Fields(out.Stdout), " ")
-			command = strings.Fields(regexp.MustCompile(`group accept-loss store --node node1 --loss \d+`).FindString(text))
+			advice := regexp.MustCompile(`group accept-loss store --node NODE --loss \d+`).FindString(text) // A tie recommends no node.
+			command = strings.Fields(strings.Replace(advice, "NODE", "node1", 1))
 			return err == nil && len(command) > 0 && strings.Contains(text, "node1 ready") && strings.Contains(text, "node2 ready")
 		})
 		s.runPicket("node3", command...)

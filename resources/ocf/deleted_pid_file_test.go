@@ -3,6 +3,7 @@
 package ocf
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -39,4 +40,26 @@ func TestRestartWithDeletedPIDFile(t *testing.T) {
 	}
 	end()
 	checkError(t, "stop once the process has ended", a.Stop(wait.Context(t, time.Minute)), "")
+}
+
+// TestAdoptionWithDeletedPIDFile checks that a stop ends an adopted service that its agent has lost before the first health check.
+func TestAdoptionWithDeletedPIDFile(t *testing.T) {
+	t.Parallel()
+	proctest.SkipUnlessInstalled(t, "setsid")
+	for _, adopt := range []bool{false, true} {
+		s := newFixture(t)
+		a := s.installAgent("", portParam)
+		argv := strings.Fields(uniqueSleepCommand(s.dirs.Tmp))
+		manual := exec.Command(argv[0], argv[1:]...)
+		checkError(t, "manual start", manual.Start(), "")
+		go func() { _ = manual.Wait() }()
+		defer manual.Process.Kill()
+		checkError(t, "pid file", os.WriteFile(s.dirs.Tmp+"/pid", fmt.Appendln(nil, manual.Process.Pid), 0o644), "")
+		checkError(t, "adoption", a.Start(wait.Context(t, time.Minute), 1, adopt), "")
+		checkError(t, "removal", os.Remove(s.dirs.Tmp+"/pid"), "")
+		checkError(t, "stop", s.grace.RunWithShortGrace(t, time.Minute, a.Stop), "")
+		if proctest.IsAlive(manual.Process.Pid) {
+			t.Errorf("adopt = %t: the service has survived its stop", adopt)
+		}
+	}
 }

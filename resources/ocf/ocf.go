@@ -156,14 +156,16 @@ func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	}
 	if adopt && answer == process.AnswerRunning {
 		a.opt.Supervisor.RecordStarted(a.opt.ID)
+		a.findProcesses(ctx)
 		return nil
 	}
 	if err := a.opt.Supervisor.RecordStarting(a.opt.ID, probeErr); err != nil {
 		return err
 	}
 	start := invocation{action: "start", startsService: true}
-	// If the probe already reports the service as running, it cannot show whether this start has succeeded.
-	if answer != process.AnswerRunning {
+	if answer == process.AnswerRunning { // The probe then cannot show whether this start has succeeded.
+		a.findProcesses(ctx)
+	} else {
 		start.isUp = func(ctx context.Context) bool {
 			answer, _ := a.probe(ctx)
 			return answer == process.AnswerRunning
@@ -179,6 +181,14 @@ func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	}
 	a.opt.Supervisor.RecordStarted(a.opt.ID)
 	return a.waitRunning(ctx)
+}
+
+// findProcesses records the processes of a service that someone else has started. The agent may lose sight of them before the
+// first health check.
+func (a *Agent) findProcesses(ctx context.Context) {
+	if j, err := a.newJob(ctx, invocation{action: "monitor", probe: true}); err == nil {
+		_ = a.opt.Supervisor.VerifyRunning(ctx, a.opt.ID, j) // The first health check reports any problem.
+	}
 }
 
 // probeBeforeStart probes whether the service is already running. The probe has its own timeout, because a

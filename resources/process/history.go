@@ -156,7 +156,7 @@ func (sv *Supervisor) RecordStarting(r ids.Resource, statusErr error) error {
 // RecordStarted records that r's service is running, along with the processes that are in its cgroup.
 func (sv *Supervisor) RecordStarted(r ids.Resource) {
 	hist := sv.loadHistory(r)
-	if hist.Up && hist.SeenAlive {
+	if hist.Up && hist.SeenAlive && !hist.Unanswered {
 		return
 	}
 	sv.recordProcesses(r, history{Up: true, Status: hist.Status})

@@ -116,3 +116,21 @@ func TestSameCommandElsewhere(t *testing.T) {
 		})
 	}
 }
+
+// TestAdoptionWithDeletedPIDFile checks that a stop ends an adopted service that its script has lost before the first health check.
+func TestAdoptionWithDeletedPIDFile(t *testing.T) {
+	t.Parallel()
+	proctest.SkipUnlessInstalled(t, "setsid")
+	s := newFixture(t)
+	s.installAppd()
+	sc := s.installScript(state.StyleLSB, daemonScript)
+	s.runManually(sc, "start")
+	s.awaitAppd()
+	checkError(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	checkError(t, "removal", os.Rename(s.dir+"/pid", s.dir+"/hidden"), "")
+	defer s.killProcess("hidden")
+	checkError(t, "stop", s.grace.RunWithShortGrace(t, time.Minute, sc.Stop), "")
+	if s.isProcessAlive("hidden") {
+		t.Error("the service has survived its stop")
+	}
+}

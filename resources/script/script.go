@@ -211,6 +211,8 @@ func (s *Script) adoptIfRunning(ctx context.Context, st statusResult, adopt bool
 			"code", reason.ResourceAlreadyActive)
 	}
 	s.markStatusReliable()
+	// The script may lose sight of the processes before the first health check, which reports any problem.
+	_ = s.opt.Supervisor.VerifyRunning(ctx, s.opt.ID, s.newJob("status", false))
 	return true, false, nil
 }
 

@@ -203,7 +203,7 @@ func (g *guest) checkAbortedFilesystem() {
 // checkMovedVolume lets another node move a volume that stays active here. A mount must use the new extents.
 func (g *guest) checkMovedVolume(reserve bool) {
 	// The two volumes exchange their extents in the metadata, but not in this kernel.
-	g.sh(`lvm lvcreate -n moved -L 4M my-vg /dev/sda; lvm lvcreate -n copy -L 4M my-vg /dev/sda
+	g.sh(`lvm lvcreate -y -n moved -L 4M my-vg /dev/sda; lvm lvcreate -y -n copy -L 4M my-vg /dev/sda
 for name in moved copy; do mkdir -p /tmp/$name; touch /tmp/$name/$name; /bin/mke2fs -qt ext4 -d /tmp/$name /dev/my-vg/$name; done
 lvm lvchange -an my-vg/copy; lvm vgcfgbackup -f /tmp/vg my-vg
 set -- $(lvm lvs --noheadings -o uuid my-vg/moved my-vg/copy)

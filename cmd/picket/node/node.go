@@ -349,6 +349,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("silenced primaries", n.silenced.Run)
 	run("removed resources", n.realResources.RunRemovedResourceCleanup)
 	run("node prerequisite checks", n.examiner.Run)
+	run("checks before the end of maintenance", n.operations.RunSuspensionChecks)
 	runReporter("finalization of upgrades", n.finalizer.Run)
 	run("TCP link checks", func(ctx context.Context) error { n.caller.RunLinkChecks(ctx, nil); return nil })
 	run("link diagnosis", n.links.RunDiagnostics)

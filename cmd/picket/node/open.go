@@ -478,6 +478,7 @@ func (n *Node) createOperationHandlers() {
 		StepDown:     stepDown,
 		Examine:      n.examiner.ExamineConfig,
 		Lacks:        n.examiner.FindStartBlockers,
+		FindRunning:  n.examiner.FindRunning,
 		Agent:        n.inspector.Agent,
 		AskCopy:      n.resourceReplicas.AnswerLocalQuery,
 		AskReplicaOn: n.resourceReplicas.AskAsOperator,

@@ -42,6 +42,9 @@ type simMachine struct {
 // leader. It does not use plan.Simulate, on which the answers under test are based. No time passes and no
 // machine reboots automatically.
 type simCluster struct {
+	// runByHand lists the nodes on which someone else has started every resource.
+	runByHand []ids.Node
+
 	state      state.State
 	machines   map[ids.Node]simMachine
 	activities []plan.GroupActivity
@@ -274,8 +277,16 @@ func (w *simCluster) runsOn(name ids.Group) ids.Node {
 	return ""
 }
 
-// operate carries out an operation on the leader. Work that package operate leaves to other packages succeeds.
+// operate carries out an operation on the leader.
 func (w *simCluster) operate(ctx context.Context, op control.Operation) (control.Answer, error) {
+	r := w.newOperations()
+	a, err := r.Operate(ctx, op)
+	w.state = r.State()
+	return a, err
+}
+
+// newOperations returns the Operations of the leader. Work that package operate leaves to other packages succeeds.
+func (w *simCluster) newOperations() *Operations {
 	c := &clustertest.Cluster{Name: node3, Led: node3, At: time.Now().UnixMilli()}
 	if !w.hasQuorum() {
 		c.Led = ""
@@ -291,7 +302,7 @@ func (w *simCluster) operate(ctx context.Context, op control.Operation) (control
 	}
 	done := func(context.Context) (control.Answer, error) { return control.Answer{}, nil }
 	doneFor := func(ctx context.Context, _ string) (control.Answer, error) { return done(ctx) }
-	r := New(Options{
+	return New(Options{
 		Cluster:              interleavingCluster{c, w},
 		Name:                 "prod",
 		PostponeFinalization: func(d time.Duration) (time.Time, error) { return time.Now().Add(d), nil },
@@ -309,6 +320,16 @@ func (w *simCluster) operate(ctx context.Context, op control.Operation) (control
 			return Examination{Cannot: w.startBlockers(&c.Config)}, nil
 		},
 		Lacks: func(context.Context) []plan.StartBlocker { return w.startBlockers(&w.state.Config) },
+		FindRunning: func(_ context.Context, asked map[ids.Node][]state.ResourceConfig) map[ids.Node]map[ids.Resource]bool {
+			running := map[ids.Node]map[ids.Resource]bool{}
+			for _, n := range w.runByHand {
+				running[n] = map[ids.Resource]bool{}
+				for _, r := range asked[n] {
+					running[n][r.ID] = true
+				}
+			}
+			return running
+		},
 		Agent: func(context.Context, state.ResourceConfig) (ocf.Metadata, error) {
 			return ocf.Metadata{}, errors.New("not installed")
 		},
@@ -331,9 +352,6 @@ func (w *simCluster) operate(ctx context.Context, op control.Operation) (control
 		Logins:       acceptingLogins{},
 		AskCopy:      func(context.Context, ids.Resource, []string) (string, int, error) { return "", 0, nil },
 	}, cluster.CallMux{})
-	a, err := r.Operate(ctx, op)
-	w.state = c.State()
-	return a, err
 }
 
 // interleavingCluster commits simCluster.concurrent ahead of a proposal.

@@ -46,8 +46,8 @@ func addResumeFlags(f Flags, op *control.Operation) func() error {
 	return func() error { return nil }
 }
 
-// resumeManagement proposes a command that ends unmanaged mode or maintenance mode. Unless op.Force is set, it
-// refuses if picket would then demote a primary that an operator has promoted.
+// resumeManagement proposes a command that ends unmanaged mode or maintenance mode. It refuses if picket would then start
+// a second instance or, unless op.Force is set, demote a primary that an operator has promoted.
 func (r *Operations) resumeManagement(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
 	before := r.State()
 	after, _ := state.Apply(before, before.Index+1, state.Entry{Cmd: cmd})
@@ -56,6 +56,9 @@ func (r *Operations) resumeManagement(ctx context.Context, op control.Operation,
 			why := p.Reason(reason.PrimaryByHand)
 			return control.Answer{}, control.Refused(string(why.Code), why.Text(), why.Advice()+"; to demote it now, add --accept-data-loss")
 		}
+	}
+	if x, found := r.findStrayInstance(ctx, cmd); found {
+		return control.Answer{}, x.refusal()
 	}
 	return r.commit(ctx, op, cmd, text)
 }

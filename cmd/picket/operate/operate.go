@@ -48,6 +48,8 @@ type Options struct {
 	Examine func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examination, error)
 	// Lacks examines the nodes now and returns the resources that they cannot start.
 	Lacks func(context.Context) []plan.StartBlocker
+	// FindRunning asks each node which of the given resources are running on it.
+	FindRunning func(context.Context, map[ids.Node][]state.ResourceConfig) map[ids.Node]map[ids.Resource]bool
 	// AskCopy passes the arguments of a helper program to this node's replica of a resource, and returns the
 	// output and the exit code for that program.
 	AskCopy func(context.Context, ids.Resource, []string) (out string, code int, err error)

@@ -70,14 +70,7 @@ func (r *Operations) refuseLossySwitchover(ctx context.Context, op control.Opera
 // withSuspensionsExpired ends maintenance mode and unmanaged mode wherever they have a time limit. Nobody can be asked for consent
 // when that limit expires.
 func withSuspensionsExpired(s state.State) state.State {
-	var terms []state.OverrideExpiry
-	for _, n := range s.Nodes {
-		terms = append(terms, n.MaintenanceTerm)
-	}
-	for _, g := range s.Groups {
-		terms = append(terms, g.UnmanagedTerm)
-	}
-	for _, t := range slices.DeleteFunc(terms, state.OverrideExpiry.IsZero) {
+	for _, t := range timedSuspensions(&s) {
 		s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: state.Expire{Entry: t.Entry}})
 	}
 	return s

@@ -5,6 +5,8 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -42,7 +44,29 @@ func TestAgents(t *testing.T) {
 	tc.runScenario("killed daemon", func(s *scenario) { s.testServiceSurvivesDaemonKill(hasOCFAgent) })
 	tc.runScenario("secret", func(s *scenario) { s.testSecretIsHidden(hasOCFAgent) })
 	tc.runScenario("another file", func(s *scenario) { s.testConfigChanges(file, hasOCFAgent) })
+	tc.runScenario("moved by hand", func(s *scenario) { s.testServiceMovedByHand() })
 	tc.runScenario("talks", func(s *scenario) { s.testVerboseScript() })
 	tc.runScenario("leaves a process", func(s *scenario) { s.testStopLeavesProcess() })
 	tc.runScenario("hangs", func(s *scenario) { s.testHangingScript() })
+}
+
+// testServiceMovedByHand checks that neither a time limit nor a command resumes the management of a service that runs on another node.
+func (s *scenario) testServiceMovedByHand() {
+	const script = "/etc/picket/scripts/app"
+	owner := appStatus(s.before).Owner
+	other := s.Nodes[(slices.Index(s.Nodes, owner)+1)%len(s.Nodes)]
+	s.runPicket(owner, "group", "unmanage", "app")
+	s.runOn(owner, script, "stop")
+	s.runOn(other, "sh", "-c", script+" start >/dev/null 2>&1")
+	s.runPicket(owner, "group", "unmanage", "app", "--for", "20s")
+	s.pollUntil("the time limit is removed", func() bool { return strings.Contains(s.eventLog(), "is running on "+other+")") })
+	if refusal := s.runPicketRefused(owner, "group", "manage", "app"); !strings.Contains(refusal, "stop it on "+other) {
+		s.Error(refusal)
+	}
+	if s.isProcessAlive(owner, "/run/app/pid") {
+		s.Error("the service runs twice")
+	}
+	s.runOn(other, script, "stop")
+	s.runPicket(owner, "group", "manage", "app")
+	s.pollUntil("the service runs again", func() bool { return s.isProcessAlive(owner, "/run/app/pid") })
 }

@@ -72,6 +72,7 @@ func bootSystemd(t *testing.T) int {
 	if err != nil {
 		t.Skipf("running systemd in namespaces requires a dedicated cgroup: %v", err)
 	}
+	defer group.Close()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ func TestResumingStartsNoSecondInstance(t *testing.T) {
 	}{
 		"unmanaged":   {unmanage, manage},
 		"maintenance": {applyAndSettle(state.NodeMaintenance{Node: node1, For: time.Hour}), control.Operation{Kind: "node-online", Node: "node1"}},
-		"no owner": {sequence(setStandby(true), unmanage, setStandby(false)), manage},
+		"no owner":    {sequence(setStandby(true), unmanage, setStandby(false)), manage},
 	} {
 		for _, where := range []struct {
 			nodes   []ids.Node

@@ -15,8 +15,8 @@ func (p *primary) isSilenced() bool {
 // may do so only until the failure has been detected.
 func (p *primary) checkIsolation() {
 	w, m := p.m.w, p.m
-	if !w.opt.Silences || p.byHand || m.proc == nil || m.proc.paused || w.opt.Pair != "" && m.nics[0] == (nic{loss: m.nics[0].loss}) {
-		return // A node of a pair may have the witness vote.
+	if !w.opt.Silences || p.byHand || m.proc == nil || m.proc.paused || m.mayHaveWitnessVote() {
+		return
 	}
 	s, g := &m.proc.raft.st, m.proc.raft.st.Group(dataGroup)
 	isReached := slices.ContainsFunc(w.machines, func(o *machine) bool { return o != m && (w.canSend(o, m, 0) || w.canSend(o, m, 1)) })
@@ -31,4 +31,16 @@ func (p *primary) checkIsolation() {
 	if lasted := w.now - max(p.isolated.since, m.proc.runningSince); lasted > max(t.Dead, t.Renew+t.Retry)+t.Interval {
 		w.violationf("rule 34: the primary on %s answers its clients after %v of isolation", m.name, lasted)
 	}
+}
+
+// mayHaveWitnessVote reports whether m is one of a pair, and can reach a witness store or has its claim in one.
+func (m *machine) mayHaveWitnessVote() bool {
+	for _, store := range m.w.stores {
+		for _, claim := range store.claims {
+			if claim.By == m.name {
+				return true
+			}
+		}
+	}
+	return m.w.opt.Pair != "" && m.nics[0] == nic{loss: m.nics[0].loss}
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -388,6 +389,10 @@ func chooseExecutor(f Facts, v nodeViews, target ids.Node, device string, tries 
 		} else {
 			*list = append(*list, x.node.Name)
 		}
+	}
+	// If the leader has started since the target failed, it has never seen the device report "on", and cannot trust its "off" yet.
+	if t := v.get(target); t != nil && !t.fact.Ever {
+		slices.SortStableFunc(good, func(a, b ids.Node) int { return cmp.Compare(v.get(a).node.Up.Gen, v.get(b).node.Up.Gen) })
 	}
 	all := append(append(good, unknown...), bad...)
 	if len(all) == 0 {

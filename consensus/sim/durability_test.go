@@ -14,6 +14,14 @@ import (
 // TestDurability adds restored snapshots and changes of min_standbys to the worlds of TestAvailability.
 func TestDurability(t *testing.T) { checkAvailability(t, durabilityOptions) }
 
+// TestNewLeaderLetsAnOlderNodeFence replays a power cut that is followed by the reboot of the next leader. Only the third node has seen
+// the BMC report "on".
+func TestNewLeaderLetsAnOlderNodeFence(t *testing.T) {
+	if r, _ := runLastingWorld(928, durabilityOptions(928)); len(r.Violations) > 0 {
+		t.Error(r.Violations)
+	}
+}
+
 func durabilityOptions(seed uint64) Options {
 	o := Options{
 		Groups: 1, Expiry: true, Orders: true, Sound: true, Confirm: true, Relay: true, Replicas: true, Durability: true,

@@ -75,7 +75,7 @@ func (r *Operations) findStrayInstance(ctx context.Context, cmd state.Command) (
 			}
 		}
 	}
-	if len(candidates) == 0 {
+	if len(candidates) == 0 || r.Shadow { // A shadow cluster starts nothing.
 		return strayInstance{}, false
 	}
 	running := r.FindRunning(ctx, asked)

@@ -37,6 +37,11 @@ func TestResumingStartsNoSecondInstance(t *testing.T) {
 			}
 			w.runByHand = where.nodes
 			term := timedSuspensions(&w.state)[0]
+			shadow := w.newOperations()
+			shadow.Shadow = true
+			if _, found := shadow.findStrayInstance(t.Context(), state.Expire{Entry: term.Entry}); found {
+				t.Errorf("%s: a shadow cluster objects to an instance on %v", name, where.nodes)
+			}
 			for _, age := range []time.Duration{time.Minute, time.Hour - time.Second} {
 				r := w.newOperations()
 				r.prolongSuspensions(t.Context(), []plan.ExpiryAge{{Entry: term.Entry, Age: age}})

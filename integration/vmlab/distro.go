@@ -34,6 +34,7 @@ var (
 		"procps", "sysvinit-utils",
 		"bash", "coreutils", "debianutils", "findutils", "grep", "hostname", "sed", "util-linux"}
 	iscsiPackages      = []string{"open-iscsi"} // the iSCSI initiator
+	tgtPackages        = []string{"open-iscsi", "tgt"}
 	drbdPackages       = []string{"drbd-utils", "e2fsprogs"}
 	networkPackages    = []string{"network-manager", "nftables", "iproute2", "util-linux"}
 	fileServerPackages = []string{"nfs-kernel-server", "samba", "dmsetup", "e2fsprogs", "coreutils"}

@@ -177,7 +177,7 @@ func (k Kernel) resolveModules(names []string) ([]string, error) {
 	var visit func(name string, depth int) error
 	visit = func(name string, depth int) error {
 		path := paths[strings.ReplaceAll(name, "-", "_")]
-		if path == "" && k.isBuiltIn(name) {
+		if path == "" && (k.isBuiltIn(name) || name == "crc32c_generic") { // Newer kernels have that code in their core.
 			return nil
 		}
 		if path == "" || depth > 16 {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -20,16 +21,22 @@ func FindOrFetchSuiteKernel(ctx context.Context, cache, suite string) (Kernel, e
 			return Kernel{}, err
 		}
 	}
-	images, _ := filepath.Glob(filepath.Join(tree, "boot", "vmlinuz-*"))
-	if len(images) != 1 {
-		return Kernel{}, fmt.Errorf("%s has %d kernel images", tree, len(images))
+	modules, _ := filepath.Glob(filepath.Join(tree, "lib", "modules", "*"))
+	if len(modules) == 0 {
+		modules, _ = filepath.Glob(filepath.Join(tree, "usr", "lib", "modules", "*"))
 	}
-	version := strings.TrimPrefix(filepath.Base(images[0]), "vmlinuz-")
-	if _, err := os.Stat(filepath.Join(tree, "lib")); err != nil {
-		tree = filepath.Join(tree, "usr")
+	if len(modules) != 1 {
+		return Kernel{}, fmt.Errorf("%s has %d kernels", tree, len(modules))
 	}
-	return Kernel{Version: version, Image: images[0], Modules: filepath.Join(tree, "lib", "modules", version, "kernel")}, nil
+	k := Kernel{Version: filepath.Base(modules[0]), Image: filepath.Join(modules[0], "vmlinuz"), Modules: filepath.Join(modules[0], "kernel")}
+	if _, err := os.Stat(k.Image); err != nil {
+		k.Image = filepath.Join(tree, "boot", "vmlinuz-"+k.Version)
+	}
+	return k, nil
 }
+
+// kernelPartPattern matches the packages into which newer suites divide the kernel.
+var kernelPartPattern = regexp.MustCompile(`linux-(base|binary|modules)-[0-9]\S*-amd64`)
 
 func fetchSuiteKernel(ctx context.Context, cache, suite, tree string) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*time.Minute)
@@ -55,15 +62,17 @@ func fetchSuiteKernel(ctx context.Context, cache, suite, tree string) error {
 		return err
 	}
 	name := kernelPackagePattern.FindString(depends)
-	if _, err := apt.run(ctx, "apt-get", "download", "-q", name); err != nil {
+	if depends, err = apt.run(ctx, "apt-cache", "depends", name); err != nil {
+		return err
+	}
+	if _, err := apt.run(ctx, "apt-get", append([]string{"download", "-q", name}, kernelPartPattern.FindAllString(depends, -1)...)...); err != nil {
 		return err
 	}
 	debs, _ := filepath.Glob(filepath.Join(dir, "*.deb"))
-	if len(debs) != 1 {
-		return fmt.Errorf("apt-get download %s left %d packages", name, len(debs))
-	}
-	if _, err := apt.run(ctx, "dpkg-deb", "-x", debs[0], "tree"); err != nil {
-		return err
+	for _, deb := range debs {
+		if _, err := apt.run(ctx, "dpkg-deb", "-x", deb, "tree"); err != nil {
+			return err
+		}
 	}
 	if err := os.Rename(filepath.Join(dir, "tree"), tree); err != nil && !errors.Is(err, os.ErrExist) {
 		return err

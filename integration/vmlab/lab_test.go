@@ -55,11 +55,11 @@ func runTests(m *testing.M) int {
 		// Fill the cache now, because the host's network is unreachable from the lab's namespaces.
 		_ = exec.Command("go", "mod", "download").Run() // buildBinaries and buildGuestTests need the modules.
 		_, _ = FindOrFetchKernel(context.Background(), cache)
-		for _, suite := range []string{suiteWithTCX, suiteWithoutTCX} {
+		for _, suite := range []string{suiteWithTCX, suiteWithoutTCX, suiteWithNVMeReservations} {
 			_, _ = FindOrFetchSuiteKernel(context.Background(), cache, suite)
 		}
 		_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv))
-		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages, networkPackages, storagePackages, pacemakerPackages} {
+		for _, packages := range [][]string{agentPackages, iscsiPackages, tgtPackages, drbdPackages, fileServerPackages, networkPackages, storagePackages, pacemakerPackages} {
 			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
 		}
 		prepareHostProfiles(cache)

@@ -212,3 +212,43 @@ func waitForDiskRecord(t *testing.T, ctx context.Context, m *Machine) {
 		"for i in $(busybox seq 80); do grep -q '\"node\":\""+m.Name+"\"' /webdata/"+proto.RecordFile+
 			" && exit; sleep 0.1; done; exit 1")
 }
+
+// TestSharedInitiator lets the standby reach the disk as the paused active node, as a virtual machine does that has been restarted on
+// that node's host. The disk could not reject the active node, so the standby must wait until that is confirmed to be off.
+func TestSharedInitiator(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	defer cancel()
+	l := startISCSILab(t, ctx)
+	one, two := l.Machines[0], l.Machines[1]
+	mustExec(t, ctx, l.Machines[2], "sh", "-ec", `t=/sys/kernel/config/target/iscsi/`+iqn+`disk/tpgt_1; a=$t/acls/`+iqn+`host
+mkdir $a $a/lun_0; busybox ln -s $t/lun/lun_0 $a/lun_0/disk; echo 0 > $a/attrib/nopin_timeout`)
+	// A session's identifier derives from its number, which is 2 on both machines.
+	useHostInitiator := `iscsistart -i ` + iqn + `host -t ` + iqn + `disk -g 1 -a ` + Addr(2, Heartbeat).String() + ` -P iface.iscsi_ifacename=host \
+	-P 'node.conn[0].timeo.noop_out_interval=0' -P 'node.conn[0].timeo.noop_out_timeout=0'
+until test -b ` + proto.ServedDisk + `; do sleep 0.1; done`
+	const detach = "echo 1 > /sys/block/sda/device/delete; sleep 1\n"
+	mustRunScript(t, ctx, one, detach+useHostInitiator)
+	formClusterWith(t, ctx, l, reservedDiskConfig)
+	waitForDiskRecord(t, ctx, one)
+
+	mustRunScript(t, ctx, two, detach)
+	if err := one.Pause(); err != nil {
+		t.Fatal(err)
+	}
+	mustRunScript(t, ctx, two, useHostInitiator)
+	awaitMachineStatus(t, ctx, two, formTimeout, "node2 refuses the disk", func(cluster.Status) bool {
+		if mustExec(t, ctx, two, "sh", "-c", "grep /webdata /proc/mounts || true") != "" {
+			t.Fatal("node2 has mounted the disk, to which node1 can still write")
+		}
+		return strings.Contains(mustExec(t, ctx, two, "sh", "-c", "picket status --json || true"), "picket fence confirm")
+	})
+	t.Log(mustExec(t, ctx, two, "sh", "-c", "picket status || true"))
+	mustExec(t, ctx, two, "picket", "fence", "confirm", "node1", "--confirm", "node1", "--reason", "paused for good")
+	mustExec(t, ctx, two, "picket", "group", "cleanup", "web")
+	awaitMachineStatus(t, ctx, two, formTimeout, "node2 has the disk", func(s cluster.Status) bool {
+		return s.Group("web").Owner == "node2" && s.Group("web").State == "running"
+	})
+	waitForDiskRecord(t, ctx, two)
+	mustExec(t, ctx, two, "picket", "group", "stop", "web", "--wait")
+	checkSharedDisk(t, ctx, l)
+}

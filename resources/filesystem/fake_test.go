@@ -308,7 +308,7 @@ func (k *fakeReservations) Register(old, now reservation.Key) error {
 	return nil
 }
 
-func (k *fakeReservations) Preempt(_, _ reservation.Key) error {
+func (k *fakeReservations) Preempt(_, _ reservation.Key, _ bool) error {
 	defer k.f.enter("preempt")()
 	k.others = 0
 	return nil

@@ -56,6 +56,8 @@ type Options struct {
 	// GrantedUntil returns the CLOCK_BOOTTIME reading until which the latest lease grant allows this machine to
 	// register with the disk. It is nil if registering requires no grant.
 	GrantedUntil func() time.Duration
+	// HasFormerOwner is passed to reservation.Hold.
+	HasFormerOwner func() bool
 	// NotedKeys is the file that records the keys that this machine has registered.
 	NotedKeys reservation.KeyFile
 	// OnBlocked, if not nil, is called with a description of the file system's users when a stop begins to

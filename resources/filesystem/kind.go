@@ -42,7 +42,7 @@ var Kind = kind.Kind{
 			NotedKeys:  reservation.KeyFileIn(on.StateDir),
 		}
 		if c.Filesystem.ReserveLife > 0 {
-			opt.GrantedUntil = on.GrantedUntil
+			opt.GrantedUntil, opt.HasFormerOwner = on.GrantedUntil, on.HasFormerOwner
 		}
 		create := New
 		// A hung operation of the previous resource must also block its replacement.

@@ -60,11 +60,12 @@ func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mou
 
 func (f *Filesystem) newHold(d device, key reservation.Key) *reservation.Hold {
 	return &reservation.Hold{
-		Key:          key,
-		GrantedUntil: f.opt.GrantedUntil,
-		NotedKeys:    f.opt.NotedKeys,
-		Log:          f.log,
-		Find:         func() ([]reservation.Disk, error) { return f.sys.Disks(d.dev) },
+		Key:            key,
+		GrantedUntil:   f.opt.GrantedUntil,
+		HasFormerOwner: f.opt.HasFormerOwner,
+		NotedKeys:      f.opt.NotedKeys,
+		Log:            f.log,
+		Find:           func() ([]reservation.Disk, error) { return f.sys.Disks(d.dev) },
 	}
 }
 

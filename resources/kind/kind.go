@@ -138,6 +138,8 @@ type Node struct {
 	// that is not allowed at all. Package deadline enforces such a limit. If the resource has a method
 	// Extend(), that method is called after each grant.
 	GrantedUntil func() time.Duration
+	// HasFormerOwner reports whether another node has lost a group without being stopped or fenced, and may still be running it.
+	HasFormerOwner func() bool
 	// MayUseInterface, if set, must be called before an expiring address is added or extended on the interface with the
 	// given index. False means that the address must wait, as it does for a lease grant.
 	MayUseInterface func(index int) bool

@@ -1,19 +1,15 @@
 package reservation
 
 import (
+	"errors"
 	"fmt"
-	"math"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/picket-ha/picket/resources/deadline"
 )
 
-// devicePath is the Path for a block device of this machine. It changes reservations with the ioctls of
-// linux/pr.h, which serve both SCSI and NVMe. Those ioctls cannot read reservations on older kernels (before
-// Linux 6.19), so it reads them with SG_IO or an NVMe command.
+// devicePath is the Path for a block device of this machine. It sends the disk's own commands, because what the ioctls of
+// linux/pr.h send and return depends on the kernel's version, and some disks reject it.
 type devicePath struct {
 	name   string
 	isNVMe bool
@@ -35,100 +31,64 @@ func (n devicePath) withFD(f func(fd int) error) error {
 	return f(fd)
 }
 
-// The direction bits of an ioctl number are different on ppc64le, so they are taken from numbers that package unix has
-// for every architecture.
-const (
-	iocDirection = 7 << 29
-	iocNone      = unix.BLKFLSBUF & iocDirection
-	iocRead      = unix.FS_IOC_GETFLAGS & iocDirection
-	iocWrite     = unix.FS_IOC_SETFLAGS & iocDirection
-)
-
-// The ioctl numbers of linux/pr.h, which encode the sizes of their structures: _IOW('p', 200, struct
-// pr_registration) and so on.
-const (
-	prRegister     = iocWrite | 24<<16 | 'p'<<8 | 200
-	prReserve      = iocWrite | 16<<16 | 'p'<<8 | 201
-	prPreemptAbort = iocWrite | 24<<16 | 'p'<<8 | 204
-)
-
-// The statuses with which the ioctls report a reservation conflict. Since Linux 6.2, it is
-// PR_STS_RESERVATION_CONFLICT of linux/pr.h for all disks (see nvme_status_to_pr_err in
-// drivers/nvme/host/pr.c). Older kernels return the SCSI status, which has the same value, or the NVMe status.
-const (
-	scsiConflict = 0x18
-	nvmeConflict = 0x83
-)
-
-// statusError converts the status that a reservation ioctl returned into an error, or nil for success.
-func (n devicePath) statusError(status uintptr) error {
-	switch {
-	case status == 0:
-		return nil
-	case status == scsiConflict, !n.isNVMe && status&0xff == scsiConflict, n.isNVMe && status&0x7ff == nvmeConflict:
-		return ErrConflict
-	}
-	return fmt.Errorf("/dev/%s returned status %#x", n.name, status)
+// change is a command that changes the keys or the reservation of a disk.
+type change struct {
+	action changeAction
+	// own is the sender's current key. other is its new key, or the key to preempt.
+	own, other Key
+	// persist asks the disk to keep its keys across a power failure.
+	persist bool
 }
 
-func (n devicePath) reservationIoctl(call uintptr, arg unsafe.Pointer) error {
+type changeAction int
+
+const (
+	changeRegister changeAction = iota
+	changeReserve
+	changePreempt
+	changePreemptAndAbort
+)
+
+func (n devicePath) send(how delivery, c change) error {
 	return n.withFD(func(fd int) error {
-		status, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), call, uintptr(arg))
-		return n.ioctlError(status, errno)
+		if n.isNVMe {
+			return changeNVMe(how, fd, c)
+		}
+		return persistentReserveOut(how, fd, c)
 	})
 }
 
-// ioctlError converts the result of a reservation ioctl into an error, or nil for success.
-func (n devicePath) ioctlError(status uintptr, err error) error {
-	switch err {
-	case nil, unix.Errno(0):
-		return n.statusError(status)
-	case unix.EBADE:
-		return ErrConflict
-	case unix.ENOTTY, unix.EOPNOTSUPP, unix.EINVAL:
-		return fmt.Errorf("/dev/%s does not support this type of reservation: %w", n.name, err)
+// register asks for a persistent registration. A disk that cannot provide one may reject the whole command, and gets a volatile one.
+func (n devicePath) register(how delivery, oldKey, newKey Key) error {
+	c := change{action: changeRegister, own: oldKey, other: newKey, persist: true}
+	err := n.send(how, c)
+	if errors.Is(err, errUnsupported) {
+		if a, unknown := n.readCapabilities(); unknown == nil && !a.Lasts {
+			c.persist = false
+			return n.send(how, c)
+		}
 	}
 	return err
 }
 
-// registration is struct pr_registration of linux/pr.h. flags includes the padding that follows that field.
-type registration struct {
-	oldKey, newKey Key
-	flags          uint64
-}
-
-func (n devicePath) Register(oldKey, newKey Key) error {
-	return n.reservationIoctl(prRegister, unsafe.Pointer(&registration{oldKey: oldKey, newKey: newKey}))
-}
+func (n devicePath) Register(oldKey, newKey Key) error { return n.register(asChange, oldKey, newKey) }
 
 var _ cancelingPath = devicePath{}
 
-// registerBefore cancels a late request by setting all of its flags. The kernel rejects unknown flags before it calls the driver
-// (blkdev_pr_register in block/ioctl.c). Clearing the key would still send a command to the disk.
 func (n devicePath) registerBefore(at time.Duration, key Key) error {
-	return n.withFD(func(fd int) error {
-		arg := &registration{newKey: key}
-		invalid := deadline.InvalidArgument{Word: &arg.flags, Value: math.MaxUint64, Errno: unix.EOPNOTSUPP}
-		return n.ioctlError(deadline.Ioctl(at, fd, prRegister, unsafe.Pointer(arg), invalid))
-	})
+	return n.register(asChangeBefore(at), 0, key)
 }
 
 func (n devicePath) Reserve(own Key) error {
-	arg := struct {
-		key         Key
-		kind, flags uint32
-	}{key: own, kind: prType}
-	return n.reservationIoctl(prReserve, unsafe.Pointer(&arg))
+	return n.send(asChange, change{action: changeReserve, own: own})
 }
 
-// Preempt implements Path. It passes own as the ioctl's old_key and other as its new_key, because that is how
-// the drivers interpret them (see sd_pr_preempt in drivers/scsi/sd.c and nvme_pr_preempt in drivers/nvme/host).
-func (n devicePath) Preempt(own, other Key) error {
-	arg := struct {
-		own, other  Key
-		kind, flags uint32
-	}{own: own, other: other, kind: prType}
-	return n.reservationIoctl(prPreemptAbort, unsafe.Pointer(&arg))
+func (n devicePath) Preempt(own, other Key, abort bool) error {
+	c := change{action: changePreempt, own: own, other: other}
+	if abort {
+		c.action = changePreemptAndAbort
+	}
+	return n.send(asChange, c)
 }
 
 func (n devicePath) Look() (status Status, err error) {

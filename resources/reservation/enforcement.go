@@ -54,6 +54,9 @@ type writeProber interface{ probeWrite() Access }
 
 // hasKey reports whether p is registered with k. Replacing a key with itself succeeds only then.
 func hasKey(p Path, k Key) (bool, error) {
+	if k == 0 { // The command would remove the key.
+		return false, nil
+	}
 	err := retryOnPath(p, func() error { return p.Register(k, k) })
 	if errors.Is(err, ErrConflict) {
 		return false, nil
@@ -186,9 +189,22 @@ const (
 
 func (n devicePath) probeWrite() Access {
 	if n.isNVMe {
-		return AccessUnknown
+		return n.probeNVMeWrite()
 	}
 	return probeSCSIWrite(func(cdb, data []byte, size int) ([]byte, error) { return SendCommand(n.name, cdb, data, size) })
+}
+
+// probeNVMeWrite sends Flush, which changes nothing, but which a reservation treats as a write (NVM Express Base Specification,
+// Command Behavior in the Presence of a Reservation). Its success proves nothing, because a disk without a cache may ignore it.
+func (n devicePath) probeNVMeWrite() (access Access) {
+	_ = n.withFD(func(fd int) error {
+		status, err := sendNVMe(asChange, fd, nvmeIoctlIO, nvmeFlush, [6]uint32{}, nil)
+		if status == nvmeConflict {
+			access = AccessRejected
+		}
+		return err
+	})
+	return access
 }
 
 // probeSCSIWrite sends write commands that cannot change the disk, even while another machine is writing to it.

@@ -21,9 +21,9 @@ type Path interface {
 	// Register replaces the path's registered key oldKey by newKey, where 0 means no key. It returns
 	// ErrConflict if the path's current key is not oldKey.
 	Register(oldKey, newKey Key) error
-	// Preempt removes all registrations of the key other and aborts their commands. If other held the
+	// Preempt removes all registrations of the key other and, if abort is set, aborts their commands. If other held the
 	// reservation, the reservation passes to own.
-	Preempt(own, other Key) error
+	Preempt(own, other Key, abort bool) error
 	// Reserve reserves the disk with the registered key own.
 	Reserve(own Key) error
 	// Look reads the disk's registered keys and its reservation.
@@ -57,6 +57,9 @@ var (
 	errKeyLost = errors.New("this node's key is no longer registered with the disk, so recent writes may have been lost")
 	// errNotReserved means that the disk's reservation has been released.
 	errNotReserved = errors.New("the disk is no longer reserved, so other machines may have written to it")
+	// errKeysRemain means that maxSteps have not been enough. Linux's NVMe target removes no key for the holder of the reservation.
+	errKeysRemain = errors.New("the key of another machine remains or keeps returning, so either the disk does not let its holder remove keys, " +
+		"or more than one cluster uses it")
 )
 
 // Limits for taking and checking a disk. grantPollInterval is the pause between two checks for a newer lease
@@ -78,8 +81,10 @@ type Hold struct {
 	// GrantedUntil returns the CLOCK_BOOTTIME reading until which the newest lease grant allows this machine to
 	// register. It is nil if no grant is needed because the previous owner is confirmed down.
 	GrantedUntil func() time.Duration
-	// NotedKeys records the keys that this machine has registered. Take replaces no other key
-	// that is registered under this machine's NVMe host identifier.
+	// HasFormerOwner reports whether an earlier owner on another machine may still be running. If it is nil, that is assumed
+	// whenever GrantedUntil is set.
+	HasFormerOwner func() bool
+	// NotedKeys records the keys that this machine has registered.
 	NotedKeys KeyFile
 	// Log receives log messages. It must not be nil.
 	Log *slog.Logger
@@ -153,7 +158,7 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 			return err
 		}
 	}
-	registered, preemptedSelf := false, false
+	registered, preemptedSelf, triedZeroKey := false, false, false
 	for range maxSteps {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -164,6 +169,11 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 		}
 		action, other, err := nextStep(status, h.Key, registered)
 		switch {
+		case err == errZeroKey && !triedZeroKey: // This machine can remove it only from its own paths. No owner has that key.
+			triedZeroKey = true
+			for _, p := range d.Paths {
+				_ = retryOnPath(p, func() error { return p.Register(0, 0) }) // The next status shows whether it has worked.
+			}
 		case err != nil:
 			if registered && status.Holder != h.Key { // Unregistering the holder would open the disk to all machines.
 				h.unregisterPaths(d)
@@ -191,7 +201,7 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 			}
 		}
 	}
-	return errors.New("the disk's reservation keys keep changing, which suggests that more than one cluster uses it")
+	return errKeysRemain
 }
 
 // CheckWritable returns an error that names the holder if picket has reserved one of the disks and this machine
@@ -203,10 +213,8 @@ func CheckWritable(disks []Disk) error {
 		if err != nil || !status.Holder.isPicketKey() {
 			continue
 		}
-		isRegistered := func(p Path) bool { // Replacing a key with the same key succeeds only on a path that has that key.
-			return slices.ContainsFunc(status.Keys, func(k Key) bool {
-				return retryOnPath(p, func() error { return p.Register(k, k) }) == nil
-			})
+		isRegistered := func(p Path) bool {
+			return slices.ContainsFunc(status.Keys, func(k Key) bool { has, _ := hasKey(p, k); return has })
 		}
 		if !slices.ContainsFunc(d.Paths, isRegistered) {
 			return fmt.Errorf(
@@ -226,8 +234,17 @@ func (h *Hold) preemptOrReserve(d Disk, action step, other Key) error {
 		if action == stepReserve {
 			return p.Reserve(h.Key)
 		}
-		h.Log.Info("revoked a former active node's access to the disk", "disk", d.Name, "key", other)
-		return p.Preempt(h.Key, other)
+		err := p.Preempt(h.Key, other, true)
+		if errors.Is(err, errUnsupported) {
+			if h.GrantedUntil != nil {
+				return errors.New("it cannot abort the commands of a former active node: remove 'proof' from the group, and configure fencing")
+			}
+			err = p.Preempt(h.Key, other, false) // A machine that is confirmed down sends no more, and the drain time has passed.
+		}
+		if err == nil {
+			h.Log.Info("revoked a former active node's access to the disk", "disk", d.Name, "key", other)
+		}
+		return err
 	})
 }
 
@@ -252,12 +269,11 @@ var errNoResponse = errors.New("the disk does not respond")
 // If p does not respond, the error wraps errNoResponse.
 //
 // A disk that has a UNIT ATTENTION pending for a path (after a reset, a preempted key or an ALUA state change)
-// reports it instead of executing the command, and older kernels do not retry the commands of linux/pr.h (see
-// sd_pr_command in drivers/scsi/sd.c). Reading the keys clears the condition.
+// reports it instead of executing the command. Reading the keys clears the condition.
 func retryOnPath(p Path, f func() error) error {
 	for try := 1; ; try++ {
 		err := f()
-		if err == nil || errors.Is(err, ErrConflict) || errors.Is(err, deadline.ErrLate) {
+		if err == nil || errors.Is(err, ErrConflict) || errors.Is(err, deadline.ErrLate) || errors.Is(err, errSharedIdentity) {
 			return err
 		}
 		if _, errno := p.Look(); errno != nil {
@@ -273,17 +289,13 @@ func retryOnPath(p Path, f func() error) error {
 // unregistered path. It skips dead paths, which Check registers once they recover, but fails if all paths are
 // dead.
 func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
-	perHost := slices.ContainsFunc(d.Paths, registersByHost)
-	if err := h.NotedKeys.add(h.Key); err != nil && perHost { // A SCSI disk needs the record only after a new login.
-		return fmt.Errorf("cannot save the key before registering it: %w", err)
-	}
-	isOwnKey := func(k Key) bool { return !perHost || k == h.Key || h.NotedKeys.has(k) }
+	h.noteKey(d)
 	mayBeInUse := status.Holder == h.Key || h.NotedKeys.has(status.Holder) // The group may have several file systems on the disk.
 	pathErr, ok := errKeyLost, false
 	for _, p := range d.Paths {
 		err := h.runUnderLeaseGrant(ctx, func() error {
 			err := retryOnPath(p, func() error {
-				if err := h.replaceOwnOldKey(p, status, isOwnKey); mayBeInUse || !errors.Is(err, ErrConflict) {
+				if err := h.replaceOldKey(p, status); mayBeInUse || !errors.Is(err, ErrConflict) {
 					return err
 				}
 				return p.Register(0, h.Key)
@@ -301,8 +313,8 @@ func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 			h.Log.Warn("a path to the disk does not respond and was not registered; when it returns, writes through it fail until the next health check",
 				"code", reason.ReservationIncomplete, "disk", d.Name, "path", p.Name(), "error", err)
 			pathErr = err
-		case errors.Is(err, ErrConflict) && perHost:
-			return errSharedHostID
+		case errors.Is(err, errSharedIdentity):
+			return err
 		default:
 			return fmt.Errorf("cannot register the key through %s: %w", p.Name(), err)
 		}
@@ -313,16 +325,30 @@ func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 	return nil
 }
 
-// replaceOwnOldKey replaces a key that this machine registered on p earlier by h.Key, trying only keys that isOwnKey
-// accepts. The disk allows that only if no owner has preempted the old key, so replaceOwnOldKey never registers a path
-// that was unregistered. It returns ErrConflict if the path has none of those keys.
-func (h *Hold) replaceOwnOldKey(p Path, status Status, isOwnKey func(Key) bool) error {
+func (h *Hold) noteKey(d Disk) {
+	if err := h.NotedKeys.add(h.Key); err != nil {
+		h.Log.Warn("failed to save the reservation key; this machine may be refused access to the disk later",
+			"code", reason.ReservationIncomplete, "disk", d.Name, "error", err)
+	}
+}
+
+// replaceOldKey replaces the key with which p is registered by h.Key. The disk allows that only if no owner has preempted the
+// old key, so replaceOldKey never registers a path that was unregistered. It returns ErrConflict if the path has no earlier key.
+//
+// A key that this machine has not noted may be that of another machine which uses the same path. Replacing it would revoke nothing,
+// so replaceOldKey returns errSharedIdentity if that machine may still be writing.
+func (h *Hold) replaceOldKey(p Path, status Status) error {
+	hasRival := h.GrantedUntil != nil && (h.HasFormerOwner == nil || h.HasFormerOwner())
 	keys := append([]Key{h.Key}, status.Keys...)
 	for i, k := range keys {
-		if k > h.Key || !k.isPicketKey() || slices.Contains(keys[:i], k) || !isOwnKey(k) {
+		if k > h.Key || !k.isPicketKey() || slices.Contains(keys[:i], k) {
 			continue
 		}
-		if err := p.Register(k, h.Key); !errors.Is(err, ErrConflict) {
+		if hasRival && k != h.Key && k != TrialKey && !h.NotedKeys.has(k) {
+			if has, err := hasKey(p, k); has || err != nil {
+				return cmp.Or(err, errSharedIdentity)
+			}
+		} else if err := p.Register(k, h.Key); !errors.Is(err, ErrConflict) {
 			return err
 		}
 	}

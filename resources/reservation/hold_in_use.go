@@ -20,13 +20,13 @@ func (h *Hold) adoptDisk(ctx context.Context, d Disk) error {
 	if _, _, err := nextStep(status, h.Key, true); err != nil {
 		return err
 	}
-	if err := h.NotedKeys.add(h.Key); err != nil {
-		h.Log.Warn("failed to save the reservation key; this machine may be refused access to the disk later",
-			"code", reason.ReservationIncomplete, "disk", d.Name, "error", err)
-	}
+	h.noteKey(d)
 	ok := false
-	for _, p := range d.Paths { // The disk is in use here, so any key that is registered through these paths is this machine's.
-		err := retryOnPath(p, func() error { return h.replaceOwnOldKey(p, status, Key.isPicketKey) })
+	for _, p := range d.Paths {
+		err := retryOnPath(p, func() error { return h.replaceOldKey(p, status) })
+		if errors.Is(err, errSharedIdentity) {
+			return err
+		}
 		h.registered[pathID(p)] = err == nil
 		ok = ok || err == nil
 	}
@@ -90,7 +90,7 @@ func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
 			return err
 		}
 	}
-	return errors.New("the disk's reservation keys keep changing")
+	return errKeysRemain
 }
 
 // distrustPathsIfKeyIsMissing makes registerNewPaths verify every path if the disk lists the key less often than before. Doing so

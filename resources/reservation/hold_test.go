@@ -87,31 +87,54 @@ func TestUnregistrablePathFailsTake(t *testing.T) {
 	}
 }
 
-// TestSharedNVMeHostID checks that a machine does not take a disk from another machine with the same NVMe host
-// identifier, whose writes the disk would still accept. A machine can still replace its own earlier key, even
-// after a restart.
-func TestSharedNVMeHostID(t *testing.T) {
+// TestSharedIdentity checks that a machine neither takes nor adopts a disk from a former owner that the disk cannot tell from it,
+// and whose writes it would still accept. It may replace its own keys, and any key once no former owner remains.
+func TestSharedIdentity(t *testing.T) {
 	m := newFakeDisk()
-	notes := func(name string) KeyFile { return KeyFile(filepath.Join(t.TempDir(), name)) }
-	one, two, three := notes("one"), notes("two"), notes("three")
-	take := func(e ids.Epoch, n KeyFile, host string) error {
-		h := newTestHold(e, &fakePath{disk: m, initiator: host, name: "nvme0n1"}, &fakePath{disk: m, initiator: host, name: "nvme1n1"})
-		h.NotedKeys = n
-		return h.Take(t.Context())
+	one, two, three := KeyFileIn(t.TempDir()), KeyFileIn(t.TempDir()), KeyFileIn(t.TempDir())
+	hold := func(e ids.Epoch, keys KeyFile, initiator string, hasFormerOwner bool) *Hold {
+		h := newTestHold(e, &fakePath{disk: m, initiator: initiator})
+		h.NotedKeys, h.HasFormerOwner = keys, func() bool { return hasFormerOwner }
+		h.GrantedUntil = func() time.Duration { return deadline.Now() + time.Hour }
+		return h
 	}
-	if err := errors.Join(take(5, one, "image"), take(6, one, "image")); err != nil {
+	ctx := t.Context()
+	err := errors.Join(m.register("host", 0, TrialKey), hold(4, one, "host", true).Take(ctx), hold(5, one, "host", true).Adopt(ctx),
+		hold(6, one, "host", true).Take(ctx))
+	if err != nil {
 		t.Fatal(err)
 	}
-	if err := take(7, two, "image"); !errors.Is(err, errSharedHostID) || m.keys["image"] != KeyOf(6) {
-		t.Errorf("Take by a node with the same host ID = %v with keys %v, want errSharedHostID and the key unchanged", err, m.keys)
+	for _, err := range []error{hold(7, two, "host", true).Take(ctx), hold(8, two, "host", true).Adopt(ctx)} {
+		if !errors.Is(err, errSharedIdentity) || m.keys["host"] != KeyOf(6) {
+			t.Errorf("the second guest of a host gets %v and leaves the keys %v", err, m.keys)
+		}
 	}
-	if err := take(8, three, "own"); err != nil || m.canWrite("image") {
-		t.Errorf("Take by a node with a different host ID failed or did not revoke the previous holder's access: %v, keys %v", err, m.keys)
+	if err := hold(9, two, "host", false).Take(ctx); err != nil {
+		t.Errorf("a switchover between the guests has failed: %v", err)
+	}
+	if err := hold(10, three, "other", true).Take(ctx); err != nil || m.canWrite("host") {
+		t.Errorf("the guest of another host gets %v and leaves the keys %v", err, m.keys)
 	}
 	// as after an upgrade from a version without a key file
-	h := newTestHold(9, &fakePath{disk: m, initiator: "own", name: "nvme0n1"})
-	if h.NotedKeys = notes("new"); h.Adopt(t.Context()) != nil || !h.NotedKeys.has(KeyOf(9)) {
+	if h := hold(11, KeyFileIn(t.TempDir()), "other", false); h.Adopt(ctx) != nil || !h.NotedKeys.has(KeyOf(11)) {
 		t.Errorf("Adopt failed or did not record the key; keys on the disk: %v", m.keys)
+	}
+}
+
+// TestDiskThatCannotAbort checks that only fencing makes it acceptable to leave the commands of a former owner in a disk's queue.
+func TestDiskThatCannotAbort(t *testing.T) {
+	m := newFakeDisk()
+	m.cannotAbort = true
+	if err := newTestHold(5, &fakePath{disk: m, initiator: "a"}).Take(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h := newTestHold(6, &fakePath{disk: m, initiator: "b"})
+	h.GrantedUntil = func() time.Duration { return deadline.Now() + time.Hour }
+	if err := h.Take(t.Context()); err == nil || !strings.Contains(err.Error(), "configure fencing") {
+		t.Errorf("a takeover without fencing gives %v", err)
+	}
+	if err := newTestHold(7, &fakePath{disk: m, initiator: "b"}).Take(t.Context()); err != nil || m.canWrite("a") {
+		t.Errorf("a takeover after fencing gives %v and leaves the keys %v", err, m.keys)
 	}
 }
 

@@ -14,11 +14,7 @@ import (
 //
 // NVMe uses the host identifier that the machine presents when it connects. Two machines with the same
 // identifier are one host, so a registration by either lets both write (NVM Express Base Specification, Host
-// Identifier). SCSI identifies ports, and iSCSI ports are named after the initiator.
-
-// registersByHost reports whether the disk behind p keeps registrations per host, as NVMe does, instead of per
-// path.
-func registersByHost(p Path) bool { return strings.HasPrefix(p.Name(), "nvme") }
+// Identifier). SCSI identifies ports. iSCSI ports are named after the initiator, and the guests of a hypervisor use its ports.
 
 // Advice for machines that a disk cannot tell apart.
 const (
@@ -29,8 +25,9 @@ const (
 		"allow it on the storage system, and reboot the machine"
 )
 
-var errSharedHostID = errors.New("another registered machine has the same NVMe host identifier as this one, as happens with cloned images; " + uniqueHostIDAdvice +
-	". If the identifier is unique, this machine has no record of its own earlier key: " + clearKeysAdvice)
+var errSharedIdentity = errors.New("it takes this machine and another one for the same, so it would not reject a former active node that may " +
+	"still be running: power that node off and confirm it with 'picket fence confirm', or let it rejoin; then run virtual machines on different hosts, and give " +
+	"each machine its own iSCSI initiator name and NVMe host identifier")
 
 // SharedIdentityProblem returns a message that contains this machine's NVMe host identifier or iSCSI initiator
 // name for the block device with the given number (MAJOR:MINOR). If another machine returns the same message,
@@ -72,7 +69,7 @@ func (n devicePath) sharedIdentityProblem() string {
 func readNVMeHostID(fd int) string {
 	for _, extended := range []uint32{1, 0} {
 		data := make([]byte, 8+8*extended)
-		status, err := sendNVMe(fd, nvmeIoctlAdmin, nvmeGetFeatures, [6]uint32{0x81, extended}, data)
+		status, err := sendNVMe(asQuery, fd, nvmeIoctlAdmin, nvmeGetFeatures, [6]uint32{0x81, extended}, data)
 		if err == nil && status == 0 && slices.ContainsFunc(data, func(b byte) bool { return b != 0 }) {
 			return hex.EncodeToString(data)
 		}

@@ -7,6 +7,7 @@
 package reservation
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -73,6 +74,9 @@ const (
 // registered says whether the owner has registered its paths. It never preempts a newer key or one that is not
 // picket's, and returns an error instead.
 func nextStep(status Status, own Key, registered bool) (step, Key, error) {
+	if slices.Contains(status.Keys, 0) {
+		return stepDone, 0, errZeroKey
+	}
 	for _, k := range append(slices.Clone(status.Keys), status.Holder) {
 		switch {
 		case k == 0:
@@ -88,17 +92,24 @@ func nextStep(status Status, own Key, registered bool) (step, Key, error) {
 	if !registered || !slices.Contains(status.Keys, own) {
 		return stepRegister, 0, nil
 	}
-	// The holder comes first, because preempting it also transfers the reservation.
-	for _, k := range append([]Key{status.Holder}, status.Keys...) {
-		if k != 0 && k != own {
+	// The holder comes last, because preempting it transfers the reservation, and Linux's NVMe target removes no key for the holder.
+	for _, k := range status.Keys {
+		if k != own && k != status.Holder {
 			return stepPreempt, k, nil
 		}
 	}
-	if status.Holder == 0 {
+	switch status.Holder {
+	case own:
+		return stepDone, 0, nil
+	case 0:
 		return stepReserve, 0, nil
 	}
-	return stepDone, 0, nil
+	return stepPreempt, status.Holder, nil
 }
+
+// errZeroKey means that an NVMe host is registered with the key 0, which lets it write and cannot be preempted. Most kernels
+// leave that key behind when a program asks them to remove one.
+var errZeroKey = errors.New("a machine is registered with the key 0, so it can write to the disk: " + clearKeysAdvice)
 
 // NewerKeyError means that the disk has the key of a later owner.
 type NewerKeyError struct{ Key Key }
@@ -119,4 +130,4 @@ func (e foreignKeyError) Error() string {
 
 // clearKeysAdvice tells the administrator how to remove all keys from a disk.
 const clearKeysAdvice = "unmount the disk on every node and clear its keys (sg_persist --out --register-ignore --param-sark=1 DISK; " +
-	"sg_persist --out --clear --param-rk=1 DISK; for NVMe, use nvme resv-register and resv-release)"
+	"sg_persist --out --clear --param-rk=1 DISK; for NVMe, see docs/reference/resources.md)"

@@ -13,7 +13,7 @@ import (
 )
 
 // KeyFile is the path of a file that lists the keys that this machine has registered, newest last. Only this file distinguishes
-// them from the keys of another machine with the same NVMe host identifier, or identifies them after their SCSI session has ended. An
+// them from the keys of another machine that the disk takes for this one, or identifies them after their SCSI session has ended. An
 // empty KeyFile records nothing.
 type KeyFile string
 

@@ -21,6 +21,8 @@ type fakeDisk struct {
 	keys      map[string]Key // by fakePath.initiator
 	holder    string
 	otherType bool
+	// cannotAbort imitates tgt, and ignoresHolder Linux's NVMe target, which removes no key for the holder of the reservation.
+	cannotAbort, ignoresHolder bool
 }
 
 func newFakeDisk() *fakeDisk { return &fakeDisk{keys: map[string]Key{}} }
@@ -43,6 +45,9 @@ func (m *fakeDisk) register(from string, oldKey, newKey Key) error {
 func (m *fakeDisk) preempt(from string, own, other Key) error {
 	if own == 0 || m.keys[from] != own {
 		return ErrConflict
+	}
+	if m.ignoresHolder && m.holder == from {
+		return nil
 	}
 	had, held := false, m.holder != "" && m.keys[m.holder] == other
 	for x, k := range m.keys {
@@ -123,8 +128,13 @@ func (w *fakePath) Register(oldKey, newKey Key) error {
 	return w.change(func() error { return w.disk.register(w.initiator, oldKey, newKey) })
 }
 
-func (w *fakePath) Preempt(own, other Key) error {
-	return w.change(func() error { return w.disk.preempt(w.initiator, own, other) })
+func (w *fakePath) Preempt(own, other Key, abort bool) error {
+	return w.change(func() error {
+		if abort && w.disk.cannotAbort {
+			return errUnsupported
+		}
+		return w.disk.preempt(w.initiator, own, other)
+	})
 }
 
 func (w *fakePath) Reserve(own Key) error {
@@ -189,6 +199,7 @@ func (x *machine) wait() error {
 func TestOneWriter(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		m := newFakeDisk()
+		m.cannotAbort, m.ignoresHolder = rapid.Bool().Draw(t, "cannotAbort"), rapid.Bool().Draw(t, "ignoresHolder")
 		all := []*machine{newMachine(m, "a"), newMachine(m, "b"), newMachine(m, "c")}
 		var newest, granted ids.Epoch = 0, 100
 		defer func() {

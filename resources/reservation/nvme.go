@@ -21,39 +21,64 @@ type nvmeCommand struct {
 	timeout, result uint32
 }
 
+// The direction bits of an ioctl number are different on ppc64le, so they are taken from numbers that package unix has
+// for every architecture.
 const (
-	nvmeIoctlID            = iocNone | 'N'<<8 | 0x40
-	nvmeIoctlAdmin         = iocRead | iocWrite | 72<<16 | 'N'<<8 | 0x41
-	nvmeIoctlIO            = iocRead | iocWrite | 72<<16 | 'N'<<8 | 0x43
-	nvmeHostIDInconsistent = 0x18 // status: the hosts use identifiers of the other length
-	nvmeGetFeatures        = 0x0a
+	iocDirection = 7 << 29
+	iocNone      = unix.BLKFLSBUF & iocDirection
+	iocRead      = unix.FS_IOC_GETFLAGS & iocDirection
+	iocWrite     = unix.FS_IOC_SETFLAGS & iocDirection
 )
 
-// sendNVMe sends an NVMe command that reads into data, and returns the command's status.
-func sendNVMe(fd int, call uintptr, opcode uint8, cdw [6]uint32, data []byte) (uintptr, error) {
+const (
+	nvmeIoctlID     = iocNone | 'N'<<8 | 0x40
+	nvmeIoctlAdmin  = iocRead | iocWrite | 72<<16 | 'N'<<8 | 0x41
+	nvmeIoctlIO     = iocRead | iocWrite | 72<<16 | 'N'<<8 | 0x43
+	nvmeGetFeatures = 0x0a
+	nvmeFlush       = 0x00
+)
+
+// Statuses of NVMe commands.
+const (
+	nvmeInvalidOpcode      = 0x01
+	nvmeInvalidField       = 0x02
+	nvmeHostIDInconsistent = 0x18 // the hosts use identifiers of the other length
+	nvmeConflict           = 0x83
+)
+
+// sendNVMe sends an NVMe command, whose opcode says in which direction data is transferred, and returns the command's status.
+func sendNVMe(how delivery, fd int, call uintptr, opcode uint8, cdw [6]uint32, data []byte) (status uintptr, err error) {
 	id := uintptr(0) // The features that this package reads apply to the whole controller.
 	if opcode != nvmeGetFeatures {
-		var errno unix.Errno
-		if id, _, errno = unix.Syscall(unix.SYS_IOCTL, uintptr(fd), nvmeIoctlID, 0); errno != 0 {
-			return 0, errno
+		if id, err = ioctl(fd, nvmeIoctlID, nil); err != nil {
+			return 0, err
 		}
 	}
 	var pin runtime.Pinner
 	defer pin.Unpin()
-	pin.Pin(&data[0])
-	c := nvmeCommand{
+	status, err = how.ioctl(fd, call, unsafe.Pointer(&nvmeCommand{
 		opcode:    opcode,
 		namespace: uint32(id),
-		data:      uint64(addressOf(data)),
+		data:      uint64(pinnedAddress(&pin, data)),
 		dataLen:   uint32(len(data)),
 		cdw:       cdw,
-		timeout:   commandTimeoutMillis,
+		timeout:   how.timeoutMillis,
+	}))
+	return status & 0x7ff, err
+}
+
+func changeNVMe(how delivery, fd int, c change) error {
+	opcode, cdw10, data := c.encodeNVMe()
+	switch status, err := sendNVMe(how, fd, nvmeIoctlIO, opcode, [6]uint32{cdw10}, data); {
+	case err != nil, status == 0:
+		return err
+	case status == nvmeConflict:
+		return ErrConflict
+	case status == nvmeInvalidOpcode, status == nvmeInvalidField:
+		return errUnsupported
+	default:
+		return fmt.Errorf("status %#x", status)
 	}
-	status, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), call, uintptr(unsafe.Pointer(&c)))
-	if errno != 0 {
-		return 0, errno
-	}
-	return status & 0x7ff, nil
 }
 
 // readNVMeReport reads the reservation report of a namespace. Like the kernel, it tries the extended format,
@@ -65,7 +90,7 @@ func readNVMeReport(fd int) (Status, error) {
 		if extended {
 			cdw[1] = 1
 		}
-		switch status, err := sendNVMe(fd, nvmeIoctlIO, 0x0e, cdw, data); {
+		switch status, err := sendNVMe(asQuery, fd, nvmeIoctlIO, 0x0e, cdw, data); {
 		case err != nil:
 			return Status{}, err
 		case status == 0:
@@ -80,7 +105,7 @@ func readNVMeReport(fd int) (Status, error) {
 // readNVMeCapabilities reads the reservation capabilities (RESCAP) of a namespace with the Identify command.
 func readNVMeCapabilities(fd int) (Capabilities, error) {
 	data := make([]byte, 4096)
-	status, err := sendNVMe(fd, nvmeIoctlAdmin, 0x06, [6]uint32{}, data)
+	status, err := sendNVMe(asQuery, fd, nvmeIoctlAdmin, 0x06, [6]uint32{}, data)
 	switch {
 	case err != nil:
 		return Capabilities{}, err

@@ -6,9 +6,8 @@ import (
 	"fmt"
 )
 
-// This file parses the responses to SCSI PERSISTENT RESERVE IN (SPC-4, 6.15) and to the NVMe Reservation Report
-// command (NVM Express Base Specification). They come from hardware, so every length is checked before it is
-// used.
+// This file encodes the reservation commands of SCSI (SPC-4, 6.15 and 6.16) and NVMe (NVM Express Base Specification), and parses
+// their responses. Those come from hardware, so every length is checked before it is used.
 
 // Service actions of PERSISTENT RESERVE IN.
 const (
@@ -17,11 +16,10 @@ const (
 	actionReportCapabilities = 2
 )
 
-// The codes for the reservation type Write Exclusive, Registrants Only in SCSI, NVMe and the kernel's ioctls.
+// The codes for the reservation type Write Exclusive, Registrants Only in SCSI and NVMe.
 const (
 	scsiType = 5
 	nvmeType = 3
-	prType   = 3 // from linux/pr.h
 )
 
 var errTruncated = errors.New("the disk's response is truncated")
@@ -32,6 +30,46 @@ func persistentReserveInCDB(action byte, size int) []byte {
 	cdb[0], cdb[1] = 0x5E, action
 	binary.BigEndian.PutUint16(cdb[7:], uint16(size))
 	return cdb
+}
+
+// encodeSCSI returns the command descriptor block and the parameter list of PERSISTENT RESERVE OUT.
+func (c change) encodeSCSI() (cdb, parameters []byte) {
+	const parametersLen = 24
+	action := [...]byte{changeRegister: 0, changeReserve: 1, changePreempt: 4, changePreemptAndAbort: 5}[c.action]
+	cdb, parameters = []byte{0x5F, action, 8: parametersLen, 9: 0}, make([]byte, parametersLen)
+	if c.action != changeRegister {
+		cdb[2] = scsiType
+	}
+	binary.BigEndian.PutUint64(parameters, uint64(c.own))
+	binary.BigEndian.PutUint64(parameters[8:], uint64(c.other))
+	if c.persist {
+		parameters[20] = 1 // APTPL
+	}
+	return cdb, parameters
+}
+
+// encodeNVMe returns the opcode, command dword 10 and data of Reservation Register or Reservation Acquire.
+func (c change) encodeNVMe() (opcode uint8, cdw10 uint32, data []byte) {
+	const (
+		opRegister, opAcquire         = 0x0d, 0x11
+		register, unregister, replace = 0, 1, 2
+		persist                       = 3 << 30 // CPTPL
+	)
+	data = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, uint64(c.own)), uint64(c.other))
+	switch {
+	case c.action != changeRegister:
+		return opAcquire, nvmeType<<8 | [...]uint32{changeReserve: 0, changePreempt: 1, changePreemptAndAbort: 2}[c.action], data
+	case c.other == 0: // Unlike SCSI, NVMe would take 0 for a key.
+		cdw10 = unregister
+	case c.own == 0:
+		cdw10 = register
+	default:
+		cdw10 = replace
+	}
+	if c.persist {
+		cdw10 |= persist
+	}
+	return opRegister, cdw10, data
 }
 
 // responseBody returns the part of a PERSISTENT RESERVE IN response that follows the generation and length
@@ -111,15 +149,16 @@ func parseNVMeReport(b []byte, extended bool) (Status, error) {
 		return Status{}, errTruncated
 	}
 	status := Status{Other: b[4] != 0 && b[4] != nvmeType}
+	isHeld := false
 	for i := range n {
 		c := b[head+i*size:]
 		k := Key(binary.LittleEndian.Uint64(c[key:]))
 		status.Keys = append(status.Keys, k)
 		if c[2]&1 != 0 { // This host holds the reservation.
-			status.Holder = k
+			status.Holder, isHeld = k, true
 		}
 	}
-	if b[4] != 0 && status.Holder == 0 {
+	if b[4] != 0 && !isHeld {
 		return status, errors.New("the disk is reserved but does not report the holder")
 	}
 	return status, nil

@@ -69,32 +69,6 @@ func TestParseResponses(t *testing.T) {
 	}
 }
 
-// TestStatusError checks that a reservation conflict is distinguished from other failures, as reported by
-// kernels before and since Linux 6.2.
-func TestStatusError(t *testing.T) {
-	for _, c := range []struct {
-		name     string
-		nvme     bool
-		status   uintptr
-		conflict bool
-	}{
-		{"SCSI", false, 0x18, true},
-		{"SCSI, with the byte of the driver", false, 0x08000018, true},
-		{"SCSI that has news", false, 2, false},
-		{"NVMe", true, 0x18, true},
-		{"NVMe before 6.2", true, 0x4083, true},
-		{"NVMe before 6.2, hosts with identifiers of two lengths", true, 0x4018, false},
-		{"a path that failed", true, 0x10000, false},
-	} {
-		if err := (devicePath{name: "disk", isNVMe: c.nvme}).statusError(c.status); err == nil || (err == ErrConflict) != c.conflict {
-			t.Errorf("%s: %v", c.name, err)
-		}
-	}
-	if err := (devicePath{}).statusError(0); err != nil {
-		t.Error(err)
-	}
-}
-
 // FuzzAnswers checks that the parsers handle any response without panicking and never return more keys than it
 // can hold.
 func FuzzAnswers(f *testing.F) {

@@ -10,15 +10,16 @@ import (
 )
 
 const (
-	responseLen          = 8 << 10 // enough for a thousand keys
-	commandTimeoutMillis = 5000
-	senseUnitAttention   = 6  // sense key: the disk reports an event instead of executing the command
-	senseIllegalRequest  = 5  // sense key: the disk does not know the command
-	sgToDevice           = -2 // SG_DXFER_TO_DEV; without data, nothing is transferred
-	sgFromDevice         = -3
+	responseLen         = 8 << 10 // enough for a thousand keys
+	scsiConflict        = 0x18    // status
+	sgIOCall            = 0x2285  // SG_IO
+	senseUnitAttention  = 6       // sense key: the disk reports an event instead of executing the command
+	senseIllegalRequest = 5       // sense key: the disk does not know the command
+	sgToDevice          = -2      // SG_DXFER_TO_DEV; without data, nothing is transferred
+	sgFromDevice        = -3
 )
 
-// errUnsupported means that a disk does not support persistent reservations.
+// errUnsupported means that a disk does not support a reservation command.
 var errUnsupported = errors.New("the disk does not support persistent reservations")
 
 // sgIO is struct sg_io_hdr from scsi/sg.h.
@@ -40,12 +41,25 @@ type sgIO struct {
 // persistentReserveIn sends a PERSISTENT RESERVE IN command with the given service action and returns at most
 // size bytes of response.
 func persistentReserveIn(fd int, action byte, size int) ([]byte, error) {
-	b, err := sendSCSI(fd, persistentReserveInCDB(action, size), nil, size)
-	r, _ := errors.AsType[CommandError](err)
-	if err == unix.ENOTTY || err == unix.EINVAL || err == unix.EOPNOTSUPP || r.IsUnsupported() {
-		return nil, errUnsupported
+	b, err := sendSCSI(asQuery, fd, persistentReserveInCDB(action, size), nil, size)
+	return b, reservationError(err)
+}
+
+func persistentReserveOut(how delivery, fd int, c change) error {
+	cdb, parameters := c.encodeSCSI()
+	_, err := sendSCSI(how, fd, cdb, parameters, 0)
+	return reservationError(err)
+}
+
+// reservationError translates the result of a SCSI reservation command.
+func reservationError(err error) error {
+	switch r, _ := errors.AsType[CommandError](err); {
+	case r.IsConflict():
+		return ErrConflict
+	case err == unix.ENOTTY, err == unix.EINVAL, err == unix.EOPNOTSUPP, r.IsUnsupported():
+		return errUnsupported
 	}
-	return b, err
+	return err
 }
 
 // CommandError describes a failed SCSI command.
@@ -75,7 +89,7 @@ func (r CommandError) IsConflict() bool { return r.Status == scsiConflict }
 // the error is a [CommandError].
 func SendCommand(name string, cdb, data []byte, size int) (answer []byte, err error) {
 	err = devicePath{name: name}.withFD(func(fd int) error {
-		answer, err = sendSCSI(fd, cdb, data, size)
+		answer, err = sendSCSI(asQuery, fd, cdb, data, size)
 		return err
 	})
 	return answer, err
@@ -83,7 +97,7 @@ func SendCommand(name string, cdb, data []byte, size int) (answer []byte, err er
 
 // sendSCSI is SendCommand for an open device. It retries a bounded number of times while the disk responds with
 // UNIT ATTENTION.
-func sendSCSI(fd int, cdb, out []byte, size int) ([]byte, error) {
+func sendSCSI(how delivery, fd int, cdb, out []byte, size int) ([]byte, error) {
 	for try := 0; ; try++ {
 		data, direction, sense := make([]byte, size), int32(sgFromDevice), make([]byte, 32)
 		if size == 0 {
@@ -99,14 +113,14 @@ func sendSCSI(fd int, cdb, out []byte, size int) ([]byte, error) {
 			data:      pinnedAddress(&pin, data),
 			cmd:       pinnedAddress(&pin, cdb),
 			sense:     pinnedAddress(&pin, sense),
-			timeout:   commandTimeoutMillis,
+			timeout:   how.timeoutMillis,
 		}
-		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), 0x2285, uintptr(unsafe.Pointer(&h))) // SG_IO
+		_, err := how.ioctl(fd, sgIOCall, unsafe.Pointer(&h))
 		pin.Unpin()
 		sense = sense[:min(int(h.senseWritten), len(sense))]
 		switch key := senseKey(sense); {
-		case errno != 0:
-			return nil, errno
+		case err != nil:
+			return nil, err
 		case h.status == 0 && h.host == 0:
 			return data[:max(0, size-int(max(h.residual, 0)))], nil
 		case key != senseUnitAttention || try == 8:
@@ -122,10 +136,8 @@ func pinnedAddress(pin *runtime.Pinner, b []byte) uintptr {
 		return 0
 	}
 	pin.Pin(&b[0])
-	return addressOf(b)
+	return uintptr(unsafe.Pointer(&b[0]))
 }
-
-func addressOf(b []byte) uintptr { return uintptr(unsafe.Pointer(&b[0])) }
 
 // senseKey returns the sense key of sense data in fixed or descriptor format, or 0 if there is none.
 func senseKey(b []byte) byte {

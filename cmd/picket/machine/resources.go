@@ -10,6 +10,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -178,6 +179,9 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 	env.KnownNames = func() []state.Claim { return recordedDiskClaims(r.opts.State(), c) }
 	env.MayRepair = func() bool { return r.mayRepair(x) }
 	env.GrantedUntil = func() time.Duration { return r.grantedUntil(x) }
+	env.HasFormerOwner = func() bool {
+		return slices.ContainsFunc(r.opts.State().FormerOwners, func(f state.FormerOwner) bool { return f.Owner.Node != env.Name })
+	}
 	if d := r.opts.Deadlines; d != nil && c.IsExpiringAddress() {
 		env.MayUseInterface = func(index int) bool { return d.mayUseInterface(c.IP.Prefix.Addr(), index) }
 	}

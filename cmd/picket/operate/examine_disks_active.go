@@ -14,10 +14,18 @@ import (
 type diskTest struct {
 	resource state.ResourceConfig
 	passed   bool
+	// rest is the number of examinations that skip the test.
+	rest int
 	// failures counts the failed tests, and why describes the latest one.
 	failures int
 	why      string
 }
+
+// diskTestRest is how many examinations skip a test that has passed, because the kernel logs each rejected command. The test is
+// repeated because a virtual machine that moves to the active node's host can share that node's access.
+const diskTestRest = 10
+
+const whyAccepted = "it accepts writes from here while another node holds it"
 
 // danger returns why a failover must not rely on the disks, or "". A single test can fail because the keys have just changed.
 func (t diskTest) danger() string {
@@ -25,7 +33,7 @@ func (t diskTest) danger() string {
 		return ""
 	}
 	return fmt.Sprintf("%s has not been shown to reject the writes of a former active node, because %s; "+
-		"attach a SCSI disk to each node directly, or remove 'proof' from the group and configure fencing", t.resource.Device(), t.why)
+		"attach the disk to each node directly, run virtual machines on different hosts, or remove 'proof' from the group and configure fencing", t.resource.Device(), t.why)
 }
 
 // reliesOnReservation reports whether x is active on this node, and only its reservation keeps a former owner from writing.
@@ -45,14 +53,14 @@ func (r *Examiner) reservedElsewhere(s *state.State, x state.ResourceConfig) ids
 }
 
 // testActiveDisks tests whether the disks of x reject this node while another one holds them, which testDisks can do only if all nodes
-// are available when x is added. It does nothing once they have passed, because the kernel logs each rejected command.
+// are available when x is added.
 func (r *Examiner) testActiveDisks(ctx context.Context, x state.ResourceConfig) {
 	if !x.ReservesDisk() || r.ObserveDisks == nil || r.Shadow || ctx.Err() != nil {
 		return
 	}
 	before := r.State()
 	epoch := r.reservedElsewhere(&before, x)
-	if epoch == 0 || !r.reliesOnReservation(&before, x) || r.dangers.hasPassedDiskTest(x) {
+	if epoch == 0 || !r.reliesOnReservation(&before, x) || r.dangers.skipsDiskTest(x) {
 		return
 	}
 	seen, err := r.ObserveDisks(ctx, x.Device())
@@ -73,17 +81,22 @@ func whyNotRejected(observations []reservation.Observation, err error) string {
 		case seen.Access == reservation.AccessUnknown:
 			return "it supports no harmless test of a write"
 		case seen.Access != reservation.AccessRejected:
-			return "it accepts writes from here while another node holds it"
+			return whyAccepted
 		}
 	}
 	return ""
 }
 
-func (d *localDangers) hasPassedDiskTest(x state.ResourceConfig) bool {
+func (d *localDangers) skipsDiskTest(x state.ResourceConfig) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	t := d.disks[x.ID]
-	return t.passed && state.SameParameters(t.resource, x)
+	if t.rest == 0 || !state.SameParameters(t.resource, x) {
+		return false
+	}
+	t.rest--
+	d.disks[x.ID] = t
+	return true
 }
 
 // recordDiskTest notes why a test of the disks of x has failed, or that it has passed if why is "".
@@ -94,10 +107,10 @@ func (d *localDangers) recordDiskTest(x state.ResourceConfig, why string) {
 	if !state.SameParameters(t.resource, x) {
 		t = diskTest{resource: x}
 	}
-	if why == "" {
-		t.passed = true
+	if why == "" || t.passed && why != whyAccepted { // A disk that does not respond has not been shown to have changed.
+		t = diskTest{resource: x, passed: true, rest: diskTestRest}
 	} else {
-		t.failures, t.why = t.failures+1, why
+		t.passed, t.failures, t.why = false, t.failures+1, why
 	}
 	d.disks[x.ID] = t
 }

@@ -120,6 +120,21 @@ func TestActiveDiskMustRejectNode(t *testing.T) {
 	}
 }
 
+// TestActiveDiskIsTestedAgain checks that a disk is reported if it stops rejecting the node, but not if it merely fails to respond.
+func TestActiveDiskIsTestedAgain(t *testing.T) {
+	c := newDiskCluster(t, withExpiry, wholeDisk)
+	c.seen = []reservation.Observation{rejecting}
+	c.dangerAfter(t, 1)
+	c.err = errors.New("timeout")
+	if got := c.dangerAfter(t, 3*(diskTestRest+1)); got != "" || c.tests != 4 {
+		t.Errorf("%d tests of a silent disk give %q", c.tests, got)
+	}
+	c.seen, c.err = []reservation.Observation{{Holder: rejecting.Holder, Access: reservation.AccessRegistered}}, nil
+	if got := c.dangerAfter(t, diskTestRest+2); !strings.Contains(got, "different hosts") {
+		t.Errorf("a disk that now takes this node for the active one gives %q", got)
+	}
+}
+
 // TestActiveDiskTestNeedsReservation checks that no disk is tested unless a failover relies on it and another node is known to hold it.
 func TestActiveDiskTestNeedsReservation(t *testing.T) {
 	for _, x := range []struct {

@@ -105,7 +105,7 @@ func (d *disk) newHold(dev blockdev.Device, key reservation.Key) *reservation.Ho
 		Log:       d.on.Log,
 	}
 	if d.isProof {
-		h.GrantedUntil = d.on.GrantedUntil
+		h.GrantedUntil, h.HasFormerOwner = d.on.GrantedUntil, d.on.HasFormerOwner
 	}
 	return h
 }

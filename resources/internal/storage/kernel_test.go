@@ -103,6 +103,7 @@ func TestInGuest(t *testing.T) {
 	g.checkTrial()
 	g.checkGrowth()
 	g.checkFormerOwner()
+	g.checkDevicesFile()
 	g.checkAbortedFilesystem()
 	g.checkMovedVolume(false)
 	g.checkMovedVolume(true)
@@ -147,6 +148,23 @@ func (g *guest) checkReserveRefused(device, text string) {
 }
 
 var bothDisks = []string{"/dev/sda", "/dev/sdb"}
+
+// checkDevicesFile starts the volume group on a node whose devices file lacks one or both disks, as after a vgextend elsewhere.
+func (g *guest) checkDevicesFile() {
+	g.sh("busybox cp /etc/lvm/lvm.conf /tmp; sed -i 's/^devices {/& use_devicesfile = 1 /' /etc/lvm/lvm.conf")
+	for _, known := range []string{"sda", "sdc"} {
+		g.sh("rm -rf /etc/lvm/devices; lvm lvmdevices --adddev /dev/" + known)
+		if known == "sda" {
+			g.want(g.examine(g.volumeGroup("my-vg")), "lvmdevices --adddev")
+			g.want(g.start(g.volumeGroup("my-vg")), "lvmdevices --adddev")
+		}
+		a, b, vg, fs := g.disk("/dev/sda"), g.disk("/dev/sdb"), g.volumeGroup("my-vg", bothDisks...), g.mount("/dev/my-vg/data", bothDisks...)
+		g.want(g.examine(vg), "")
+		g.want(g.start(a, b, vg, fs), "")
+		g.stop(fs, vg, b, a)
+	}
+	g.sh("mv /tmp/lvm.conf /etc/lvm; rm -r /etc/lvm/devices")
+}
 
 // checkFormerOwner lets another node take one disk of two, and checks that the stack works again only after a complete stop.
 func (g *guest) checkFormerOwner() {

@@ -118,7 +118,13 @@ func (g *volumeGroup) activate(ctx context.Context, active []blockdev.Device) er
 		return err
 	}
 	g.ops.SetStep("running lvm")
-	meta, err := readMetadata(ctx, g.name)
+	meta, toAdd, err := g.readWholeMetadata(ctx)
+	if err == nil && len(toAdd) > 0 {
+		g.log.Info("adding the reserved disks to LVM's devices file", "devices", toAdd)
+		if err = addToDevicesFile(ctx, toAdd); err == nil {
+			meta, err = readMetadata(ctx, g.name, "")
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -195,8 +201,8 @@ func (g *volumeGroup) takeOver(ctx context.Context, meta metadata) error {
 func (g *volumeGroup) checkDevices(meta metadata) error {
 	switch {
 	case meta.partial:
-		return fmt.Errorf("a physical volume of %s is missing on this node: attach the disk or, if it is permanently lost, "+
-			"see --removemissing in vgreduce(8)", g.name)
+		return fmt.Errorf("a physical volume of %s is missing on this node: attach the disk and, if this node has an LVM devices file, "+
+			"run 'lvmdevices --adddev DISK'; only if no node has the disk any longer, see --removemissing in vgreduce(8)", g.name)
 	case meta.shared:
 		return fmt.Errorf("volume group %s needs a lock manager, which picket does not provide: see 'changing a shared VG to a local VG' in lvmlockd(8)", g.name)
 	case g.disks == nil:
@@ -344,7 +350,7 @@ func (g *volumeGroup) Examine(ctx context.Context) *resources.Obstacle {
 	if o := (filesystem.Storage{VolumeGroup: g.name}).ExamineBootMounts(ctx); o != nil {
 		return o
 	}
-	meta, err := readMetadata(ctx, g.name)
+	meta, _, err := g.readWholeMetadata(ctx)
 	switch {
 	case errors.Is(err, blockdev.ErrNoLVM):
 		return &resources.Obstacle{Text: err.Error(), Sure: true, Absent: true, Uninstalled: true}

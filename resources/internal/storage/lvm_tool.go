@@ -53,9 +53,9 @@ const (
 )
 
 // readMetadata reads a volume group without locking or repairing it, which is safe on a node that does not own it.
-func readMetadata(ctx context.Context, name string) (metadata, error) {
+func readMetadata(ctx context.Context, name, settings string) (metadata, error) {
 	report := func(more string) (string, error) {
-		return blockdev.RunLVM(ctx, `report/compact_output=0 report/list_item_separator=","`, "lvs", "--all", "--foreign", "--shared", "--readonly",
+		return blockdev.RunLVM(ctx, `report/compact_output=0 report/list_item_separator="," `+settings, "lvs", "--all", "--foreign", "--shared", "--readonly",
 			"--reportformat", "basic", "--noheadings", "--binary", "--separator", "|",
 			"--options", "lv_name,lv_attr,segtype,devices,vg_attr,vg_systemid"+more, name)
 	}

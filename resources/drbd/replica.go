@@ -100,7 +100,8 @@ func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
 		losesWrites := c.text != "" // picket does not promote such a replica, but DRBD itself may.
 		return &resources.Obstacle{Text: err.Error(), Sure: !r.shadow && ctx.Err() == nil, Works: r.shadow && losesWrites, Unsafe: !r.shadow && losesWrites}
 	}
-	if warning := c.quorumWarning(r.name); warning != "" {
+	version, _ := readModuleVersion()
+	if warning := cmp.Or(c.quorumWarning(r.name), version.warning); warning != "" {
 		return &resources.Obstacle{Works: true, Text: warning}
 	}
 	if isServiceEnabled() {
@@ -283,7 +284,7 @@ func (r *replica) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	if err := r.updateInSyncSet(ctx, s); err != nil {
 		return err
 	}
-	if isV9, _ := isModuleV9(); isV9 {
+	if version, _ := readModuleVersion(); version.isV9 {
 		return r.emptyActivityLog(ctx, s)
 	}
 	return nil
@@ -347,7 +348,7 @@ func (r *replica) Stop(ctx context.Context) error {
 		return err
 	}
 	objects := s.minors
-	if isV9, _ := isModuleV9(); isV9 {
+	if version, _ := readModuleVersion(); version.isV9 {
 		objects = []string{r.name}
 	}
 	var refused error

@@ -13,21 +13,6 @@ import (
 	"github.com/picket-ha/picket/resources/internal/drbdtool"
 )
 
-var (
-	errNoModule = errors.New("the DRBD kernel module is not loaded on this node: run 'modprobe drbd', " +
-		"and add the module to /etc/modules-load.d")
-)
-
-// isModuleV9 reports whether the loaded kernel module is DRBD 9 or later. It returns errNoModule if none is
-// loaded.
-func isModuleV9() (isV9 bool, err error) {
-	text, err := os.ReadFile("/proc/drbd")
-	if errors.Is(err, os.ErrNotExist) {
-		return false, errNoModule
-	}
-	return !strings.HasPrefix(string(text), "version: 8."), err
-}
-
 // checkNoDevices returns nil if /sys/block lists no DRBD device. Without drbd-utils, that is the only way to
 // prove that no resource is a primary.
 func checkNoDevices(sysBlock fs.FS) error {
@@ -63,7 +48,7 @@ func (r *replica) runDrbdadm(ctx context.Context, args ...string) error {
 // readStatus reads the status of the resource from the kernel. It reads none of DRBD's files, so it works even
 // if they are invalid.
 func (r *replica) readStatus(ctx context.Context) (status, error) {
-	if _, err := isModuleV9(); errors.Is(err, errNoModule) && r.fakeTools == nil {
+	if _, err := readModuleVersion(); errors.Is(err, errNoModule) && r.fakeTools == nil {
 		return status{}, nil
 	}
 	text, err := r.run(ctx, "drbdsetup", "events2", "--now", "--statistics", r.name)
@@ -79,7 +64,7 @@ func (r *replica) readConfig(ctx context.Context) (config, error) {
 	if _, err := drbdtool.Find("drbdadm"); err != nil {
 		return config{}, err
 	}
-	isV9, err := isModuleV9()
+	version, err := readModuleVersion()
 	if err != nil {
 		return config{}, err
 	}
@@ -89,11 +74,11 @@ func (r *replica) readConfig(ctx context.Context) (config, error) {
 	}
 	c := parseConfig(text)
 	program, _ := os.Executable()
-	err = c.checkSafety(r.name, isV9, cmp.Or(program, "/usr/bin/picket"))
+	err = c.checkSafety(r.name, version.isV9, cmp.Or(program, "/usr/bin/picket"))
 	if !r.isProof {
 		return c, err
 	}
-	proofErr := c.checkProof(r.name, isV9, isServiceEnabled())
+	proofErr := c.checkProof(r.name, version.isV9, isServiceEnabled())
 	if err != nil && proofErr != nil { // Before a migration, the first error is expected and must not hide the second.
 		return c, fmt.Errorf("%w; %w", proofErr, err)
 	}
@@ -112,7 +97,7 @@ func (w wakeWriter) Write(p []byte) (int, error) {
 // some changes.
 func (r *replica) watchEvents(ctx context.Context) {
 	for ctx.Err() == nil {
-		if _, err := isModuleV9(); err == nil {
+		if _, err := readModuleVersion(); err == nil {
 			// Tend encounters the same error and reports it.
 			_ = drbdtool.Stream(ctx, wakeWriter(r.cluster.Wake), "drbdsetup", "events2", r.name)
 		}

@@ -2,6 +2,9 @@ module github.com/picket-ha/picket
 
 go 1.26.0
 
+// Old BMCs have certificates with negative serial numbers, which can only be pinned if they can be parsed.
+godebug x509negativeserial=1
+
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/aws/smithy-go/aws-http-auth v1.2.2

@@ -103,6 +103,7 @@ func installAgent(t *testing.T, name, body string) (dir string) {
 	t.Cleanup(func() { Dir = old })
 	writeFile(t, dir, name, agentScript(dir, body), 0o755)
 	writeFile(t, dir, "metadata", testMetadata, 0o644)
+	writeFile(t, dir, "version", "4.12.1\n", 0o644)
 	writeFile(t, dir, "vm2", "on", 0o644)
 	writeFile(t, dir, "vm3", "on", 0o644)
 	writeFile(t, dir, "list", "vm3,"+otherUUID+"\nvm2,"+strings.ToUpper(nodeUUID)+"\n", 0o644)
@@ -113,6 +114,7 @@ func installAgent(t *testing.T, name, body string) (dir string) {
 // agentScript returns a shell script that reads its parameters into variables and then runs body.
 func agentScript(dir, body string) string {
 	return "#!/bin/sh\ndir=" + dir + `
+[ "$1" != --version ] || { cat "$dir/version"; exit 0; }
 [ "$1" != -o ] || { cat "$dir/metadata"; exit 0; }
 { echo "$0 $*"; env; } >>"$dir/seen"
 while IFS= read -r line; do

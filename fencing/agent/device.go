@@ -6,6 +6,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/picket-ha/picket/fencing/agent/known"
@@ -24,7 +25,6 @@ type Device struct {
 	declaredUUID func() string
 	server       call.Server
 	callParams   device.Params
-	offSemantics known.OffSemantics
 }
 
 // New returns the device for a node. It does not run the agent.
@@ -35,7 +35,7 @@ func New(o Options, trusted bool, callParams device.Params) *Device {
 	if callParams.Lived == nil {
 		callParams.Lived = func(context.Context) bool { return false }
 	}
-	d := &Device{opts: o, trusted: trusted, declaredUUID: callParams.UUID, callParams: callParams, offSemantics: known.OffSemanticsOf(o.Agent)}
+	d := &Device{opts: o, trusted: trusted, declaredUUID: callParams.UUID, callParams: callParams}
 	d.server = call.Server{
 		Kind:       o.Agent,
 		Address:    o.describeTarget(),
@@ -50,7 +50,7 @@ func New(o Options, trusted bool, callParams device.Params) *Device {
 	d.PollMin, d.Limit = 100*time.Millisecond, cmp.Or(o.Timeout, defaultTimeout)
 	// A platform that runs the machine tracks its state. unprovenOffReason separately decides
 	// whether its "off" proves anything. Unsure stays set, because a cloud's API can lag behind a recent start.
-	d.SeenOn = d.SeenOn || !d.offSemantics.MayBeStale
+	d.SeenOn = d.SeenOn || !known.OffSemanticsOf(o.Agent).MayBeStale
 	return d
 }
 
@@ -75,26 +75,43 @@ func (o *Options) describeTarget() string {
 func (d *Device) CheckPassword() error {
 	ctx, cancel := context.WithTimeout(context.Background(), metadataTimeout)
 	defer cancel()
-	_, _, err := d.resolvePathAndInput(ctx)
+	_, err := d.newSession(ctx)
 	return err
 }
 
-// resolvePathAndInput checks that the agent can be used on this node, and returns its path and its input.
-func (d *Device) resolvePathAndInput(ctx context.Context) (path string, in agentInput, err error) {
-	if err := d.opts.checkAllowed(); err != nil { // an older version may have accepted these options
-		return "", in, d.unusableError(err)
+var _ device.Cautioner = (*Device)(nil)
+
+// Caution implements [device.Cautioner].
+func (d *Device) Caution() string {
+	ctx, cancel := context.WithTimeout(context.Background(), metadataTimeout)
+	defer cancel()
+	if m, err := loadMetadata(ctx, d.opts.Agent); err == nil && m.unknownVersion != "" {
+		return d.opts.Agent + " " + m.unknownVersion
 	}
-	if path, _, err = findProgram(d.opts.Agent); err != nil {
-		return "", in, d.unusableError(err)
+	return ""
+}
+
+// newSession checks that the agent can be used on this node, and prepares its input.
+func (d *Device) newSession(ctx context.Context) (*session, error) {
+	if err := d.opts.checkAllowed(); err != nil { // an older version may have accepted these options
+		return nil, d.unusableError(err)
+	}
+	path, _, err := findProgram(d.opts.Agent)
+	if err != nil {
+		return nil, d.unusableError(err)
 	}
 	m, err := loadMetadata(ctx, d.opts.Agent)
 	if err != nil {
-		return "", in, d.unusableError(err)
+		return nil, d.unusableError(err)
 	}
-	if in, err = d.opts.buildInput(m); err != nil {
-		return "", in, d.unusableError(err)
+	if e, applies := m.earlyOff(d.opts.Agent); applies {
+		return nil, d.unusableError(errors.New(e.Why + ": " + e.Advice))
 	}
-	return path, in, nil
+	in, err := d.opts.buildInput(m)
+	if err != nil {
+		return nil, d.unusableError(err)
+	}
+	return &session{Counter: &call.Counter{}, d: d, path: path, in: in, port: d.opts.Port, offSemantics: m.offSemantics(d.opts.Agent)}, nil
 }
 
 func (d *Device) unusableError(err error) error {
@@ -104,11 +121,10 @@ func (d *Device) unusableError(err error) error {
 // login finds the machine and reads its power status. Agents have no sessions, so a status query is the only
 // way to learn whether the login works.
 func (d *Device) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
-	path, in, err := d.resolvePathAndInput(ctx)
+	s, err := d.newSession(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := &session{Counter: &call.Counter{}, d: d, path: path, in: in, port: d.opts.Port}
 	if !register(s.Counter) {
 		return nil, d.server.Errorf(call.FaultBusy, nil, "was not contacted because the timeout had expired")
 	}

@@ -284,6 +284,13 @@ func (r *entryReader) checkAgainstMetadata() {
 		r.e.Fail(r.agentField.Pos(), known.SwitchPower, "%s %s", r.o.Agent, known.CutsNet)
 		return
 	}
+	if e, applies := m.earlyOff(r.o.Agent); applies {
+		r.e.Fail(r.agentField.Pos(), e.Advice, "%s %s", r.o.Agent, e.Why)
+		return
+	}
+	if m.unknownVersion != "" {
+		r.e.Warn(r.agentField.Pos(), device.CautionRemedy, "%s %s", r.o.Agent, m.unknownVersion)
+	}
 	for name, f := range r.paramFields {
 		r.checkParam(m, name, f)
 	}

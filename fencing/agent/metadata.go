@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +24,8 @@ type metadata struct {
 	// canReboot is true if the agent has a reboot action. An agent without one only cuts a machine off from a
 	// network or from storage, and leaves it running.
 	canReboot bool
+	// unknownVersion is the result of known.UnknownVersion.
+	unknownVersion string
 }
 
 // parameter describes one parameter that an agent supports.
@@ -200,14 +203,43 @@ func loadMetadata(ctx context.Context, name string) (*metadata, error) {
 
 func readMetadata(ctx context.Context, path string, st os.FileInfo) cachedMetadata {
 	cached := cachedMetadata{size: st.Size(), modTime: st.ModTime(), readAt: time.Now()}
+	var version runResult
+	var versionErr error
+	var asking sync.WaitGroup
+	dependsOnVersion := known.DependsOnVersion(filepath.Base(path))
+	if dependsOnVersion { // Both runs start Python, and a failover may be waiting.
+		asking.Go(func() { version, versionErr = runAgent(ctx, invocation{path: path, args: []string{"--version"}}) })
+	}
 	got, err := runAgent(ctx, invocation{path: path, args: []string{"-o", "metadata"}})
+	asking.Wait()
 	switch {
 	case err != nil:
 		cached.err = fmt.Errorf("was run with -o metadata and %w", err)
 	case got.code != 0:
 		cached.err = fmt.Errorf("cannot list its parameters (-o metadata exited with code %d): %s", got.code, errorLine(got, nil))
+	case versionErr != nil:
+		cached.err = fmt.Errorf("was run with --version and %w", versionErr)
 	default:
 		cached.metadata, cached.err = parseMetadata([]byte(got.stdout))
 	}
+	if cached.err == nil && dependsOnVersion {
+		cached.unknownVersion = known.UnknownVersion(version.stdout)
+	}
 	return cached
+}
+
+// earlyOff returns the entry of known.EarlyOffs that applies to this version of the agent, if any.
+func (m *metadata) earlyOff(agent string) (known.EarlyOff, bool) {
+	e, listed := known.EarlyOffs[agent]
+	return e, listed && m.lookupParam(e.Param) != nil
+}
+
+// offSemantics returns what "off" may mean for this version of the agent. A version that is not known may mean anything, as may an
+// agent that is not.
+func (m *metadata) offSemantics(agent string) known.OffSemantics {
+	off := known.OffSemanticsOf(agent)
+	if m.unknownVersion != "" {
+		off.MayRun, off.SkipsStatus, off.MayBeStale = true, true, false
+	}
+	return off
 }

@@ -171,6 +171,35 @@ func TestFormerlyAcceptedOptionsAreRefused(t *testing.T) {
 	}
 }
 
+// TestAgentVersions checks that an unknown version confirms only its own command, and that one which reports "off" early confirms nothing.
+func TestAgentVersions(t *testing.T) {
+	for _, c := range []struct {
+		version, parameter    string
+		isKnown, canBeTrusted bool
+	}{
+		{"4.17.0.93-35f4", "", true, true},
+		{"4.18.0", "", false, true},
+		{"5.0", "", false, true},
+		{"usage: fence_aws", "", false, true},
+		{"4.10.0", `<parameter name="identity_method"/>`, true, false},
+	} {
+		for _, was := range []string{"off", "on"} {
+			dir := installAgent(t, "fence_aws", workingAgent)
+			writeFile(t, dir, "version", c.version, 0o644)
+			writeFile(t, dir, "metadata", strings.Replace(testMetadata, "</parameters>", c.parameter+"</parameters>", 1), 0o644)
+			writeFile(t, dir, "vm2", was, 0o644)
+			d := withShortPauses(New(testOptions("fence_aws", dir, "vm2"), true, failoverParams()))
+			r := d.Power(t.Context(), fencing.OpOff, openGate)
+			if want := c.canBeTrusted && (c.isKnown || was == "on"); (r.Outcome == fencing.OutcomeOff) != want {
+				t.Errorf("%+v, machine %s: %+v", c, was, r)
+			}
+			if err := d.CheckPassword(); (d.Caution() == "") != c.isKnown || (err == nil) != c.canBeTrusted {
+				t.Errorf("%+v: the check gives %v and %q", c, err, d.Caution())
+			}
+		}
+	}
+}
+
 // TestPowerTimeouts checks that the timeout of an attempt follows from the agent's own timeouts.
 func TestPowerTimeouts(t *testing.T) {
 	for _, c := range []struct {

@@ -21,6 +21,7 @@ type session struct {
 	d            *Device
 	path         string
 	in           agentInput
+	offSemantics known.OffSemantics
 	port         string
 	uuid         string
 	loginReading *bool // the status that login read, until On consumes it
@@ -170,7 +171,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if s.offRequested && !on {
-		if delay := s.d.offSemantics.StillOnFor; delay > 0 && !call.Sleep(ctx, delay-startOrReadOffTimer(s.historyKey(), s.d.callParams.Boot)) {
+		if delay := s.offSemantics.StillOnFor; delay > 0 && !call.Sleep(ctx, delay-startOrReadOffTimer(s.historyKey(), s.d.callParams.Boot)) {
 			return false, s.d.server.Errorf(call.FaultTimeout, ctx.Err(), "reports %s as off, but the machine may still be running", s.d.opts.Node)
 		}
 		err = s.checkOffIsProven(ctx)
@@ -181,7 +182,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 // checkOffIsProven returns an error if the machine's "off" status does not prove that it is down. It returns nil if the
 // only doubt is a stale status from a board or an outlet, because sending the command resolves that doubt.
 func (s *session) checkOffIsProven(ctx context.Context) error {
-	if s.d.offSemantics.MayBeStale && !s.d.offSemantics.MemoryKept {
+	if s.offSemantics.MayBeStale && !s.offSemantics.MemoryKept {
 		return nil
 	}
 	if why := s.unprovenOffReason(ctx); why != "" {
@@ -194,7 +195,7 @@ func (s *session) checkOffIsProven(ctx context.Context) error {
 // unprovenOffReason returns the reason why the machine's "off" status does not prove that it is down, or "" if
 // it does.
 func (s *session) unprovenOffReason(ctx context.Context) string {
-	off := s.d.offSemantics
+	off := s.offSemantics
 	off.MemoryKept = s.mayBeSuspended(ctx)
 	return whyOffIsUnproven(off, offEvidence{
 		history:      historyOf(s.historyKey()),
@@ -206,17 +207,17 @@ func (s *session) unprovenOffReason(ctx context.Context) string {
 
 // mayBeSuspended reports whether a machine that is reported as off may be suspended with its memory saved.
 func (s *session) mayBeSuspended(ctx context.Context) bool {
-	if s.d.offSemantics.MemoryKept && !s.notSuspended {
+	if s.offSemantics.MemoryKept && !s.notSuspended {
 		suspended, ok := s.isSuspended(ctx)
 		s.notSuspended = ok && !suspended
 	}
-	return s.d.offSemantics.MemoryKept && !s.notSuspended
+	return s.offSemantics.MemoryKept && !s.notSuspended
 }
 
 // isSuspended reports whether the machine is in the list of suspended machines. ok is false if there is no such
 // list for this agent or the query failed.
 func (s *session) isSuspended(ctx context.Context) (suspended, ok bool) {
-	query := s.d.offSemantics.SuspendedList
+	query := s.offSemantics.SuspendedList
 	if query.Agent == "" {
 		return false, false
 	}
@@ -234,10 +235,11 @@ func (s *session) isSuspended(ctx context.Context) (suspended, ok bool) {
 			o.Params = append(o.Params, p)
 		}
 	}
-	lister := session{Counter: s.Counter, d: &Device{opts: o}, port: s.port}
-	if lister.path, lister.in, err = lister.d.resolvePathAndInput(ctx); err != nil {
+	lister, err := (&Device{opts: o}).newSession(ctx)
+	if err != nil {
 		return false, false
 	}
+	lister.Counter, lister.port = s.Counter, s.port
 	got, err := lister.runAction(ctx, "list", query.Param)
 	return listContains(got.stdout, s.port), err == nil && got.code == 0
 }
@@ -247,7 +249,7 @@ func (s *session) isSuspended(ctx context.Context) (suspended, ok bool) {
 func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if op == fencing.OpOff {
 		s.offRequested = true
-		if s.lastReadOn && s.d.offSemantics.SkipsStatus { // the machine may have migrated since the last reading
+		if s.lastReadOn && s.offSemantics.SkipsStatus { // the machine may have migrated since the last reading
 			if _, err := s.readStatus(ctx); err != nil {
 				return false, err
 			}

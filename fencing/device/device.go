@@ -132,6 +132,15 @@ type Device interface {
 	Close(ctx context.Context) error
 }
 
+// Cautioner is a [Device] that depends on the version of a program on this node.
+type Cautioner interface {
+	// Caution explains what the device cannot confirm because picket does not know that version, or returns "".
+	Caution() string
+}
+
+// CautionRemedy is the remedy for the result of [Cautioner.Caution].
+const CautionRemedy = "upgrade picket, or use a built-in kind of fence device"
+
 // NoLogin implements the login-related methods of [Device]. Embed it in a device that needs no login.
 type NoLogin struct{}
 

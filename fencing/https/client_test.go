@@ -4,8 +4,12 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"crypto/ed25519"
 	"crypto/tls"
+	"crypto/x509"
+	"fmt"
 	"io"
+	"math/big"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -98,6 +102,28 @@ func TestCommandIsSentAtMostOnce(t *testing.T) {
 	}
 	if got := h.joined(); got != "" || counter.Forbid() != before {
 		t.Errorf("a command was sent or counted after Forbid; the server received %q", got)
+	}
+}
+
+// TestOldCertificates checks that a negative serial number is accepted, and that a certificate which cannot be parsed is named as the cause.
+func TestOldCertificates(t *testing.T) {
+	public, private, _ := ed25519.GenerateKey(nil)
+	serial := []byte{0x7f, 1, 2, 3, 4}
+	template := &x509.Certificate{SerialNumber: new(big.Int).SetBytes(serial)}
+	der, err := x509.CreateCertificate(nil, template, template, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for first, want := range map[byte]string{0x80: "<nil>", 0: "malformed certificate"} { // DER forbids a needless leading zero.
+		server := httptest.NewUnstartedServer(http.NotFoundHandler())
+		changed := bytes.Replace(der, serial, append([]byte{first}, serial[1:]...), 1)
+		server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{changed}, PrivateKey: private}}})
+		server.Start()
+		defer server.Close()
+		cl, _ := newTestClient(t, server.Listener.Addr(), longTimeout)
+		if _, err := cl.Get(t.Context(), "/"); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("a serial number that begins with %#x gives %v, want %s", first, err, want)
+		}
 	}
 }
 

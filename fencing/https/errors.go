@@ -27,8 +27,10 @@ func (c *Client) translateError(ctx context.Context, err error) *call.Error {
 		return s.Errorf(call.FaultIdentity, nil, "%s; verify it, then set fingerprint: sha256:%s", untrusted.reason, untrusted.fingerprint)
 	case errors.As(err, &notTLS), errors.Is(err, http.ErrSchemeMismatch):
 		return s.Errorf(call.FaultProtocol, nil, "does not use TLS: check the port")
-	case errors.As(err, &op) && op.Op == "remote error", strings.Contains(err.Error(), ": tls: "): // no common TLS version
-		return s.Errorf(call.FaultSuite, nil, "has no cipher in common with picket, which requires TLS 1.2 with AES: update its firmware")
+	case strings.Contains(err.Error(), "tls: failed to parse certificate"): // crypto/tls has no type for this error
+		return s.Errorf(call.FaultProtocol, nil, "has a malformed certificate, which cannot even be pinned: install a new one")
+	case errors.As(err, &op) && op.Op == "remote error", strings.Contains(err.Error(), ": tls: "):
+		return s.Errorf(call.FaultSuite, nil, "does not offer TLS 1.2 with AES and SHA-2 signatures, which picket requires: update its firmware")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return s.Errorf(call.FaultRefused, nil, "refuses connections: check the port, and that HTTPS is enabled there")
 	case names.ExplainLookupError(err) != "":

@@ -102,7 +102,9 @@ func (d *Device) handshakeError(code types.RmcpStatusCode, e error) error {
 		)
 	case types.RmcpStatusCodeNoResToCreateSess, types.RmcpStatusCodeNoResToCreateSessAtRole,
 		types.RmcpStatusCodeInvalidSessionID, types.RmcpStatusCodeInactiveSessionID:
-		return d.errorf(call.FaultBusy, e, "has no free session; check which other clients are logged in to it")
+		// Intel's boards also send the first of these for a cipher suite that they lack.
+		return d.errorf(call.FaultBusy, e, "has no free session, or lacks cipher suite %d; check which other clients are logged in to it, "+
+			"and try -C 3 or 17", d.opts.Suite)
 	}
 	return d.errorf(call.FaultProtocol, e, "refused the login with RMCP+ status %#02x; check its IPMI settings", uint8(code))
 }

@@ -290,7 +290,8 @@ func (w *guardedConn) acceptDatagram(p []byte) bool {
 			return false
 		}
 		data := p[offsetData : offsetData+n]
-		if w.phase != phaseSession && len(data) < 8 {
+		// A refusal may end early (IPMI 2.0 section 13.18). The client then fails, and the status explains why.
+		if w.phase != phaseSession && (len(data) < 2 || data[1] == 0 && len(data) < 8) {
 			return false
 		}
 		switch w.phase {

@@ -180,6 +180,22 @@ func TestDuplicatedResponses(t *testing.T) {
 	})
 }
 
+// TestRefusedSuite checks that every known form of a refusal of the cipher suite leads to the option that selects another.
+func TestRefusedSuite(t *testing.T) {
+	for _, c := range []struct{ status, length byte }{{0x11, 8}, {0x11, 7}, {0x11, 2}, {0x01, 8}, {0x01, 7}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newFixture(t, func(*state.IPMIOpts, *bmcsim.Options) {})
+			r.useRelay(func(p []byte) [][]byte {
+				if len(p) > offsetData && p[offsetAuthType] == 6 && p[offsetPayloadType] == 0x11 {
+					p[offsetLength], p[offsetData+1] = c.length, c.status
+				}
+				return nil
+			}, noPackets)
+			r.expect(r.power(fencing.OpOff, time.Minute, openGate), fencing.OutcomeFailed, fencing.IdentityUnproven, 0, "-C 3 or 17", "")
+		})
+	}
+}
+
 // TestDowngradeIsRefused checks that the login fails if a man in the middle downgrades the session to no
 // authentication and no encryption.
 func TestDowngradeIsRefused(t *testing.T) {

@@ -395,3 +395,18 @@ func TestFallbackToOtherServer(t *testing.T) {
 		}
 	})
 }
+
+// TestHungQEMU checks that an attempt follows the stop of an earlier one, instead of queueing commands behind it.
+func TestHungQEMU(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFixture(t, func(r *fixture) { r.c.VMs[1].StopDelay = 71 * time.Second })
+		if rep := r.power(fencing.OpOff, 20*time.Second); rep.Outcome == fencing.OutcomeOff {
+			t.Fatalf("the first attempt gives %+v", rep)
+		}
+		r.waitIdle()
+		r.resetDevice()
+		if rep := r.power(fencing.OpOff, time.Minute); rep.Outcome != fencing.OutcomeOff || len(r.c.Commands()) != 2 {
+			t.Errorf("the second attempt gives %+v after the commands %q", rep, r.c.Commands())
+		}
+	})
+}

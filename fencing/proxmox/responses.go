@@ -123,6 +123,9 @@ func parseTaskResult(body []byte) taskResult {
 
 func (o taskResult) succeeded() bool { return o == "OK" || strings.HasPrefix(string(o), "WARNINGS") }
 
+// wasLockedOut reports whether the task has failed because another one holds the machine.
+func (o taskResult) wasLockedOut() bool { return strings.Contains(string(o), "got timeout") }
+
 var lockedPattern = regexp.MustCompile(`VM is locked \(([a-z-]{1,20})\)`)
 
 // failureReason explains why a task failed, and reports whether a retry is pointless. It does not quote the
@@ -131,8 +134,8 @@ func (o taskResult) failureReason() (text string, permanent bool) {
 	if m := lockedPattern.FindStringSubmatch(string(o)); m != nil {
 		return fmt.Sprintf("the VM is locked (%s), and Proxmox does not stop a locked VM: end that task", m[1]), true
 	}
-	if strings.Contains(string(o), "got timeout") {
-		return "another task, such as a hung shutdown, holds the VM: abort that task", false
+	if o.wasLockedOut() {
+		return "another task holds the VM: abort it if it is a shutdown, but not if it is a stop", false
 	}
 	return "the task failed: see its log in Proxmox", false
 }

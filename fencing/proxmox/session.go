@@ -23,7 +23,7 @@ const (
 	// maxSearchedVMs is the maximum number of machines to search for a UUID. Each machine costs one request.
 	maxSearchedVMs = 64
 	// stopTimeoutParam sets how many seconds QEMU has to exit. Proxmox then sends SIGTERM, and SIGKILL 10 s
-	// later. With the default of 60, the attempt would time out before either signal.
+	// later. With the default of 60, the attempt would time out before either signal. It does not shorten the wait for a hung QEMU.
 	stopTimeoutParam = "timeout=2"
 	// pollMin and pollMax bound the pause between two polls of a task.
 	pollMin, pollMax = 50 * time.Millisecond, 400 * time.Millisecond
@@ -280,7 +280,19 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if err != nil || !strings.HasPrefix(task, "UPID:") {
 		return sent, nil // the command was accepted, and the status will show the result
 	}
-	return sent, s.waitForTask(ctx, op, apiPath+"/nodes/"+s.node+"/tasks/"+url.PathEscape(task)+"/status")
+	return sent, s.waitForTask(ctx, op, task)
+}
+
+// findRunningStop returns the task of an earlier attempt that is still stopping the machine, or "".
+func (s *session) findRunningStop(ctx context.Context) string {
+	body, _ := s.get(ctx, apiPath+"/nodes/"+s.node+"/tasks?source=active&typefilter=qmstop&vmid="+s.vmid, "")
+	tasks, _ := decodeData[[]struct{ UPID, Status string }](body)
+	for _, t := range tasks {
+		if t.Status == "RUNNING" {
+			return t.UPID
+		}
+	}
+	return ""
 }
 
 // waitForTask waits until the task has ended or the machine is in the requested state. It checks both because
@@ -292,10 +304,16 @@ func (s *session) waitForTask(ctx context.Context, op fencing.Op, task string) e
 				return nil
 			}
 		}
-		body, err := s.get(ctx, task, "the task status")
+		body, err := s.get(ctx, apiPath+"/nodes/"+s.node+"/tasks/"+url.PathEscape(task)+"/status", "the task status")
 		if result := parseTaskResult(body); err == nil && result.succeeded() {
 			return nil
 		} else if err == nil && result != "" {
+			if op == fencing.OpOff && result.wasLockedOut() {
+				if earlier := s.findRunningStop(ctx); earlier != "" && earlier != task {
+					task = earlier
+					continue
+				}
+			}
 			why, permanent := result.failureReason()
 			fault := call.FaultBusy
 			if permanent {

@@ -171,6 +171,16 @@ func (c *Cluster) serveNode(w http.ResponseWriter, r *http.Request, parts []stri
 			return
 		}
 	}
+	if q := r.URL.Query(); len(parts) == 2 && parts[1] == "tasks" && q.Get("source") == "active" {
+		list := []any{}
+		for upid, t := range c.tasks {
+			if time.Now().Before(t.end) && strings.Contains(upid, ":"+q.Get("typefilter")+":"+q.Get("vmid")+":") {
+				list = append(list, object{"upid": upid, "status": "RUNNING"})
+			}
+		}
+		writeData(w, list)
+		return
+	}
 	if len(parts) == 4 && parts[1] == "tasks" {
 		t := c.tasks[parts[2]]
 		switch {
@@ -238,6 +248,11 @@ func (c *Cluster) serveVM(w http.ResponseWriter, r *http.Request, v *VM, endpoin
 	}
 }
 
+const (
+	lockTimeout = 10 * time.Second
+	lockFailure = "can't lock file '/var/lock/qemu-server/lock-101.conf' - got timeout"
+)
+
 // runTask executes a start or stop task, modeled on vm_start and vm_stop in qemu-server.
 func (v *VM) runTask(verb string) *task {
 	t := &task{status: "OK"}
@@ -245,9 +260,11 @@ func (v *VM) runTask(verb string) *task {
 	case v.MovesTo != "":
 		v.Host, v.MovesTo = v.MovesTo, ""
 		t.status = "Configuration file does not exist"
+	case v.isRunning() && time.Until(v.offAt) > lockTimeout: // An earlier stop holds the lock.
+		t.end, t.status = time.Now().Add(lockTimeout), lockFailure
 	case v.LockFailures > 0:
 		v.LockFailures--
-		t.status = "can't lock file '/var/lock/qemu-server/lock-101.conf' - got timeout"
+		t.status = lockFailure
 	case verb == "stop" && !v.isRunning():
 	case v.Lock != "":
 		t.status = "VM is locked (" + v.Lock + ")"

@@ -31,6 +31,8 @@ type Local struct {
 	Dropped map[string]uint64 `json:"dropped"`
 	// Passwords lists the BMC password files that this node needs and cannot use.
 	Passwords []LocalPassword `json:"passwords"`
+	// FenceCautions describes the fence agents on this node whose version picket does not know.
+	FenceCautions []string `json:"fence_cautions,omitempty"`
 	// Twins describes nodes that a disk reservation cannot tell apart. Each element is a sentence that includes
 	// the remedy.
 	Twins []string `json:"twins,omitempty"`

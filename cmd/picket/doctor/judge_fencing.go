@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/fencing/device"
 )
 
 // localFenceFacts returns this node's entry in the cluster configuration, which is the zero value if the node
@@ -57,6 +58,11 @@ func (j *checker) checkFenceDevices() {
 					"the password for fence device "+d.ID+" of "+x.Node+" comes from the daemon's environment, which must be the same on every node",
 					"store the password in a file and use -f FILE")
 			}
+		}
+	}
+	if j.facts.Daemon != nil {
+		for _, text := range j.facts.Daemon.FenceCautions {
+			j.report(j.facts.Daemon.Node, Warn, text, device.CautionRemedy)
 		}
 	}
 	if len(j.facts.Fence) == 0 {

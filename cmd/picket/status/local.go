@@ -80,7 +80,7 @@ func (r *Local) Local(ctx context.Context) (control.Local, error) {
 	for _, c := range r.UDP.Counters().Dropped() {
 		out.Dropped[string(c.Cause)] = c.Packets
 	}
-	out.Passwords = UnusableFencePasswords(r.Self(), v.State, r.Log)
+	out.Passwords, out.FenceCautions = UnusableFencePasswords(r.Self(), v.State, r.Log), fenceCautions(v.State)
 	out.Realtime, out.Watchdog, out.Twins = r.Realtime(), r.Watchdog(), r.Twins(ctx, v.State)
 	if r.HealthEndpoint != nil {
 		out.HealthEndpoint = r.HealthEndpoint()
@@ -150,6 +150,19 @@ func UnusableFencePasswords(self ids.Node, s state.State, log *slog.Logger) []co
 			}
 			if err := devices.New(d, device.Params{Node: nc.Name, Log: log}).CheckPassword(); err != nil {
 				out = append(out, control.LocalPassword{Node: string(nc.Name), Device: d.ID, Problem: err.Error()})
+			}
+		}
+	}
+	return out
+}
+
+func fenceCautions(s state.State) (out []string) {
+	for _, nc := range s.Config.Nodes {
+		for _, d := range nc.Fence {
+			if c, ok := devices.New(d, device.Params{Node: nc.Name}).(device.Cautioner); ok {
+				if text := c.Caution(); text != "" && !slices.Contains(out, text) {
+					out = append(out, text)
+				}
 			}
 		}
 	}

@@ -56,8 +56,8 @@ var Better = map[string]string{
 	"fence_xvm":   "'libvirt: qemu+tls://HOST/system'",
 }
 
-// Offs gives the meaning of "off" for each usable agent in fence-agents and fence-virt 4.12.1, and for newer
-// agents on the fence-agents main branch. Each entry is based on the agent's source code, namely the function
+// Offs gives the meaning of "off" for each usable agent of fence-virt and of fence-agents, from 4.12.1 to the
+// version in versions.go. Each entry is based on the agent's source code, namely the function
 // that reads the power status. docs/reference/fence-devices.md contains the same table.
 var Offs = map[string]OffSemantics{
 	// The platform that runs the machine has stopped it, and "off" means only that state. A guest that

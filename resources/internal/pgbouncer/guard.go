@@ -105,6 +105,7 @@ func (g *Guard) watch(ctx context.Context, t target, o options) {
 	}()
 	began, configuredAt, failures := time.Now(), time.Now(), 0
 	timers, observedAt := map[string]resources.PauseTimer{}, began
+	obstacle, checkedAt := "", time.Time{}
 	for {
 		anyPaused := false
 		resumed, err := c.resume(ctx, func(database string, paused bool) bool {
@@ -129,7 +130,15 @@ func (g *Guard) watch(ctx context.Context, t target, o options) {
 		if err == nil || !configured {
 			failures = 0
 		}
-		g.recordProblem(t, failures, err, c.withMinimum)
+		if err == nil && c.connectedAt.After(checkedAt) { // A connection is not kept for long.
+			if why, err := c.whyCannotPause(ctx); err == nil {
+				obstacle, checkedAt = why, time.Now()
+			}
+		}
+		if !configured {
+			obstacle = ""
+		}
+		g.recordProblem(t, failures, err, c.withMinimum, obstacle)
 		removedFor := time.Since(configuredAt)
 		retired := removedFor > o.MaxPause && err == nil && !anyPaused || removedFor > abandonAfter
 		if retired || !sleep(ctx, pollInterval) {
@@ -138,17 +147,21 @@ func (g *Guard) watch(ctx context.Context, t target, o options) {
 	}
 }
 
-func (g *Guard) recordProblem(t target, failures int, err error, withMinimum string) {
+func (g *Guard) recordProblem(t target, failures int, err error, withMinimum, obstacle string) {
 	s := g.State()
 	group := s.Group(t.group)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.watched[t] = reason.Reason{}
-	if withMinimum != "" && group != nil && group.Owner.Node == g.Self { // One report is enough.
+	isOwner := group != nil && group.Owner.Node == g.Self // For a setting of PgBouncer, one report is enough.
+	if withMinimum != "" && isOwner {
 		g.watched[t] = reason.New(reason.PoolHasMinimum, "group", string(t.group), "address", t.address, "database", withMinimum)
 	}
 	if failures >= reportAfter {
-		g.watched[t] = reason.New(reason.PoolUnreachable, "node", string(g.Self), "group", string(t.group), "address", t.address, "why", describeError(err))
+		obstacle = describeError(err)
+	}
+	if obstacle != "" && (isOwner || failures >= reportAfter) {
+		g.watched[t] = reason.New(reason.PoolUnreachable, "node", string(g.Self), "group", string(t.group), "address", t.address, "why", obstacle)
 	}
 }
 

@@ -101,6 +101,9 @@ func (f *fixture) answer(b *pgproto3.Backend, message pgproto3.FrontendMessage) 
 	case *pgproto3.Query:
 		verb, name, _ := strings.Cut(strings.ReplaceAll(m.String, `"`, ""), " ")
 		switch {
+		case name == "CONFIG":
+			b.Send(&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("key")}, {Name: []byte("value")}}})
+			b.Send(&pgproto3.DataRow{Values: [][]byte{[]byte("admin_users"), []byte("root, picket")}})
 		case verb == "SHOW":
 			b.Send(&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("name")}, {Name: []byte("paused")}, {Name: []byte("min_pool_size")}}})
 			for name, paused := range f.paused {

@@ -137,6 +137,8 @@ func (p *Pool) pauseDatabase(ctx context.Context, address, database string, limi
 	switch {
 	case err == nil:
 		return ""
+	case isTimeout(err) && c.isIdle(ctx, database): // PgBouncer responds only when all paused databases are idle.
+		return ""
 	case isTimeout(err):
 		return fmt.Sprintf("its transactions or sessions did not end within %v", limit.Round(100*time.Millisecond))
 	}

@@ -9,7 +9,7 @@
 # the tests that need a missing package then skip.
 #
 # Two tools do not come from Debian. The sets "test" and "all" include a recent PostgreSQL in /usr/pgsql-VERSION (see
-# install-postgresql.sh), and "all" also includes moto (see install-moto.sh).
+# install-postgresql.sh), and "all" also includes the oldest and the newest supported version, and moto (see install-moto.sh).
 #
 # The layers are kept in $PICKET_TOOLS_DIR, by default ~/.cache/picket-tools. Deleting that directory removes them.
 set -u
@@ -111,9 +111,12 @@ case ${1:-} in
 --enter)
 	mapfile -t mounts < <(findmnt --list --noheadings --output TARGET)
 	overlay "$2" "${mounts[@]}" "$(realpath "$(dirname "$self")/../..")" "${HOME:-}" "${TMPDIR:-/tmp}" "${GOCACHE:-}" "${GOPATH:-}" || exit
-	if [[ ${2##*/} == @(test|all) ]] && prefix=$("$(dirname "$self")/install-postgresql.sh" "$cache"); then
-		[ -e "/usr/pgsql-${prefix##*-}" ] || mount --no-mtab --bind -o ro,X-mount.mkdir "$prefix" "/usr/pgsql-${prefix##*-}"
-	fi
+	declare -A postgresql=([test]="18" [all]="13 18 19")
+	for version in ${postgresql[${2##*/}]:-}; do
+		if [ ! -e "/usr/pgsql-$version" ] && prefix=$("$(dirname "$self")/install-postgresql.sh" "$cache" "$version"); then
+			mount --no-mtab --bind -o ro,X-mount.mkdir "$prefix" "/usr/pgsql-$version"
+		fi
+	done
 	shift 2
 	exec "$@"
 	;;

@@ -57,6 +57,7 @@ type dbServer struct {
 	// slotErr is why the latest reconcileSlots could not create or drop a slot.
 	slotErr  error
 	listener listener
+	markedAt time.Time // see markTimeForDelayedReplicas
 }
 
 func newDatabase(disk diskState, cluster resources.Cluster) *Database {
@@ -172,6 +173,7 @@ func (d *Database) tendServer(ctx context.Context, v resources.View) resources.R
 		d.standby.snapshot.Store(&disk)
 	case v.Owner == v.Self && d.rec.Epoch == v.Epoch && !d.node.Shadow:
 		c = d.inSync.tendPrimary(ctx, v)
+		d.markTimeForDelayedReplicas(ctx, v, st)
 	}
 	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
 	c.Unreplicated = d.unreplicatedData(v, st)

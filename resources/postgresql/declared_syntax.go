@@ -67,14 +67,14 @@ func checkParameter(name, value string, maxLoss int64) error {
 	switch name {
 	case "data_directory", "config_file":
 		return invalid("use the keys data_dir and config_dir of the resource", "%s cannot be set under 'parameters'", name)
-	case "port", "hba_file", "ident_file", "include", "include_dir", "include_if_exists":
+	case "port", "hba_file", "ident_file", "hosts_file", "include", "include_dir", "include_if_exists":
 		return invalid("set it in postgresql.conf on each node", "%s cannot be set under 'parameters'", name)
 	case "primary_conninfo", "primary_slot_name", "synchronous_standby_names", "promote_trigger_file":
 		return invalid("remove it; max_loss chooses between synchronous and asynchronous replication", "%s is managed by picket", name)
 	}
 	required := requiredSettings(settings{name: value}, nil, maxLoss, 0)
 	n, err := strconv.ParseInt(value, 0, 32)
-	_, isLimit := limitDefaults[name]
+	_, isLimit := assumedLimits[name]
 	switch {
 	case !parameterName.MatchString(name):
 		return invalid("spell it as postgresql.conf does, with only letters, digits, underscores and dots", "'%s' is not the name of a parameter", clusterfile.TruncateAndSanitize(name))

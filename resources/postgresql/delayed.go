@@ -4,10 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/resources"
 )
+
+// markInterval is how much earlier than its delay a delayed replica may replay a change.
+const markInterval = time.Second
+
+// markTimeForDelayedReplicas commits an empty transaction regularly. A replica delays only commits, but DROP DATABASE and the lock of
+// DROP TABLE precede theirs, and would be replayed at once in a quiet database.
+func (d *dbServer) markTimeForDelayedReplicas(ctx context.Context, v resources.View, st serverStatus) {
+	if st.isResponsive() && time.Since(d.markedAt) >= markInterval && slices.ContainsFunc(v.Nodes, func(p resources.Peer) bool { return p.Delay > 0 }) {
+		d.markedAt = time.Now()
+		_, _ = d.query(ctx, "set local synchronous_commit = off; select pg_current_xact_id()") // The next Tend tries again.
+	}
+}
 
 // trimScript removes the files $5... from the directory $1, and then overwrites $4 bytes of the file $2 with zeros, from the offset $3.
 // The first record that is invalid ends the WAL, so an interruption does no harm.

@@ -55,6 +55,7 @@ type diskState struct {
 	dataDir       string // "" in Debian's layout if the node has no such PostgreSQL cluster
 	control       controlData
 	rec           replicaRecord
+	limitDefaults limits // nil until the server program has reported them
 	// ownServer is the serverIdentity at the time when the data was last found to be picket's own.
 	ownServer string
 
@@ -74,6 +75,7 @@ func (s *diskState) load(ctx context.Context) error {
 	b, _ := os.ReadFile(s.appliedFile())
 	s.applied, _ = decodeJSON[appliedSettings](b) // If the file is lost, applyDeclared writes it again.
 	s.readSettings()
+	s.askLimitDefaults(ctx)
 	b, err := os.ReadFile(s.recordFile())
 	if s.rec = (replicaRecord{}); err == nil {
 		s.rec, err = decodeJSON[replicaRecord](b)

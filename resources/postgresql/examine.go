@@ -59,7 +59,7 @@ func (d *Database) findObstacle(ctx context.Context) *resources.Obstacle {
 	if o := d.durabilityObstacle(ctx); o != nil {
 		return o
 	}
-	notes = slices.Concat(notes, d.missingProgramNotes())
+	notes = slices.Concat(notes, d.missingProgramNotes(), d.versionNotes())
 	onlyRestarts := len(notes) == 0 // The adoption of nearly every server with the default settings involves a restart.
 	if restart != "" {
 		notes = slices.Insert(notes, 0, d.Describe()+" will be restarted once, because replication requires a change to "+restart)

@@ -19,18 +19,18 @@ const standbySlotsParameter = "synchronized_standby_slots"
 // consumerGrace is how long a shutdown of the primary waits for the consumers of logical slots.
 const consumerGrace = 500 * time.Millisecond
 
-// hasLogicalWAL reports whether a server with the given settings of its own starts with wal_level = logical.
+// hasLogicalWAL reports whether a server with the given settings of its own can have logical slots.
 func (s *diskState) hasLogicalWAL(own settings) bool {
-	return strings.EqualFold(cmp.Or(own["wal_level"], s.rec.Settings["wal_level"]), "logical")
+	return s.has(decodingOnDemand) || strings.EqualFold(cmp.Or(own["wal_level"], s.rec.Settings["wal_level"]), "logical")
 }
 
 func (d *dbServer) hasFailoverSlots() bool {
-	return d.Version >= failoverSlotsVersion && slices.ContainsFunc(d.userSlots, func(s userSlot) bool { return s.failover })
+	return d.has(failoverSlots) && slices.ContainsFunc(d.userSlots, func(s userSlot) bool { return s.failover })
 }
 
 // allowsFailoverSlots reports whether the server has failover slots, or a client could create one at any time.
 func (d *dbServer) allowsFailoverSlots() bool {
-	return d.Version >= failoverSlotsVersion && d.hasLogicalWAL(d.localSettings) || d.hasFailoverSlots()
+	return d.has(failoverSlots) && d.hasLogicalWAL(d.localSettings) || d.hasFailoverSlots()
 }
 
 // slotSyncDisabledBy returns the parameter with which the user has ruled out the synchronization of slots, or "".

@@ -18,10 +18,7 @@ import (
 )
 
 const (
-	kindName = "postgresql"
-	// minVersion is the first PostgreSQL version in which a standby can change its primary without a restart,
-	// and in which the WAL that a slot retains can be limited.
-	minVersion      = 13
+	kindName        = "postgresql"
 	defaultInterval = 500 * time.Millisecond
 )
 

@@ -121,11 +121,9 @@ func (s *diskState) serverCommand(overrides settings) []string {
 		flags = append(flags, "-c", name+"="+overrides[name])
 	}
 	if s.debian {
-		argv := []string{ctlCluster, "--foreground", "--stdlog"}
-		if len(flags) > 0 {
-			argv = append(argv, "-o", strings.Join(flags, " "))
-		}
-		return append(argv, strconv.Itoa(s.Version), s.Name, "start")
+		// Only in the foreground does pg_ctlcluster omit -D, where the server looks for the files that its configuration does not name.
+		flags = append(flags, "-D", "'"+strings.ReplaceAll(s.dataDir, "'", `'\''`)+"'")
+		return []string{ctlCluster, "--foreground", "--stdlog", "-o", strings.Join(flags, " "), strconv.Itoa(s.Version), s.Name, "start"}
 	}
 	return append(asPostgres("/bin/sh", "-c", `umask 077; exec "$@" </dev/null >>"$0" 2>&1`, s.stderrLog(), s.programPath("postgres"),
 		"-D", s.configDir, "-c", "config_file="+s.configDir+"/postgresql.conf", "-c", "data_directory="+s.dataDir), flags...)

@@ -15,12 +15,12 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// limits maps the parameters of limitDefaults to values.
+// limits maps the parameters of assumedLimits to values.
 type limits map[string]int64
 
-// limitDefaults lists the parameters that must be at least as high on a standby as on its primary, with their
-// default values.
-var limitDefaults = limits{
+// assumedLimits lists the parameters that must be at least as high on a standby as on its primary, with the lowest defaults of any
+// version. Those stand in for diskState.limitDefaults until the program has been asked.
+var assumedLimits = limits{
 	originsLimit:                10,
 	"max_connections":           100,
 	"max_locks_per_transaction": 64,
@@ -31,7 +31,6 @@ var limitDefaults = limits{
 }
 
 const (
-	// originsLimit exists from version 18 on. Until then, max_replication_slots also limits the replication origins.
 	originsLimit = "max_active_replication_origins"
 	// requestLimits asks a node for its wantedLimits.
 	requestLimits = "limits"
@@ -42,7 +41,7 @@ const (
 // minimumLimit returns the lowest value of a limit that picket runs a server with.
 func minimumLimit(name string) int64 {
 	if name == "max_wal_senders" || name == "max_replication_slots" {
-		return limitDefaults[name]
+		return assumedLimits[name]
 	}
 	return 0
 }
@@ -52,17 +51,14 @@ func (s *diskState) configuredLimit(name string) int64 {
 	if n, err := strconv.ParseInt(s.localSettings[name], 0, 64); err == nil {
 		return n
 	}
-	return limitDefaults[name]
+	return cmp.Or(s.limitDefaults[name], assumedLimits[name])
 }
 
 // wantedLimits returns the limits that this node would use if it were alone.
 func (s *diskState) wantedLimits() limits {
 	l := limits{}
-	for name := range limitDefaults {
+	for _, name := range s.limitNames() {
 		l[name] = max(s.configuredLimit(name), minimumLimit(name))
-	}
-	if s.Version < 18 {
-		delete(l, originsLimit)
 	}
 	// A server does not start with more slots or prepared transactions on disk than it has room for.
 	for name, dir := range map[string]string{"max_replication_slots": "pg_replslot", "max_prepared_transactions": "pg_twophase"} {
@@ -125,7 +121,7 @@ func lowerLimits(l limits, wanted []limits, declared []string) limits {
 // previous primary lowers its limits, because the additional restart would delay a failover.
 func (d *dbServer) loweredLimits(ctx context.Context, v resources.View) limits {
 	current, wanted := d.standbyLimits(), []limits{d.wantedLimits()}
-	if d.rec.PrimaryEpoch == 0 || d.rec.PrimaryEpoch != d.rec.Epoch || maps.Equal(current, wanted[0]) {
+	if d.rec.PrimaryEpoch == 0 || d.rec.PrimaryEpoch != d.rec.Epoch || maps.Equal(current, wanted[0]) || d.limitDefaults == nil || !d.isKnownVersion() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, limitsTimeout)
@@ -148,7 +144,7 @@ func (d *dbServer) startWithLoweredLimits(ctx context.Context, l limits) error {
 	if err != nil {
 		return err
 	}
-	if d.Version < standbyDecodingVersion || len(d.logicalSlotsOnDisk()) == 0 {
+	if !d.has(decodingOnStandby) || len(d.logicalSlotsOnDisk()) == 0 {
 		options["hot_standby"] = "off"
 	} else if err := d.recordLimits(ctx, options); err != nil {
 		return err

@@ -35,7 +35,7 @@ func (s *diskState) localFiles() (names []string) {
 		names = append(names, found...)
 	}
 	paths := slices.Clone(s.files.paths)
-	for _, name := range []string{"hba_file", "ident_file", "ssl_cert_file", "ssl_key_file", "ssl_ca_file", "ssl_crl_file", "krb_server_keyfile"} {
+	for _, name := range []string{"hba_file", "ident_file", "hosts_file", "ssl_cert_file", "ssl_key_file", "ssl_ca_file", "ssl_crl_file", "krb_server_keyfile"} {
 		paths = append(paths, resolvePath(s.dataDir, s.localSettings[name]))
 	}
 	for _, path := range paths {

@@ -53,6 +53,19 @@ func TestQueriesThatBlockReplay(t *testing.T) {
 			p.Fatal("exactly the open transaction must be ended and reported")
 		}
 
+		p.Log("a cursor pins a page that the replay of a vacuum needs")
+		a.sql("create table public.pinned as select generate_series(1, 2) as n; grant select on public.pinned to public")
+		a.sql("vacuum freeze public.pinned")
+		a.sql("begin; insert into public.pinned values (3); rollback; insert into public.t values (3)")
+		p.tendUntil("the table has arrived", func() bool { return b.sql("select count(*) from public.t") == "2" })
+		reader = b.applicationSession("begin; declare c cursor for select n from public.pinned; fetch 1 from c")
+		a.sql("vacuum public.pinned")
+		a.sql("insert into public.t values (4)")
+		p.tendUntil("replay is blocked", blocked)
+		if p.switchOver(a, a); alive(reader) {
+			p.Fatal("the holder of the pin must be ended")
+		}
+
 		p.Log("a lock blocks a promotion")
 		reader, other := b.applicationSession("begin; lock public.t in access share mode"), b.applicationSession("begin")
 		a.sql("truncate public.t")

@@ -3,6 +3,7 @@
 package postgresql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,16 +180,23 @@ func (p *testPair) switchOver(from, to *testNode) {
 
 func (p *testPair) ctx() context.Context { return wait.Context(p, time.Minute) }
 
+// versionEnv names a variable that makes all tests use one of the versions that packaging/dev/with-tools.sh installs.
+const versionEnv = "PICKET_TEST_POSTGRESQL"
+
 // newPair reruns the test in separate namespaces and sets up a pair in Debian's layout there. It returns nil in the
 // parent process.
 func newPair(t *testing.T) *testPair {
-	return newPairWith(t, "/usr/lib/postgresql/*/bin", `pg_createcluster -p 5432 -s /run/postgresql/a $V a -- --no-sync
+	programs, link := "/usr/lib/postgresql/*/bin", ""
+	if version := os.Getenv(versionEnv); version != "" {
+		programs, link = "/usr/pgsql-"+version+"/bin", "mount -t tmpfs -o mode=755 none /usr/lib/postgresql; ln -s /usr/pgsql-$V /usr/lib/postgresql/$V\n"
+	}
+	return newPairWith(t, programs, link+`pg_createcluster -p 5432 -s /run/postgresql/a $V a -- --no-sync
 		pg_createcluster -p 5433 -s /run/postgresql/b $V b -- --no-sync; pg_conftool $V b set port 5432; cd /etc/postgresql/$V`)
 }
 
 // newRedHatPair is like newPair, with a recent PostgreSQL in the layout of the PGDG packages for Red Hat.
 func newRedHatPair(t *testing.T) *testPair {
-	return newPairWith(t, "/usr/pgsql-*/bin", `mount -t tmpfs -o mode=755 none /var/lib
+	return newPairWith(t, "/usr/pgsql-"+cmp.Or(os.Getenv(versionEnv), "18")+"/bin", `mount -t tmpfs -o mode=755 none /var/lib
 		install -d -o postgres /var/lib/pgsql/$V /run/postgresql/a /run/postgresql/b; cd /var/lib/pgsql/$V
 		for n in a b; do
 			as $B/initdb --no-sync --auth-local=peer --auth-host=scram-sha-256 $n

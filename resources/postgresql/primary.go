@@ -62,7 +62,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	}
 	// The checkpoint after a promotion is spread over minutes. A crash before it completes would force this
 	// node to be reinitialized, so request an immediate one.
-	if disk := d.diskState; d.Version < 16 && (!st.primary || d.control.minRecoveryTimeline > d.control.timeline) {
+	if disk := d.diskState; !d.has(rewindFindsTimeline) && (!st.primary || d.control.minRecoveryTimeline > d.control.timeline) {
 		d.promotionCheckpoint = startTask(d.cluster, func(ctx context.Context) (int64, error) { return disk.checkpointAndSelect(ctx, "0") })
 	}
 	if err := d.updateRecord(func(r *replicaRecord) { r.Epoch, r.PrimaryEpoch, r.Promoted, r.DataDir = epoch, epoch, true, d.dataDir }); err != nil {

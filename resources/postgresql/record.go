@@ -43,7 +43,7 @@ type replicaRecord struct {
 	// Unawaited lists the nodes for which commits did not wait although they were in the in-sync set. They must leave the
 	// set, even if commits wait for them again by now.
 	Unawaited []ids.Node `json:"unawaited,omitempty"`
-	// Settings holds the primary's values of limitDefaults and inheritedSettings.
+	// Settings holds the primary's values of assumedLimits and inheritedSettings.
 	Settings settings `json:"settings"`
 	// WAL is the target of pg_wal if that is a symbolic link. It is saved because emptying the data directory
 	// deletes the link.

@@ -193,7 +193,7 @@ func (s *diskState) isolatedRecoverySettings() settings {
 		"archive_command": "", "archive_cleanup_command": "", "max_logical_replication_workers": "0",
 		"recovery_min_apply_delay": "0", // A delay would look like a stall.
 	}
-	if s.Version >= 15 {
+	if s.has(archiveLibrary) {
 		set["archive_library"] = ""
 	}
 	if s.localSettings["archive_mode"] == "always" { // It would archive the fetched files again.

@@ -12,7 +12,7 @@ const endConflictsQuery = `with blockers as materialized (
 	select distinct a.pid from pg_stat_activity s, pg_stat_activity a join pg_locks held using (pid)
 	where s.backend_type = 'startup' and a.backend_type = 'client backend' and a.usename <> '` + localRole + `'
 		and a.pid <> pg_backend_pid() and held.granted
-		and (s.wait_event_type = 'BufferPin' or s.wait_event like 'RecoveryConflict%'
+		and (s.` + waitsForPin + ` or s.wait_event like 'RecoveryConflict%'
 			or (held.database, held.relation) in (select database, relation from pg_locks where pid = s.pid and not granted)))
 	select count(*) filter (where pg_terminate_backend(pid)) from blockers`
 

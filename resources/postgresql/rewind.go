@@ -46,8 +46,7 @@ func rewindPatience(size int64) time.Duration {
 
 // canRewind reports whether pg_rewind would give a correct result, and would destroy nothing that must be kept.
 func (m *resyncJob) canRewind() bool {
-	// Before version 16, pg_rewind would use the wrong timeline for a replica that has no checkpoint on its newest one.
-	findsTimeline := m.Version >= 16 || m.control.minRecoveryTimeline <= m.control.timeline
+	findsTimeline := m.has(rewindFindsTimeline) || m.control.minRecoveryTimeline <= m.control.timeline
 	return m.control.rewindable && findsTimeline && !m.predatesRecovery()
 }
 
@@ -92,7 +91,7 @@ const rewindConfFile = "picket-rewind.settings"
 // prepareArchiveForRewind returns the options with which pg_rewind fetches the WAL that this replica has already removed.
 func (m *resyncJob) prepareArchiveForRewind() ([]string, error) {
 	command := m.localSettings["restore_command"]
-	if command == "" || m.Version < 15 { // Earlier versions lack --config-file.
+	if command == "" || !m.has(rewindConfigFile) {
 		return nil, nil
 	}
 	script := "export HOME=~postgres " + synchronousPgBackRest + " PGDATA='" + strings.NewReplacer("'", `'\''`, "%", "%%").Replace(m.dataDir) +

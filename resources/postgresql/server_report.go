@@ -180,7 +180,7 @@ func (s *diskState) queryReport(ctx context.Context, c *pgconn.PgConn, r *Server
 		r.Details.Values[name] = value
 		// picket puts the limits and hot_standby on the command line, and the server's flag does not account for that. The target
 		// of a finished recovery has no effect.
-		if _, isLimit := limitDefaults[name]; row[2] == "t" && !isLimit && name != "hot_standby" && !(r.Primary && strings.HasPrefix(name, "recovery_target")) {
+		if _, isLimit := assumedLimits[name]; row[2] == "t" && !isLimit && name != "hot_standby" && !(r.Primary && strings.HasPrefix(name, "recovery_target")) {
 			r.PendingRestart = append(r.PendingRestart, name)
 		}
 	}

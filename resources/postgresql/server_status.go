@@ -51,7 +51,7 @@ func (d *dbServer) queryStatus(ctx context.Context) serverStatus {
 		exists (select from pg_replication_slots where `+ownSlotsCondition+`),
 		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end,
 		exists (select from pg_stat_activity where backend_type = 'startup'
-			and (wait_event_type in ('Lock', 'BufferPin') or wait_event like 'RecoveryConflict%')),
+			and (wait_event_type = 'Lock' or `+waitsForPin+` or wait_event like 'RecoveryConflict%')),
 		exists (select from pg_stat_activity where backend_type = 'startup' and wait_event = 'RecoveryApplyDelay')`)
 	if err != nil {
 		server := serverDown

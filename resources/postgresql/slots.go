@@ -16,9 +16,6 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// The first PostgreSQL versions with logical decoding on a standby, and with failover slots.
-const standbyDecodingVersion, failoverSlotsVersion = 16, 17
-
 // userSlot is a replication slot that picket has not created.
 type userSlot struct {
 	name, database, plugin string
@@ -62,11 +59,11 @@ func (l userSlots) names(match func(userSlot) bool) (names []string) {
 // queryFunc is dbServer.query or diskState.psql.
 type queryFunc func(ctx context.Context, sql string) ([][]string, error)
 
-func queryUserSlots(ctx context.Context, query queryFunc, version int) (slots userSlots, err error) {
+func (o options) queryUserSlots(ctx context.Context, query queryFunc) (slots userSlots, err error) {
 	// The extension pg_failover_slots maintains copies of logical slots, which must not be taken for abandoned ones.
 	const extension = `slot_type = 'logical' and current_setting('shared_preload_libraries') ~ 'pg_failover_slots'`
 	flags := extension + ", " + extension
-	if version >= failoverSlotsVersion {
+	if o.has(failoverSlots) {
 		flags = "failover, synced or " + extension
 	}
 	rows, err := query(ctx, `select slot_name, slot_type = 'logical', temporary, `+flags+`, wal_status = 'lost', active_pid,
@@ -126,7 +123,7 @@ func (k *slotKeeper) observeSlots(ctx context.Context, st serverStatus) (ok bool
 	if !st.isResponsive() || k.node.Shadow {
 		return false
 	}
-	slots, err := queryUserSlots(ctx, k.query, k.Version)
+	slots, err := k.queryUserSlots(ctx, k.query)
 	if err != nil {
 		return false
 	}
@@ -174,7 +171,7 @@ func (k *slotKeeper) primarySlotFindings(v resources.View) findings {
 	}
 	found[reason.DatabaseSlotInvalid] = k.userSlots.names(func(s userSlot) bool { return s.invalid })
 	if len(v.Nodes) > 1 {
-		found[reason.DatabaseSlotAtRisk] = slotsAtRisk(k.userSlots, k.Version, obstacle)
+		found[reason.DatabaseSlotAtRisk] = k.slotsAtRisk(k.userSlots, obstacle)
 	}
 	for _, name := range k.lagging {
 		s, _ := k.userSlots.find(name)
@@ -186,15 +183,15 @@ func (k *slotKeeper) primarySlotFindings(v resources.View) findings {
 
 // slotsAtRisk lists the slots of a primary that no standby copies, grouped by the cause. obstacle says why failover slots
 // are not copied either, or is "".
-func slotsAtRisk(slots userSlots, version int, obstacle string) (list []string) {
+func (o options) slotsAtRisk(slots userSlots, obstacle string) (list []string) {
 	add := func(why string, match func(userSlot) bool) {
 		if names := slots.names(func(s userSlot) bool { return s.isLasting() && !s.invalid && match(s) }); len(names) > 0 && why != "" {
 			list = append(list, strings.Join(names, ", ")+" ("+why+")")
 		}
 	}
 	why := "created without the failover option"
-	if version < failoverSlotsVersion {
-		why = fmt.Sprintf("PostgreSQL %d cannot synchronize logical slots", version)
+	if !o.has(failoverSlots) {
+		why = fmt.Sprintf("PostgreSQL %d cannot synchronize logical slots", o.Version)
 	}
 	add(why, func(s userSlot) bool { return s.logical && !s.failover })
 	add(obstacle, func(s userSlot) bool { return s.failover })
@@ -212,8 +209,8 @@ func laggingSlots(slots userSlots, previous []string) []string {
 
 // slotAdoptionNotes describes what taking over the running primary means for its slots.
 func (d *dbServer) slotAdoptionNotes(ctx context.Context) (notes []string) {
-	slots, _ := queryUserSlots(ctx, d.psql, d.Version) // The caller has reported a failure to log in.
-	if list := slotsAtRisk(slots, d.Version, d.slotSyncObstacle()); len(list) > 0 {
+	slots, _ := d.queryUserSlots(ctx, d.psql) // The caller has reported a failure to log in.
+	if list := d.slotsAtRisk(slots, d.slotSyncObstacle()); len(list) > 0 {
 		notes = append(notes, "a switchover or failover would lose the replication slots "+strings.Join(list, ", "))
 	}
 	limit := requiredSettings(d.localSettings, nil, d.MaxLoss, d.walVolume().retentionLimit())["max_slot_wal_keep_size"]

@@ -18,10 +18,12 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// startLogical is like start, with wal_level = logical and with a publication of the table t.
+// startLogical is like start, with the lowest wal_level that allows logical slots, and with a publication of the table t.
 func (p *testPair) startLogical(maxLoss int64) *testPair {
 	if p != nil {
-		p.a.appendToConf("wal_level = logical\nwal_log_hints = on")
+		if p.a.appendToConf("wal_log_hints = on"); !p.a.db.has(decodingOnDemand) {
+			p.a.appendToConf("wal_level = logical")
+		}
 		p.start(maxLoss).a.sql("create publication numbers for table public.t")
 	}
 	return p

@@ -43,7 +43,7 @@ func (k *slotKeeper) tendStandbySlots(ctx context.Context, v resources.View, st 
 		return found
 	}
 	obstacle := k.slotSyncObstacle()
-	if observed && obstacle == "" && k.Version >= failoverSlotsVersion {
+	if observed && obstacle == "" && k.has(failoverSlots) {
 		obstacle = k.checkSyncWorker(ctx, follows && st.streaming && !v.Passive)
 	}
 	found[reason.DatabaseSlotNotSynced] = unsyncedSlots(wanted, k.userSlots, obstacle)
@@ -84,7 +84,7 @@ func (k *slotKeeper) checkSyncWorker(ctx context.Context, expected bool) string 
 		k.pendingSince = now
 	}
 	switch {
-	case pid == 0 && level == "replica":
+	case pid == 0 && level == "replica" && !k.has(decodingOnDemand):
 		return "the standby must be restarted with wal_level = logical"
 	case now.Sub(k.workerSeenAt) > workerTimeout:
 		return "the synchronization worker keeps failing, see the server's log"
@@ -117,7 +117,7 @@ func (k *slotKeeper) dropObsoleteSlots(ctx context.Context, v resources.View, le
 		switch {
 		case !s.logical || s.synced || s.pid != 0:
 			return false
-		case k.Version < standbyDecodingVersion:
+		case !k.has(decodingOnStandby):
 			why = "a standby cannot read it, and it could return wrong data after another promotion"
 		case s.invalid && (ledger[noticeKey+s.name].Node == v.Self || slices.Contains(k.rec.AbandonedSlots, s.name)):
 			why = "it was abandoned, and PostgreSQL has invalidated it"

@@ -32,10 +32,10 @@ const readSessionOptions = "-c search_path=pg_catalog " +
 // noTimeouts returns further options that exempt a session from the timeouts that are meant for applications.
 func (p instanceConfig) noTimeouts() string {
 	flags := " -cstatement_timeout=0 -clock_timeout=0 -cidle_in_transaction_session_timeout=0"
-	if p.Version >= 14 {
+	if p.has(idleSessionTimeout) {
 		flags += " -cidle_session_timeout=0"
 	}
-	if p.Version >= 17 {
+	if p.has(transactionTimeout) {
 		flags += " -ctransaction_timeout=0"
 	}
 	return flags

@@ -89,19 +89,19 @@ func (d *Database) unreplicatedData(v resources.View, st serverStatus) string {
 	if slots == nil && !st.isResponsive() {
 		slots = d.slotsOnDisk()
 	}
-	return describeLoss(slotsAtRisk(slots, d.Version, d.slotSyncObstacle()), d.unlogged.hasRows)
+	return describeLoss(d.slotsAtRisk(slots, d.slotSyncObstacle()), d.unlogged.hasRows)
 }
 
 func (d *Database) answerSwitchoverLoss(ctx context.Context, r request) (any, error) {
 	if !r.disk.isLatestPrimary(r.view) {
 		return nil, errors.New("the server is not the primary")
 	}
-	slots, err := queryUserSlots(ctx, r.disk.queryOnce, r.disk.Version)
+	slots, err := r.disk.queryUserSlots(ctx, r.disk.queryOnce)
 	if err != nil {
 		slots = r.disk.slotsOnDisk()
 	}
 	obstacle := r.disk.slotSyncObstacle()
-	lost := slotsAtRisk(slots, r.disk.Version, obstacle)
+	lost := r.disk.slotsAtRisk(slots, obstacle)
 	wanted := slots.names(func(s userSlot) bool { return s.failover && s.isLasting() && !s.invalid })
 	for _, p := range otherNodes(r.view) {
 		isTarget := p.Name == ids.Node(r.args[0]) || r.args[0] == "" && p.Complete
@@ -118,6 +118,6 @@ func (d *Database) answerSwitchoverLoss(ctx context.Context, r request) (any, er
 }
 
 func (d *Database) answerSlotCopies(ctx context.Context, r request) (any, error) {
-	slots, err := queryUserSlots(ctx, r.disk.queryOnce, r.disk.Version)
+	slots, err := r.disk.queryUserSlots(ctx, r.disk.queryOnce)
 	return slots.names(func(s userSlot) bool { return s.synced && !s.temporary && !s.invalid }), err
 }

@@ -94,7 +94,7 @@ func (l *Log) NoteUnfencedDRBD(file string, line int, group string, list []Resou
 			"group %s does not fail over without fencing, because %s", group, obstacle)
 		return
 	}
-	l.NoteTodo(file, line, "check that the group keeps all its data on DRBD and that /proc/drbd shows version 8.4 without 'core:', and set options { on-no-data-accessible "+
+	l.NoteTodo(file, line, "check that the group keeps all its data on DRBD and that /proc/drbd shows version 8.4, and set options { on-no-data-accessible "+
 		"suspend-io; } when you edit /etc/drbd.d. With DRBD 9, remove 'proof' and add fence devices (docs/how-to/drbd.md)",
 		"group %s has 'proof: replication', so it fails over without fencing, but only to an in-sync secondary: the failed node can no "+
 			"longer write, and its services may keep running until it resets itself", group)
@@ -130,7 +130,7 @@ func (r Result) replicationSteps() (before, after []string) {
 	}
 	isReplicationProof := func(p Pair) bool { return p.Key == "proof" && p.Value == "replication" }
 	if slices.ContainsFunc(r.Groups, func(g Group) bool { return slices.ContainsFunc(g.Settings, isReplicationProof) }) {
-		before = append(before, "on every node, check that /proc/drbd shows version 8.4 without 'core:', which 'proof: replication' requires")
+		before = append(before, "on every node, check that /proc/drbd shows version 8.4, which 'proof: replication' requires")
 		after = append(after, "on every node, also set options { on-no-data-accessible suspend-io; } in /etc/drbd.d")
 	}
 	if r.hasResourceKey("postgresql") { // These settings come after the line that includes picket's file, so they override it.

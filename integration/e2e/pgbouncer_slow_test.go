@@ -109,23 +109,6 @@ func TestPgBouncer(t *testing.T) {
 			s.must(s.Lab.StartDaemon(s.ctx, old))
 		})
 	})
-	db.runDBScenario("cannot-pause", func(s *dbScenario) {
-		reconfigure := func(edit string) {
-			s.runScript(netlab.Client, "cd /run/pool; [ -e ini.good ] || cp ini ini.good; sed '"+edit+"' ini.good >ini; kill -HUP $(cat pid)")
-		}
-		for _, c := range []struct{ edit, want string }{
-			{"s/^admin_users.*/admin_users = other\\nstats_users = picket/", "add that user to admin_users"},
-			{"s/^pool_mode.*/pool_mode = session/", "set pool_mode = transaction"},
-			{"s/^shop *=/other =/", "no such database: shop"},
-		} {
-			reconfigure(c.edit)
-			s.retryShell("node3", "picket status --json | grep -qF '"+c.want+"'")
-		}
-		reconfigure("s/^shop *=/* =/")
-		s.awaitStatus("the warning ends", func(st cluster.Status) bool { return !hasCondition(st, "POOL_UNREACHABLE") })
-		reconfigure("")
-		s.awaitPoolServes()
-	})
 	db.runDBScenario("pgbouncer-hangs", func(s *dbScenario) {
 		s.runScript(netlab.Client, "kill -STOP $(cat /run/pool/pid)")
 		s.movePrimary()
@@ -155,4 +138,20 @@ func TestPgBouncer(t *testing.T) {
 			s.awaitPoolServes()
 		})
 	}
+	db.runDBScenario("cannot-pause", func(s *dbScenario) {
+		reconfigure := func(edit string) {
+			s.runScript(netlab.Client, "cd /run/pool; [ -e ini.good ] || cp ini ini.good; sed '"+edit+"' ini.good >ini; kill -HUP $(cat pid)")
+		}
+		for _, c := range []struct{ edit, want string }{
+			{"s/^admin_users.*/admin_users = other\\nstats_users = picket/", "add that user to admin_users"},
+			{"s/^pool_mode.*/pool_mode = session/", "set pool_mode = transaction"},
+			{"s/^shop *=/other =/", "no such database: shop"},
+		} {
+			reconfigure(c.edit)
+			s.retryShell("node3", "picket status --json | grep -qF '"+c.want+"'")
+		}
+		reconfigure("s/^shop *=/* =/")
+		s.awaitStatus("the warning ends", func(st cluster.Status) bool { return !hasCondition(st, "POOL_UNREACHABLE") })
+		s.awaitPoolServes()
+	})
 }

@@ -196,7 +196,11 @@ func newPair(t *testing.T) *testPair {
 
 // newRedHatPair is like newPair, with a recent PostgreSQL in the layout of the PGDG packages for Red Hat.
 func newRedHatPair(t *testing.T) *testPair {
-	return newPairWith(t, "/usr/pgsql-"+cmp.Or(os.Getenv(versionEnv), "18")+"/bin", `mount -t tmpfs -o mode=755 none /var/lib
+	return newPairOfVersion(t, cmp.Or(int(parseInt(os.Getenv(versionEnv))), 18))
+}
+
+func newPairOfVersion(t *testing.T, version int) *testPair {
+	return newPairWith(t, fmt.Sprintf("/usr/pgsql-%d/bin", version), `mount -t tmpfs -o mode=755 none /var/lib
 		install -d -o postgres /var/lib/pgsql/$V /run/postgresql/a /run/postgresql/b; cd /var/lib/pgsql/$V
 		for n in a b; do
 			as $B/initdb --no-sync --auth-local=peer --auth-host=scram-sha-256 $n

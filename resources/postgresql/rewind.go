@@ -71,7 +71,7 @@ func (m *resyncJob) rewind(ctx context.Context, size int64) error {
 		for {
 			err := m.runCopy(ctx, m.copyLane(), argv...)
 			// A client may have been faster. pg_rewind can be repeated only if it has not connected, and so has changed nothing.
-			if err == nil || !strings.Contains(err.Error(), "error: connection to server at ") || !m.awaitFreeConnection(patience) {
+			if err == nil || !refusedConnection.MatchString(err.Error()) || !m.awaitFreeConnection(patience) {
 				return err
 			}
 		}

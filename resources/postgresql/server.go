@@ -120,6 +120,9 @@ func (s *diskState) startServerWith(ctx context.Context, overrides settings) err
 	if err := s.setPartialSegmentsAside(); err != nil {
 		return err
 	}
+	if err := s.removeConflictSlot(ctx); err != nil {
+		return err
+	}
 	// pg_ctlcluster or the distribution's unit would create the default socket directory, which a reboot removes.
 	if !s.debian && !exists(defaultSocketDir) {
 		_ = makePostgresDir(defaultSocketDir, 0o755) // The server reports an error if it needs the directory.

@@ -34,8 +34,25 @@ type userSlot struct {
 // tableSyncSlot matches the slots that a subscription creates and drops by itself while it copies a table.
 var tableSyncSlot = regexp.MustCompile(`^pg_\d+_sync_\d+_\d+$`)
 
+// conflictSlot is the slot that a primary keeps for its subscriptions with retain_dead_tuples. It creates the slot when it is missing.
+const conflictSlot = "pg_conflict_detection"
+
+// removeConflictSlot must run while the server is stopped. On a standby, nothing advances that slot and no command can drop it, so
+// hot_standby_feedback would keep the primary from vacuuming.
+func (s *diskState) removeConflictSlot(ctx context.Context) error {
+	dir := filepath.Join(s.dataDir, "pg_replslot", conflictSlot)
+	if !s.has(conflictDetection) || !exists(dir) {
+		return nil
+	}
+	// The server ignores and removes a slot with this suffix, but does not start with one that is incomplete (StartupReplicationSlots).
+	_, err := s.runAsPostgres(ctx, s.id, "/bin/sh", "-c", `rm -rf "$0.tmp" && mv "$0" "$0.tmp"`, dir)
+	return err
+}
+
 // isLasting reports whether a consumer expects to find the slot when it reconnects.
-func (s userSlot) isLasting() bool { return !s.temporary && !tableSyncSlot.MatchString(s.name) }
+func (s userSlot) isLasting() bool {
+	return !s.temporary && !tableSyncSlot.MatchString(s.name) && s.name != conflictSlot
+}
 
 type userSlots []userSlot
 

@@ -1,6 +1,9 @@
 package postgresql
 
-import "fmt"
+import (
+	"fmt"
+	"regexp"
+)
 
 // This file has everything that picket decides by the major version. Before you raise newestVersion, read the release notes, and
 // run TestOtherVersions with it.
@@ -28,10 +31,15 @@ const (
 	separateOriginsLimit feature = 18
 	// decodingOnDemand allows logical slots with wal_level = replica.
 	decodingOnDemand feature = 19
+	// conflictDetection adds conflictSlot.
+	conflictDetection feature = 19
 )
 
 // waitsForPin is true for a row of pg_stat_activity whose process waits until no other has a buffer pinned. Version 19 has the second name.
 const waitsForPin = "wait_event in ('BufferPin', 'BufferCleanup')"
+
+// refusedConnection matches the message of a client program that could not connect. Versions before 15 say "fatal", and 13 does not name the server.
+var refusedConnection = regexp.MustCompile(`pg_\w+: (error|fatal): (connection to server at |FATAL: )`)
 
 func (o options) has(f feature) bool { return o.Version >= int(f) }
 

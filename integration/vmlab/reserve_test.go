@@ -240,15 +240,17 @@ until test -b ` + proto.ServedDisk + `; do sleep 0.1; done`
 		if mustExec(t, ctx, two, "sh", "-c", "grep /webdata /proc/mounts || true") != "" {
 			t.Fatal("node2 has mounted the disk, to which node1 can still write")
 		}
-		return strings.Contains(mustExec(t, ctx, two, "sh", "-c", "picket status --json || true"), "picket fence confirm")
+		return strings.Contains(mustExec(t, ctx, two, "sh", "-c", "cat /var/log/picket"), "for the same")
 	})
-	t.Log(mustExec(t, ctx, two, "sh", "-c", "picket status || true"))
-	mustExec(t, ctx, two, "picket", "fence", "confirm", "node1", "--confirm", "node1", "--reason", "paused for good")
-	mustExec(t, ctx, two, "picket", "group", "cleanup", "web")
+	t.Log(mustRunScript(t, ctx, two, "picket status || true"))
+	if err := one.PowerOff(); err != nil {
+		t.Fatal(err)
+	}
+	mustRunScript(t, ctx, two, "picket fence confirm node1 --confirm node1 --reason 'powered off'; picket group cleanup web")
 	awaitMachineStatus(t, ctx, two, formTimeout, "node2 has the disk", func(s cluster.Status) bool {
 		return s.Group("web").Owner == "node2" && s.Group("web").State == "running"
 	})
 	waitForDiskRecord(t, ctx, two)
-	mustExec(t, ctx, two, "picket", "group", "stop", "web", "--wait")
+	mustRunScript(t, ctx, two, "picket group stop web --wait")
 	checkSharedDisk(t, ctx, l)
 }

@@ -26,7 +26,7 @@ const (
 )
 
 var errSharedIdentity = errors.New("it takes this machine and another one for the same, so it would not reject a former active node that may " +
-	"still be running: power that node off and confirm it with 'picket fence confirm', or let it rejoin; then run virtual machines on different hosts, and give " +
+	"still be running: let that node rejoin, or power it off and run 'picket fence confirm'; then run virtual machines on different hosts, and give " +
 	"each machine its own iSCSI initiator name and NVMe host identifier")
 
 // SharedIdentityProblem returns a message that contains this machine's NVMe host identifier or iSCSI initiator

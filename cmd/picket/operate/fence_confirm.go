@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
@@ -91,6 +92,15 @@ func runFenceConfirm(ctx context.Context, r *Operations, op control.Operation) (
 	}
 	if open == nil && s.IsMarkedForFencing(x.Name, x.Up.Boot) {
 		return r.answerUnchanged(ctx, op, status.DescribeExistingFence(s, x)), nil
+	}
+	// A node whose groups have failed over without fencing is not being fenced, but others may still wait for its stop.
+	if open == nil && slices.ContainsFunc(s.FormerOwners, func(f state.FormerOwner) bool { return f.Owner.Node == x.Name }) {
+		intent := state.FenceIntent{Target: x.Up, Operator: operatorNameWithReason(op), Reason: reason.New(reason.OperatorFence, "why", op.Reason)}
+		if _, err := r.Propose(ctx, intent); err != nil {
+			return control.Answer{}, err
+		}
+		s = r.State()
+		open = s.OpenFence(x.Name, x.Up.Boot)
 	}
 	if open == nil {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen),

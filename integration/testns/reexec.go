@@ -44,8 +44,8 @@ func Run(cmd *exec.Cmd, flags uintptr) error {
 		}
 		// Go makes the mounts private only for Unshareflags, not for Cloneflags.
 		c.SysProcAttr = &syscall.SysProcAttr{
-			Cloneflags:   user,
-			Unshareflags: flags &^ syscall.CLONE_NEWUSER,
+			Cloneflags:   user | flags&syscall.CLONE_NEWPID,
+			Unshareflags: flags &^ (syscall.CLONE_NEWUSER | syscall.CLONE_NEWPID),
 			Pdeathsig:    syscall.SIGKILL,
 		}
 		if user != 0 {
@@ -109,6 +109,9 @@ func ReexecTest(t *testing.T, flags uintptr) bool {
 	})
 	var output bytes.Buffer
 	cmd := exec.Command(os.Args[0], args...)
+	if flags&syscall.CLONE_NEWPID != 0 { // The shell stays, because process 1 must reap orphans.
+		cmd = exec.Command("/bin/sh", append([]string{"-c", `mount -t proc proc /proc && "$@"; exit`, "sh"}, cmd.Args...)...)
+	}
 	cmd.Env = append(os.Environ(), testEnv+"="+t.Name())
 	cmd.Stdout, cmd.Stderr = &output, &output
 	err := Run(cmd, flags)

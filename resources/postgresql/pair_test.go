@@ -5,6 +5,7 @@ package postgresql
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -215,7 +216,8 @@ func newPairWith(t *testing.T, binPattern, create string) *testPair {
 	if len(programs) == 0 || os.Getuid() != 0 {
 		t.Skip("needs root, and PostgreSQL in " + binPattern + "; make test provides it")
 	}
-	if !testns.ReexecTest(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
+	t.Parallel()
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC|unix.CLONE_NEWPID) {
 		return nil
 	}
 	p := &testPair{T: t, view: resources.View{Format: state.Format, Group: "db"}, binDir: filepath.Dir(programs[0])}
@@ -224,7 +226,7 @@ func newPairWith(t *testing.T, binPattern, create string) *testPair {
 		for d in /etc /var/lib /var/log; do mount -t tmpfs -o uid=postgres,gid=postgres,mode=755 none $d/postgresql; done
 		` + create + `
 		echo "listen_addresses = '0.0.0.0'" >>a/postgresql.conf; echo "listen_addresses = '::'" >>b/postgresql.conf`)
-	supervisor, err := process.NewSupervisor(process.Options{Dir: t.TempDir(), Space: fmt.Sprint(os.Getpid()), NoCgroup: true})
+	supervisor, err := process.NewSupervisor(process.Options{Dir: t.TempDir(), Space: rand.Text(), NoCgroup: true})
 	p.must(err)
 	add := func(name, addr string) *testNode {
 		m := &testNode{p: p, name: ids.Node(name)}

@@ -26,7 +26,8 @@ func TestOtherVersions(t *testing.T) {
 			if !exists(fmt.Sprintf("/usr/pgsql-%d/bin/pg_rewind", version)) {
 				t.Skipf("needs PostgreSQL %d; make test-all provides it", version)
 			}
-			cmd := osexec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^("+strings.ReplaceAll(tests, " ", "|")+")$")
+			t.Parallel()
+			cmd := osexec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.parallel=1", "-test.run=^("+strings.ReplaceAll(tests, " ", "|")+")$")
 			cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", versionEnv, version))
 			out, err := cmd.CombinedOutput()
 			if passed := strings.Count(string(out), "\n--- PASS: "); err != nil || passed != len(strings.Fields(tests)) {

@@ -3,8 +3,7 @@
 package postgresql
 
 import (
-	"fmt"
-	"os"
+	"crypto/rand"
 	"testing"
 
 	"github.com/picket-ha/picket/resources/process"
@@ -17,7 +16,7 @@ func TestExamineFindsAnEscapedPrimary(t *testing.T) {
 		return
 	}
 	db := p.a.db
-	supervisor, err := process.NewSupervisor(process.Options{Dir: t.TempDir(), Space: fmt.Sprint("confined", os.Getpid())})
+	supervisor, err := process.NewSupervisor(process.Options{Dir: t.TempDir(), Space: "confined" + rand.Text()})
 	p.must(err)
 	defer supervisor.Close()
 	p.must(supervisor.CheckCgroups())

@@ -29,7 +29,7 @@ from_debian_unstable() (
 	"${apt[@]}" install --download-only --no-install-recommends "postgresql-$version" "postgresql-client-$version" \
 		"libpq5=$(apt-cache "${apt[@]:2}" show "postgresql-$version" | awk '/^Version:/ { print $2; exit }')"
 	for deb in archives/{lib,postgresql-,zlib}*.deb; do dpkg-deb -x "$deb" "$prefix"; done
-	cd "$prefix" && rm -r "$work" && ln -s "usr/lib/postgresql/$version/bin" bin
+	cd "$prefix" && rm -r "$work" && ln -s "usr/lib/postgresql/$version"/{bin,lib} .
 	for program in bin/*; do patchelf --set-interpreter "$libs/ld-linux-x86-64.so.2" --force-rpath --set-rpath "$libs" "$program"; done
 )
 

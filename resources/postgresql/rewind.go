@@ -50,6 +50,9 @@ func (m *resyncJob) canRewind() bool {
 	return m.control.rewindable && findsTimeline && !m.predatesRecovery()
 }
 
+// minRewindTries is how often pg_rewind may fail to connect although the primary has a free connection afterward.
+const minRewindTries = 3
+
 // rewind runs pg_rewind. size is that of the primary's data.
 func (m *resyncJob) rewind(ctx context.Context, size int64) error {
 	patience, cancel := context.WithTimeout(ctx, rewindPatience(size))
@@ -68,10 +71,11 @@ func (m *resyncJob) rewind(ctx context.Context, size int64) error {
 	argv := append([]string{m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
 		"--source-server", m.primary.connString(m.picketDir, resyncOptions+m.noTimeouts(), "dbname=postgres")}, archiveOptions...)
 	err = m.guardDataOverwrite(ctx, func() error {
-		for {
+		for try := 1; ; try++ {
 			err := m.runCopy(ctx, m.copyLane(), argv...)
-			// A client may have been faster. pg_rewind can be repeated only if it has not connected, and so has changed nothing.
-			if err == nil || !refusedConnection.MatchString(err.Error()) || !m.awaitFreeConnection(patience) {
+			// A client may have been faster, and may have left again. pg_rewind can be repeated only if it has not connected, and so has
+			// changed nothing.
+			if err == nil || !refusedConnection.MatchString(err.Error()) || !m.awaitFreeConnection(patience) && try >= minRewindTries {
 				return err
 			}
 		}

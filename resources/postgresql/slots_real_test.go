@@ -170,7 +170,7 @@ func TestFailoverSlot(t *testing.T) {
 	if notices, c := a.db.readLedger(a.View()).findings(), p.compare(); len(notices)+len(c.Differences) > 0 {
 		t.Errorf("false warnings: %v %v", notices, c.Differences)
 	}
-	if problem := a.db.startupProblem(settings{"wal_level": "replica"}); !strings.Contains(problem, "feed") {
+	if problem := a.db.startupProblem(settings{"wal_level": "replica"}); strings.Contains(problem, "feed") == a.db.has(decodingOnDemand) {
 		t.Errorf("lowering wal_level: %q", problem)
 	}
 

@@ -246,7 +246,7 @@ until test -b ` + proto.ServedDisk + `; do sleep 0.1; done`
 	if err := one.PowerOff(); err != nil {
 		t.Fatal(err)
 	}
-	mustRunScript(t, ctx, two, "picket fence confirm node1 --confirm node1 --reason 'powered off'; picket group cleanup web")
+	mustRunScript(t, ctx, two, "until picket fence confirm node1 --confirm node1 --reason 'powered off'; do sleep 2; done; picket group start web")
 	awaitMachineStatus(t, ctx, two, formTimeout, "node2 has the disk", func(s cluster.Status) bool {
 		return s.Group("web").Owner == "node2" && s.Group("web").State == "running"
 	})

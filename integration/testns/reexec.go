@@ -110,6 +110,7 @@ func ReexecTest(t *testing.T, flags uintptr) bool {
 	var output bytes.Buffer
 	cmd := exec.Command(os.Args[0], args...)
 	if flags&syscall.CLONE_NEWPID != 0 { // The shell stays, because process 1 must reap orphans.
+		flags |= syscall.CLONE_NEWNS // The new /proc must not cover the host's.
 		cmd = exec.Command("/bin/sh", append([]string{"-c", `mount -t proc proc /proc && "$@"; exit`, "sh"}, cmd.Args...)...)
 	}
 	cmd.Env = append(os.Environ(), testEnv+"="+t.Name())

@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,59 +18,95 @@ import (
 // the same log during an upgrade. The digest is the hash of the snapshot, so this also shows that the snapshots
 // of those versions can be restored.
 func TestReleasedLogs(t *testing.T) {
+	for _, file := range releasedLogs(t) {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			replayLog(t, file, func(assertion func() error) error { return assertion() })
+		})
+	}
+}
+
+func releasedLogs(t *testing.T) []string {
 	files, err := filepath.Glob("testdata/logs/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no logs", err)
 	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			f, err := os.Open(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer f.Close()
-			var s state.State
-			lines := bufio.NewScanner(f)
-			lines.Buffer(nil, state.MaxEntry)
-			for lines.Scan() {
-				if _, err := fmt.Sscanf(lines.Text(), "format %d", &s.Format); err != nil && !strings.HasPrefix(lines.Text(), "#") {
-					s = replayLine(t, s, lines.Text())
-				}
-			}
-			if lines.Err() != nil || s.Index == 0 {
-				t.Fatalf("the log ends at entry %d: %v", s.Index, lines.Err())
-			}
-		})
+	return files
+}
+
+// An assertionRunner runs one assertion about an entry of a log, and returns its result. It may repeat the assertion.
+type assertionRunner func(assertion func() error) error
+
+func replayLog(t *testing.T, file string, run assertionRunner) {
+	f, err := os.Open(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var s state.State
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, state.MaxEntry)
+	for lines.Scan() {
+		if _, err := fmt.Sscanf(lines.Text(), "format %d", &s.Format); err == nil || strings.HasPrefix(lines.Text(), "#") {
+			continue
+		}
+		if s, err = replayLine(s, lines.Text(), run); err != nil {
+			t.Fatalf("%s: %.60s: %v", file, lines.Text(), err)
+		}
+	}
+	if lines.Err() != nil || s.Index == 0 {
+		t.Fatalf("%s ends at entry %d: %v", file, s.Index, lines.Err())
 	}
 }
 
 // replayLine applies and checks the entry on one line of a recorded log. The line holds the index, the digest
 // of the resulting state, the kind and the JSON body.
-func replayLine(t *testing.T, s state.State, line string) state.State {
-	t.Helper()
+func replayLine(s state.State, line string, run assertionRunner) (state.State, error) {
 	var index uint64
 	var kind byte
 	var digest string
 	if _, err := fmt.Sscan(line, &index, &digest, &kind); err != nil {
-		t.Fatalf("%.60s: %v", line, err)
+		return s, err
 	}
-	e, err := state.Decode(append([]byte{'P', state.Version, kind}, strings.SplitN(line, " ", 4)[3]...))
+	encoded := append([]byte{'P', state.Version, kind}, strings.SplitN(line, " ", 4)[3]...)
+	e, err := state.Decode(encoded)
 	if err != nil {
-		t.Fatalf("entry %d: %v", index, err)
+		return s, err
+	}
+	next, _ := state.Apply(s, index, e)
+	return next, errors.Join(
+		run(func() error { return verifyEntry(s, index, encoded, digest) }),
+		run(func() error { return verifySnapshot(next, digest) }),
+		run(func() error { return verifyInvariants(s, next, e.Cmd) }),
+	)
+}
+
+func verifyEntry(s state.State, index uint64, encoded []byte, digest string) error {
+	e, err := state.Decode(encoded)
+	if err != nil {
+		return err
 	}
 	next, _ := state.Apply(s, index, e)
 	if got := next.Digest(); !strings.HasPrefix(got, digest) {
-		t.Fatalf("entry %d (%T): state digest = %.12s, want %s", index, e.Cmd, got, digest)
+		return fmt.Errorf("state digest after %T = %.12s, want %s", e.Cmd, got, digest)
 	}
-	snapshot, err := state.EncodeState(next)
+	return nil
+}
+
+func verifySnapshot(s state.State, digest string) error {
+	snapshot, err := state.EncodeState(s)
 	if err != nil {
-		t.Fatalf("entry %d: %v", index, err)
+		return err
 	}
-	if restored, err := state.DecodeState(snapshot); err != nil || !strings.HasPrefix(restored.Digest(), digest) {
-		t.Fatalf("the snapshot after entry %d is not restored to the same state: %v", index, err)
+	restored, err := state.DecodeState(snapshot)
+	if err == nil && !strings.HasPrefix(restored.Digest(), digest) {
+		return errors.New("the snapshot is not restored to the recorded state")
 	}
-	for _, v := range append(state.CheckStep(s, next, e.Cmd), state.Check(next)...) {
-		t.Errorf("entry %d (%T): %s: %s", index, e.Cmd, v.Rule, v.Text)
+	return err
+}
+
+func verifyInvariants(before, after state.State, cmd state.Command) error {
+	if v := append(state.CheckStep(before, after, cmd), state.Check(after)...); len(v) > 0 {
+		return fmt.Errorf("%T violates invariants: %v", cmd, v)
 	}
-	return next
+	return nil
 }

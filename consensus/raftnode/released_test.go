@@ -2,37 +2,127 @@ package raftnode
 
 import (
 	"archive/zip"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/history"
 )
 
-// TestReleasedStateDirectory opens the state directory of a node that commit aec86c6e ran in the test lab. The first revision is
-// in its snapshot, and the second revision and a switchover are in the log that follows. The keys in it protect nothing.
-func TestReleasedStateDirectory(t *testing.T) {
+// TestReleasedStateDirectories opens a state directory of each released format, and compares its contents with what the release
+// reported about it. Each has a revision and a fence in its snapshot, and another of each in the log that follows. The keys in the
+// archives protect nothing. docs/releasing.md explains how to record one.
+func TestReleasedStateDirectories(t *testing.T) {
+	for _, commit := range history.Releases {
+		format := history.Formats[commit]
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
+			t.Parallel()
+			archive, err := zip.OpenReader(fmt.Sprintf("testdata/released/format%d.zip", format))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer archive.Close()
+			s, snapshotIndex := loadArchivedState(t, archive)
+			if violations := state.Check(s); max(s.Format, 1) != format || len(violations) > 0 {
+				t.Errorf("the state has format %d and the violations %v", s.Format, violations)
+			}
+			if diff := cmp.Diff(readReported(t, archive), describeStored(s)); diff != "" {
+				t.Errorf("the release reported (-), and the directory holds (+):\n%s", diff)
+			}
+			if len(s.Fences) < 2 || max(s.History[0].Revision, s.Fences[0].ID) > snapshotIndex || min(s.Revision, s.Fences[1].ID) <= snapshotIndex {
+				t.Errorf("the history is not divided between the snapshot at index %d and the log", snapshotIndex)
+			}
+		})
+	}
+}
+
+// storedFacts are what a state directory must keep, with the field names of picket's JSON output.
+type storedFacts struct {
+	Config    string
+	Nodes     []struct{ Name string }
+	Groups    []storedGroup
+	Revisions []storedRevision
+	Fences    []storedFence
+}
+
+type storedGroup struct {
+	Name, Owner string
+	Epoch       uint64
+}
+
+type storedRevision struct {
+	Revision uint64
+	By       string
+	Summary  []string
+	Bytes    int
+}
+
+type storedFence struct {
+	Intent               uint64
+	Node, Code, Evidence string
+}
+
+// readReported returns the facts in the output of the release's commands.
+func readReported(t *testing.T, archive fs.FS) (facts storedFacts) {
+	for name, into := range map[string]any{"status": &facts, "config-history": &facts.Revisions, "fence-history": &facts.Fences} {
+		text, err := fs.ReadFile(archive, "reported/"+name+".json")
+		if err = errors.Join(err, json.Unmarshal(text, into)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	config, err := fs.ReadFile(archive, "reported/config-show")
+	if err != nil {
+		t.Fatal(err)
+	}
+	facts.Config = string(config)
+	return facts
+}
+
+func describeStored(s state.State) storedFacts {
+	facts := storedFacts{Config: s.Config.Source}
+	for _, n := range s.Nodes {
+		facts.Nodes = append(facts.Nodes, struct{ Name string }{string(n.Name)})
+	}
+	for _, g := range s.Groups {
+		facts.Groups = append(facts.Groups, storedGroup{string(g.Name), string(g.Owner.Node), uint64(g.Epoch)})
+	}
+	for _, r := range s.History {
+		size := len(r.Source)
+		if r.Revision == s.Revision {
+			size = len(s.Config.Source)
+		}
+		facts.Revisions = append(facts.Revisions, storedRevision{r.Revision, r.Operator, append([]string{}, r.Summary...), size})
+	}
+	for _, f := range s.Fences {
+		facts.Fences = append(facts.Fences, storedFence{f.ID, string(f.Target.Node), string(f.Reason.Code), string(f.Evidence.Kind)})
+	}
+	return facts
+}
+
+// loadArchivedState opens the Raft store in an archive, and applies its log to its latest snapshot.
+func loadArchivedState(t *testing.T, archive fs.FS) (s state.State, snapshotIndex uint64) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	archive, err := zip.OpenReader("testdata/released/format10.zip")
-	check(err)
-	defer archive.Close()
 	root := t.TempDir()
 	check(os.CopyFS(root, archive))
 
 	// The store would otherwise be refused as a copy.
-	dir := filepath.Join(root, "raft")
+	dir := filepath.Join(root, "state", "raft")
 	id, err := readIdentity(dir)
 	check(err)
 	id.Inode, id.Birth, err = statInodeAndBirth(filepath.Join(dir, dbName))
@@ -52,8 +142,9 @@ func TestReleasedStateDirectory(t *testing.T) {
 	defer contents.Close()
 	encoded, err := io.ReadAll(contents)
 	check(err)
-	s, err := state.DecodeState(encoded[stateHeaderLen:])
+	s, err = state.DecodeState(encoded[stateHeaderLen:])
 	check(err)
+	snapshotIndex = meta.Index
 	last, err := store.LastIndex()
 	check(err)
 	for index := meta.Index + 1; index <= last; index++ {
@@ -64,23 +155,5 @@ func TestReleasedStateDirectory(t *testing.T) {
 			s, _ = state.Apply(s, index, e)
 		}
 	}
-
-	got := []string{fmt.Sprintf("format %d, %d nodes, %d alert targets", s.Format, len(s.Config.Nodes), len(s.Config.Alerts))}
-	for _, g := range s.Groups {
-		got = append(got, fmt.Sprintf("%s is %s on %s with %s", g.Name, g.Phase, g.Owner.Node, s.Config.Group(g.Name).Resources[0].ID))
-	}
-	for _, r := range s.History {
-		got = append(got, fmt.Sprintf("revision %d: %s", r.Revision, r.Summary[0]))
-	}
-	want := []string{
-		"format 10, 3 nodes, 1 alert targets",
-		"app is started on node3 with ip:192.168.60.201",
-		"mail is started on node3 with ip:192.168.60.202",
-		"web is started on node1 with ip:192.168.60.200",
-		"revision 22: group app is new",
-		"revision 2153: group mail is new",
-	}
-	if violations := state.Check(s); !slices.Equal(got, want) || len(violations) > 0 {
-		t.Errorf("got %q and the violations %v, want %q", got, violations, want)
-	}
+	return s, snapshotIndex
 }

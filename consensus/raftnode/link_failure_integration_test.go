@@ -74,7 +74,7 @@ func TestSilentLinkFailure(t *testing.T) {
 		return
 	}
 	c := newTCPCluster(t, 3, 2)
-	if tier.Slow {
+	if tier.Soak {
 		testSilentLinkFailure(t, c, firewall{t}, []int{0, 1, 0, 1}, 3*time.Second)
 		return
 	}
@@ -116,7 +116,7 @@ func node3Child(t *testing.T) {
 // newLocalPart returns the cluster with meshes for the members that run in this process.
 func (a multiProcessCluster) newLocalPart(t *testing.T, isLocal func(*member) bool) *cluster {
 	c := newPartialCluster(t, nil, a.CA, a.Port, 3, 1, isLocal)
-	if !tier.Slow {
+	if !tier.Soak {
 		c.tuneOptions = tolerateLoad
 	}
 	return c
@@ -126,7 +126,7 @@ func (a multiProcessCluster) newLocalPart(t *testing.T, isLocal func(*member) bo
 // stopped, just after it has responded. The first transfer must block proposals for no more than one election
 // timeout, and later ones must not block them.
 //
-// Only the slow tier checks the duration in real time; see also TestTransferToUnreachableFollowerInVirtualTime.
+// Only make soak checks the duration in real time; see also TestTransferToUnreachableFollowerInVirtualTime.
 func TestTransferToUnreachableFollower(t *testing.T) {
 	t.Parallel()
 	if !withFirewall(t) {
@@ -136,7 +136,7 @@ func TestTransferToUnreachableFollower(t *testing.T) {
 		a := multiProcessCluster{newCA(t, "test"), freeport.Find(t)}
 		c := a.newLocalPart(t, func(m *member) bool { return m.name != "node3" })
 		pid := runNode3(t, a)
-		if gap := transferToUnreachable(t, c, func(to *member) { disconnect(to, pid) }); tier.Slow && gap > 2*c.timing.RaftElection {
+		if gap := transferToUnreachable(t, c, func(to *member) { disconnect(to, pid) }); tier.Soak && gap > 2*c.timing.RaftElection {
 			t.Errorf("no entry was accepted for %v", gap)
 		}
 	}

@@ -133,7 +133,7 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 				return strings.Contains(a.Status()[0].Problem, tc.wantReason)
 			})
 		}
-		if pa, pb := a.peer("b"), b.peer("a"); tier.Slow && (pa.Silent || pb.Silent || pa.Up != 1 || pb.Up != 1) {
+		if pa, pb := a.peer("b"), b.peer("a"); tier.Soak && (pa.Silent || pb.Silent || pa.Up != 1 || pb.Up != 1) {
 			t.Errorf("%s: the failure affected the other link: %+v %+v", tc.name, pa, pb) // also fails if the process is starved of CPU
 		}
 		// Heartbeats that are sent while the link is down must arrive over the other link.
@@ -207,7 +207,7 @@ func TestPeerWithoutNeighbour(t *testing.T) {
 	sent := func() uint64 { return a.Status()[0].Sent }
 	from := sent()
 	wait.Until(t, waitTimeout, "many packets to nobody", func() bool { a.Kick(); return sent() > from+300 })
-	if v := b.peer("a"); tier.Slow && v.Up != 2 { // also fails if the process is starved of CPU
+	if v := b.peer("a"); tier.Soak && v.Up != 2 { // also fails if the process is starved of CPU
 		t.Errorf("sending to an absent peer affected the live peer: %+v, want 2 links up", v)
 	}
 	mark := a.Mark()

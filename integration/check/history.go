@@ -183,6 +183,23 @@ func (h History) WatchedSince(vip string) int64 {
 	return 0
 }
 
+// LongestLoss returns the longest time between from and to in which vip answered none of the requests, which were sent once per
+// interval. Unlike a gap between replies, it does not grow when a busy machine delays the prober, which then sends no requests.
+// It includes only losses that a later reply has ended.
+func (h History) LongestLoss(vip string, from, to int64, interval time.Duration) (longest time.Duration) {
+	var answered uint64
+	for _, r := range h.Records {
+		if r.Stream != StreamEcho || r.Kind != KindReply || r.VIP != vip {
+			continue
+		}
+		if r.T >= from && r.T <= to && r.N > answered {
+			longest = max(longest, min(time.Duration(r.N-answered-1)*interval, time.Duration(r.T-from)))
+		}
+		answered = r.N
+	}
+	return longest
+}
+
 // LongestOutage returns the longest gap between successive echo replies from vip between the harness times from and
 // to. If the prober was not running in that window, the error wraps ErrNotObserved, because missing
 // observations are not an outage.

@@ -15,6 +15,7 @@ import (
 // TestAddressDeadlineInterference reproduces situations in which users of other cluster managers lost a virtual IP or
 // found it on two nodes. After each scenario, every address must be on exactly one node, and must answer the client.
 func TestAddressDeadlineInterference(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		play func(*addressScenario)

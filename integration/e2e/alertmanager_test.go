@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/freeport"
-	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 	"github.com/picket-ha/picket/integration/pager"
 	"github.com/picket-ha/picket/integration/smtptest"
@@ -165,12 +163,7 @@ func TestAlertmanagerMails(t *testing.T) {
 // mail. Faults before the upgrade is finalized must still cause mail, and so must repeated losses of the
 // leader.
 func TestAlertmanagerMailsInUpgrade(t *testing.T) {
-	old, err := history.Build(t.Context(), history.Releases[len(history.Releases)-1], t.TempDir())
-	if errors.Is(err, history.ErrCommitNotFound) {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
+	old := lastRelease(t).program
 	tc := newMonitoredCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
 	p := tc.startMonitoring()
 	// The worst order is to replace the current leader each time.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/tier"
 )
 
 // eventLog returns the cluster's events since the scenario started, one per line.
@@ -154,15 +153,13 @@ func (s *scenario) assertNotMoved(st cluster.Status) {
 }
 
 // assertNoOutage checks that the client receives replies and that no node added or removed the virtual IP since
-// the scenario started. It checks the longest gap between replies only in the slow tier (make test-all), where
-// the machine is otherwise idle.
+// the scenario started.
 func (s *scenario) assertNoOutage() {
 	s.Helper()
-	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
-	g, err := s.LongestOutage(s.ctx, s.startedAt, check.Now())
+	loss, err := s.LongestLoss(s.ctx, s.startedAt, actionTimeout)
 	s.must(err)
-	if g.Length() >= cluster.OutageThreshold && tier.Slow {
-		s.Errorf("the client had no answer for %s", g.Length())
+	if loss >= cluster.OutageThreshold {
+		s.Errorf("the client's requests were lost for %s", loss)
 	}
 	touched, err := s.DescribeVIPChanges(s.ctx, s.startedAt)
 	s.must(err)

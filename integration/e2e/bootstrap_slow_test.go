@@ -57,6 +57,7 @@ func TestBootstrapMistakes(t *testing.T) {
 
 // TestBootstrapFounderReinstalledEarly reinstalls the founder before the cluster is complete.
 func TestBootstrapFounderReinstalledEarly(t *testing.T) {
+	t.Parallel()
 	// foundAlone lets node1 found the cluster, but keeps its daemon from starting until the other seeds are cut off.
 	foundAlone := func(s *scenario) {
 		s.writeEtc("node1", holdDaemonFile, "")
@@ -97,6 +98,7 @@ func TestBootstrapFounderReinstalledEarly(t *testing.T) {
 
 // TestBootstrapWithWitnessStore forms clusters of two nodes and a witness store, and reinstalls the founder.
 func TestBootstrapWithWitnessStore(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"server", "bmc"} {
 		t.Run(kind, func(t *testing.T) {
 			newBlankCluster(t, threeNodes[:2], "").runStep("boot", func(s *scenario) {
@@ -161,6 +163,7 @@ func TestBootstrapNeverFoundsOverSurvivor(t *testing.T) {
 // TestBootstrapUnderFaults boots the machines in a seeded random order, while it cuts their power and their
 // network. The number in the name of a subtest is its seed.
 func TestBootstrapUnderFaults(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))

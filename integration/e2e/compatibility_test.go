@@ -83,35 +83,34 @@ func parseCommands(t *testing.T, program string, words ...string) []cliCommand {
 
 // TestOldCommands checks that every command, flag and reason code of each release still exists.
 func TestOldCommands(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, r release) {
-		old := r.program
-		oldCommands, flags := parseCommands(t, old), 0
-		root := cli.Commands() // Unlike the help, the tree includes the older spellings.
-		root.InitDefaultHelpCmd()
-		root.InitDefaultCompletionCmd()
-		for _, c := range oldCommands {
-			current, rest, err := root.Find(c.words)
-			if err != nil || len(rest) > 0 {
-				t.Errorf("the command picket %s was removed", strings.Join(c.words, " "))
-				continue
+	r := lastRelease(t)
+	old := r.program
+	oldCommands, flags := parseCommands(t, old), 0
+	root := cli.Commands() // Unlike the help, the tree includes the older spellings.
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	for _, c := range oldCommands {
+		current, rest, err := root.Find(c.words)
+		if err != nil || len(rest) > 0 {
+			t.Errorf("the command picket %s was removed", strings.Join(c.words, " "))
+			continue
+		}
+		current.InitDefaultHelpFlag()
+		flags += len(c.ownFlags)
+		for name, f := range c.flags {
+			now := current.Flag(strings.TrimPrefix(name, "--"))
+			if now == nil || f.short != "" && "-"+now.Shorthand != f.short || (now.NoOptDefVal != "") != (f.value == "") {
+				t.Errorf("picket %s: the flag %s changed from %+v to %+v", strings.Join(c.words, " "), name, f, now)
 			}
-			current.InitDefaultHelpFlag()
-			flags += len(c.ownFlags)
-			for name, f := range c.flags {
-				now := current.Flag(strings.TrimPrefix(name, "--"))
-				if now == nil || f.short != "" && "-"+now.Shorthand != f.short || (now.NoOptDefVal != "") != (f.value == "") {
-					t.Errorf("picket %s: the flag %s changed from %+v to %+v", strings.Join(c.words, " "), name, f, now)
-				}
-			}
 		}
-		codes := helpCode.FindAllStringSubmatch(programOutput(t, old, "explain"), -1)
-		for _, m := range codes {
-			programOutput(t, suite.binary, "explain", m[1])
-		}
-		if t.Logf("%d commands, %d command-specific flags, %d reason codes", len(oldCommands), flags, len(codes)); len(oldCommands) < 2 || len(codes) == 0 {
-			t.Error("found too few commands or no reason codes in the old binary's output")
-		}
-	})
+	}
+	codes := helpCode.FindAllStringSubmatch(programOutput(t, old, "explain"), -1)
+	for _, m := range codes {
+		programOutput(t, suite.binary, "explain", m[1])
+	}
+	if t.Logf("%d commands, %d command-specific flags, %d reason codes", len(oldCommands), flags, len(codes)); len(oldCommands) < 2 || len(codes) == 0 {
+		t.Error("found too few commands or no reason codes in the old binary's output")
+	}
 }
 
 // placeholderValues supplies the values for the placeholders in a help text. A key is a placeholder, or a flag

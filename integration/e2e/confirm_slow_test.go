@@ -4,37 +4,7 @@ package e2e
 
 import (
 	"testing"
-
-	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
-
-// TestConfirmNeedsFinalizedUpgrade checks that --rollback-after is refused, and not ignored, by an older leader and by a
-// cluster that can still be downgraded.
-func TestConfirmNeedsFinalizedUpgrade(t *testing.T) {
-	forReleasesWithFormats(t, 1, 8, func(t *testing.T, old release) {
-		newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program }).runScenario("upgraded", func(s *scenario) {
-			s.setFileOnAllNodes("trial.yaml", clusterFile(s.Nodes, "", "")+trialGroup)
-			assertRefused := func(node string, code reason.Code) {
-				s.Helper()
-				s.assertRefusalCode(node, code, "apply", trialFile, "--rollback-after", "1h")
-			}
-			s.installProgram(suite.binary, "picket")
-			leader := s.awaitHealthy().Leader
-			assertRefused(leader, reason.RefusedOlder)
-			for _, n := range s.Nodes {
-				if n != leader {
-					s.replaceByReload(n)
-					assertRefused(n, reason.RefusedOlder)
-				}
-			}
-			s.replaceByReload(leader)
-			assertRefused(leader, reason.RefusedNotFinal)
-			s.runPicket(leader, "upgrade", "finalize")
-			s.applyTrial("1h")
-		})
-	})
-}
 
 // TestConfirmLeaderKilled checks that the next leader rolls an unconfirmed configuration back.
 func TestConfirmLeaderKilled(t *testing.T) {

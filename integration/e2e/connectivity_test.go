@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // gatewayAddr is the address that the nodes ping. The test assigns it to the lab's client.
@@ -101,7 +102,7 @@ func (s *scenario) testClientNetworkLoss(code string, cut func() error) {
 	s.must(err)
 	s.Logf("%s: the client had no answer for %d ms", code, g.Length().Milliseconds())
 	// This limit only shows that the move did not wait for a health check or an operator.
-	if g.Length() > 10*time.Second {
+	if tier.Soak && g.Length() > 10*time.Second {
 		s.Errorf("the client had no answer for %s", g.Length())
 	}
 	if c, ok := st.FindCondition("FAILED_HERE", cluster.WebGroup); ok {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/integration/harness/lbtest"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -108,22 +107,5 @@ func TestDoctorSendsPackets(t *testing.T) {
 		s.setHostFirewall(s.owner, fmt.Sprintf(filter, "icmp type echo-request"))
 		expect(s.owner, "eth1", "0", "skipped", "no ICMP echo requests")
 		s.setHostFirewall(s.owner, "")
-	})
-}
-
-// TestDoctorAndApplyWithOlderNodes checks that picket doctor does not pass a test that older daemons cannot run, and that an older
-// leader does not get a truncated configuration.
-func TestDoctorAndApplyWithOlderNodes(t *testing.T) {
-	forReleasesWithFormats(t, 9, 9, func(t *testing.T, old release) {
-		newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program }).runScenario("one node upgraded", func(s *scenario) {
-			node := s.otherNode(s.awaitHealthy().Leader)
-			s.installProgram(suite.binary, "picket")
-			s.assertFinding(s.runDoctor(node), "firewall", "skipped", "this node's daemon runs an older version")
-			s.replaceByReload(node)
-			s.assertFinding(s.runDoctor(node), "firewall", "skipped", "it runs an older version")
-
-			head, _, _ := strings.Cut(clusterFile(s.Nodes, "", ""), "  web:")
-			s.assertRefusalCode(node, reason.RefusedConfig, "apply", s.writeSharedFile("truncated.yaml", head))
-		})
 	})
 }

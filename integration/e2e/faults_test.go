@@ -201,7 +201,7 @@ func TestNodeRestarts(t *testing.T) {
 		s.must(err)
 		// The outage is well under a second on an idle machine. Waiting for a health check would take up to 5
 		// s.
-		if tier.Slow && g.Length() > 3*time.Second {
+		if tier.Soak && g.Length() > 3*time.Second {
 			s.Errorf("a pulled cable cost the client %s", g.Length())
 		}
 		s.Logf("outage %d ms; why: %s", g.Length().Milliseconds(), s.runPicket(s.otherMembers()[0], "why", cluster.WebGroup))

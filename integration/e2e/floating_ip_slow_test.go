@@ -44,7 +44,7 @@ func TestFloatingIPRecipe(t *testing.T) {
 		t.Skip("needs moto: make test-all provides it")
 	}
 	requirePrograms(t, "aws", "busybox", "curl", "/usr/lib/ocf/resource.d/heartbeat/Dummy")
-	tc := newSerialCluster(t, withRoutedWebServer, func(o *cluster.Options) {
+	tc := newCluster(t, withRoutedWebServer, func(o *cluster.Options) {
 		o.Lab.Daemon = []string{"sh", "-c", daemonWithOwnAgents}
 		o.VIPs = []netip.Addr{netip.MustParseAddr(floatingIP)}
 	})

@@ -50,7 +50,7 @@ func (s *scenario) measureFollowDelay(leaderCheck, to string, elect func()) int 
 func (s *scenario) measureLeaderChanges(leaderCheck string, elect func(from, to string)) {
 	s.Helper()
 	var times []int
-	for i := 0; i == 0 || tier.Slow && i < 10; i++ {
+	for range tier.Rounds(1, 10) {
 		from := s.awaitWebOwner(isNotNode(""))
 		to := map[bool]string{true: "node2", false: "node1"}[from == "node1"]
 		times = append(times, s.measureFollowDelay(leaderCheck, to, func() { elect(from, to) }))

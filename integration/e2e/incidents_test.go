@@ -107,6 +107,7 @@ func incidents() []incident {
 // prints how many characters an operator must read to learn the remedy. Set PICKET_SHOTS=DIR to save the mails
 // and the status output.
 func TestOneAlertPerFault(t *testing.T) {
+	t.Parallel()
 	for _, x := range incidents() {
 		t.Run(x.name, func(t *testing.T) {
 			tc := newCluster(t)

@@ -18,10 +18,11 @@ import (
 	"github.com/picket-ha/picket/integration/harness/lbtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 var (
-	healthFaultCount = flag.Int("health-faults", 20, "how many faults TestHealthEndpointIsExclusive injects")
+	healthFaultCount = flag.Int("health-faults", tier.Rounds(8, 20), "how many faults TestHealthEndpointIsExclusive injects")
 	healthFaultSeed  = flag.Uint64("health-seed", 1, "the seed of TestHealthEndpointIsExclusive")
 )
 
@@ -137,7 +138,7 @@ var healthFaults = []struct {
 // partitions, pauses and crashes. The group app fails over by fencing. The group web fails over by address expiry when the
 // BMC is unreachable, which leaves its former node running and able to answer.
 func TestHealthEndpointIsExclusive(t *testing.T) {
-	tc := newSerialCluster(t, func(o *cluster.Options) {
+	tc := newCluster(t, func(o *cluster.Options) {
 		o.File = cluster.ConfigText([]string{"node1", "node2", "node3"}, "", "    proof: expiry\n") + balancedGroup()
 		o.BeforeApply = lbtest.Prepare
 	})

@@ -41,6 +41,7 @@ const echoInterval = 50 * time.Millisecond
 
 // suiteConfig holds the settings that all tests share.
 type suiteConfig struct {
+	dir    string // removed after the tests
 	binary string // path of the picket binary under test
 	repeat int    // number of rounds of repeatable tests
 }
@@ -75,7 +76,7 @@ func buildAndRun(m *testing.M, repeat int) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	suite = suiteConfig{binary: os.Getenv("PICKET_BINARY"), repeat: repeat}
+	suite = suiteConfig{dir: dir, binary: os.Getenv("PICKET_BINARY"), repeat: repeat}
 	if suite.binary == "" {
 		suite.binary = filepath.Join(dir, "picket")
 		build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", suite.binary, "../../cmd/picket")

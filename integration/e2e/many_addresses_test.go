@@ -82,6 +82,7 @@ func groupsOnManyInterfaces() []addressGroup {
 //
 // Like TestManyGroups, it does not check the observers.
 func TestManyAddresses(t *testing.T) {
+	t.Parallel()
 	onOneNode, onAllNodes := dualStackGroups("node1"), dualStackGroups("node1", "node2", "node3")
 	for _, c := range []struct {
 		name   string
@@ -226,7 +227,7 @@ func playAddressScenario(t *testing.T, groups []addressGroup, play func(*address
 	if os.Getuid() != 0 {
 		t.Skip("needs root, to load eBPF programs")
 	}
-	tc := newSerialCluster(t, withExpiry(tolerantTiming), func(o *cluster.Options) { o.Lab.RestartDaemon = time.Second })
+	tc := newCluster(t, withExpiry(tolerantTiming), func(o *cluster.Options) { o.Lab.RestartDaemon = time.Second })
 	tc.runStep("play", func(base *scenario) {
 		s := &addressScenario{scenario: base}
 		s.awaitArmed()

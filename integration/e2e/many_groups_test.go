@@ -100,7 +100,7 @@ func (s *scenario) assertNoLeaseLost() {
 // the same interface must cause none, whereas a change of the interface's own configuration must.
 func TestOneGroupDoesNotAnnounceOthers(t *testing.T) {
 	const quiet, framesPerBurst = "192.168.70.1", 6
-	newSerialCluster(t).runScenario("restarts", func(s *scenario) {
+	newCluster(t).runScenario("restarts", func(s *scenario) {
 		neighbor := s.otherMembers()[0]
 		s.runOn(neighbor, "nft", "table arp seen { chain in { type filter hook input priority 0; arp saddr ip "+quiet+" counter; }; }")
 		frames := func() (n int) {

@@ -54,6 +54,7 @@ const debianCIB = `<configuration>
 // TestPostgreSQLFromPacemaker migrates a database from Pacemaker to picket with the steps that the import
 // prints, while a client writes to it.
 func TestPostgreSQLFromPacemaker(t *testing.T) {
+	t.Parallel()
 	for _, agent := range []struct{ name, params, prepare string }{
 		{
 			"pgsqlms", "bindir=/usr/lib/postgresql/$V/bin pgdata=/etc/postgresql/$V/main datadir=/var/lib/postgresql/$V/main pghost=/var/run/postgresql",

@@ -139,6 +139,7 @@ watchdog: {mode: "off"}
 
 // TestPostgreSQLFromPatroni follows docs/how-to/migrate-patroni.md while a client writes.
 func TestPostgreSQLFromPatroni(t *testing.T) {
+	t.Parallel()
 	requirePrograms(t, "patroni", "etcd")
 	for _, allAddresses := range []bool{true, false} {
 		t.Run(fmt.Sprintf("all-addresses=%t", allAddresses), func(t *testing.T) {

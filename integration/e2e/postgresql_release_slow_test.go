@@ -5,21 +5,13 @@ package e2e
 import (
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
-
-// The releases with these log formats introduced PostgreSQL resources and their key "parameters".
-const postgresqlFormat, parametersFormat = 8, 9
 
 // TestPostgreSQLFromRelease upgrades picket node by node under a database that a release has set up. Each version
 // serves as the primary for the other, and neither an upgrade nor a downgrade may restart a server.
 func TestPostgreSQLFromRelease(t *testing.T) {
-	forReleasesWithFormats(t, postgresqlFormat, state.Format, testPostgreSQLFromRelease)
-}
-
-func testPostgreSQLFromRelease(t *testing.T, r release) {
-	old := r.program
+	old := lastRelease(t).program
 	var current string
 	db := newDBClusterWith(t, func(o *cluster.Options) { current, o.Lab.Picket = o.Lab.Picket, old }, "node1", "node2")
 	install := func(program string, nodes ...string) func(*dbScenario) {
@@ -43,11 +35,6 @@ func testPostgreSQLFromRelease(t *testing.T, r release) {
 	db.runDBScenario("upgrade-others", install(current, "node3", "node1"))
 	if db.omitsMinStandbys {
 		t.Error("the status has not asked for min_standbys")
-	}
-	if r.format < parametersFormat {
-		db.runDBScenario("new-keys-are-refused", func(s *dbScenario) {
-			s.assertOutput(4, "picket upgrade finalize", db.configFile(", parameters: {work_mem: 8MB}"), "apply", "-")
-		})
 	}
 	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 	db.runDBScenario("downgrade", install(old, db.Nodes...))

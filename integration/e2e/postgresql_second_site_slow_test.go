@@ -98,7 +98,8 @@ func TestPostgreSQLSecondSite(t *testing.T) {
 		s.assertDataKept(func() {
 			heal := s.blockReplication(distantNode, netlab.LinkPublic, netlab.LinkHeartbeat)
 			s.Logf("the client waited %s", s.measureOutage(s.movePrimary))
-			// awaitInSync could succeed only until picket reports the distant replica.
+			// The cluster may never be healthy here. The former primary is out of sync until it has restarted as a standby, which on a
+			// busy machine takes as long as picket waits before it reports the distant replica.
 			s.awaitStatus("only the distant replica is unhealthy", func(st cluster.Status) bool {
 				return s.HealthProblems(st) == "state degraded" && hasCondition(st, "DATABASE_ASYNC_STALLED") &&
 					!hasCondition(st, "COPY_BEHIND") && !hasCondition(st, "COPY_FIRST")

@@ -38,21 +38,20 @@ func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
 
 // newDBClusterWith is like newDBCluster, but lets adjust change the options of the cluster.
 func newDBClusterWith(t *testing.T, adjust func(*cluster.Options), nodes ...string) *dbCluster {
-	t.Parallel()
-	return newSerialDBCluster(t, adjust, "", nodes...)
+	return newInitializedDBCluster(t, adjust, "", nodes...)
 }
 
 // smallWALSegments is an option of initdb for tests with many failovers. Each promotion adds a segment, and pg_rewind
 // copies all of them.
 const smallWALSegments = "--wal-segsize=1"
 
-// newSerialDBCluster is like newDBClusterWith, but does not mark the test as parallel, and passes options to initdb.
-func newSerialDBCluster(t *testing.T, adjust func(*cluster.Options), initdbOptions string, nodes ...string) *dbCluster {
+// newInitializedDBCluster is like newDBClusterWith, but passes options to initdb.
+func newInitializedDBCluster(t *testing.T, adjust func(*cluster.Options), initdbOptions string, nodes ...string) *dbCluster {
 	version, err := pgtest.Version()
 	if err != nil {
 		t.Skip(err)
 	}
-	tc := newSerialCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() }, adjust)
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() }, adjust)
 	db := &dbCluster{testCluster: tc, version: version, dbNodes: nodes}
 	create := "pg_createcluster $V main -- --no-sync " + initdbOptions + "; "
 	if initdbOptions == smallWALSegments { // initdb scales these settings, so they would differ from those of node3.

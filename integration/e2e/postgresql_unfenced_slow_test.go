@@ -12,10 +12,11 @@ import (
 
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 var (
-	unfencedFaults = flag.Int("unfenced-faults", 100, "how many faults TestUnfencedFailovers injects")
+	unfencedFaults = flag.Int("unfenced-faults", tier.Rounds(len(primaryFaults), 100), "how many faults TestUnfencedFailovers injects")
 	unfencedSeed   = flag.Uint64("unfenced-seed", 1, "the seed of TestUnfencedFailovers; an odd one uses three replicas, an even one two")
 )
 
@@ -47,14 +48,13 @@ func (s *dbScenario) signalServer(node, signal string) {
 	s.runScript(node, `p=$(head -n 1 $D/postmaster.pid); kill -`+signal+` $p; pkill -`+signal+` -P $p`)
 }
 
-// TestUnfencedFailovers loses the primary of a cluster without fence devices many times, while clients write to every
-// server. No two primaries may acknowledge writes, and no acknowledged row may be lost. The test is not parallel, because
-// it keeps two cores busy.
+// TestUnfencedFailovers loses the primary of a cluster without fence devices in each way in turn, while clients write to every
+// server. No two primaries may acknowledge writes, and no acknowledged row may be lost.
 func TestUnfencedFailovers(t *testing.T) {
 	db := newUnfencedDBCluster(t, []string{"node1", "node2", "node3"}[:2+*unfencedSeed%2]...)
 	rng := rand.New(rand.NewPCG(*unfencedSeed, 0))
 	for i := 1; i <= *unfencedFaults && !t.Failed(); i++ {
-		fault, delay := primaryFaults[rng.IntN(len(primaryFaults))], time.Duration(rng.Int64N(int64(time.Second)))
+		fault, delay := primaryFaults[(i-1)%len(primaryFaults)], time.Duration(rng.Int64N(int64(time.Second)))
 		db.runUnfencedScenario(fmt.Sprintf("%d-%s", i, fault.name), func(s *dbScenario) {
 			s.sleep(delay) // Vary the position of the fault between two lease renewals.
 			old := s.primary
@@ -76,7 +76,6 @@ func TestUnfencedFailovers(t *testing.T) {
 
 // TestUnfencedEdgeCases checks "proof: replication" with standbys that cannot simply detach.
 func TestUnfencedEdgeCases(t *testing.T) {
-	t.Parallel()
 	db := newUnfencedDBCluster(t, "node1", "node2")
 	db.runUnfencedScenario("replay-is-paused", func(s *dbScenario) { // The server then does not stop its WAL receiver.
 		s.query(s.standby, "select pg_wal_replay_pause()")

@@ -49,7 +49,7 @@ func (db *dbCluster) unfencedConfigFile() string {
 // newUnfencedDBCluster is like newDBCluster, but also applies unfencedConfigFile and starts the direct writers. Where
 // the kernel supports it, the nodes arm an address deadline.
 func newUnfencedDBCluster(t *testing.T, nodes ...string) *dbCluster {
-	db := newSerialDBCluster(t, func(o *cluster.Options) { o.Lab.Privileged = true }, smallWALSegments, nodes...)
+	db := newInitializedDBCluster(t, func(o *cluster.Options) { o.Lab.Privileged = true }, smallWALSegments, nodes...)
 	argv := []string{"/proc/1/exe", argDirectWriters}
 	for _, n := range nodes {
 		argv = append(argv, netlab.Addr(db.NodeIndex(n), netlab.LinkPublic).String())
@@ -136,6 +136,5 @@ func testDBOutlivesDaemon(s *dbScenario) {
 
 // TestPostgreSQLWithoutFencing checks a failover with "proof: replication" while the old primary keeps running.
 func TestPostgreSQLWithoutFencing(t *testing.T) {
-	t.Parallel()
 	newUnfencedDBCluster(t, "node1", "node2").runUnfencedScenario("frozen-daemon", testDBOutlivesDaemon)
 }

@@ -120,10 +120,7 @@ func testPromotableAgent(t *testing.T, p promotableAgent) {
 			t.Skip("needs root, to run the database as its own user")
 		}
 	}
-	if p.dataDir != agentPgHome { // The PostgreSQL agents start so many processes that their monitors time out beside other clusters.
-		t.Parallel()
-	}
-	tc := newSerialCluster(t, func(o *cluster.Options) { o.Lab.Own = dataDirs })
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Own = dataDirs })
 	x := &promotionTest{promotableAgent: p}
 	run := func(name string, body func(*scenario)) {
 		tc.runScenario(name, func(s *scenario) {

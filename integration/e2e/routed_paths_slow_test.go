@@ -40,43 +40,6 @@ func TestRoutedWireGuard(t *testing.T) {
 	})
 }
 
-// TestUpgradeToRoutedPaths upgrades two nodes whose first links share a subnet and whose second links are routed. Until the
-// upgrade is finalized, neither version may report a link fault, and a machine behind the router must be refused.
-func TestUpgradeToRoutedPaths(t *testing.T) {
-	// Earlier releases do not check the subnets of a joining machine, and later ones route.
-	forReleasesWithFormats(t, 8, 8, func(t *testing.T, old release) {
-		tc := newUnformedCluster(t, netlab.Options{Picket: old.program, Routed: true, SharedSubnet: []string{"node1", "node2"}})
-		const first = "192.168.60.11"
-		tc.runStep("upgrade", func(s *scenario) {
-			s.runOn(netlab.Router, "ip", "address", "add", "10.10.12.1/24", "dev", "eth1")
-			s.runOn("node2", "sh", "-c", "ip -4 address flush eth1 && ip address add 10.10.12.12/24 dev eth1 && ip route replace 10.10.0.0/16 via 10.10.12.1")
-			s.initFirstNode("eth0="+first, "eth1=10.10.10.11")
-			s.runPicket("node2", "join", first, "--token", s.createToken(), "--name", "node2", "--link", "eth0=192.168.60.12", "--link", "eth1=10.10.12.12", "--no-start")
-			s.must(s.Lab.StartDaemon(s.ctx, "node2"))
-			online := func(st cluster.Status) bool {
-				_, faulty := st.FindLinkFault()
-				return !faulty && st.NodeNamed("node2").State == "online" && len(st.NodeNamed(st.Node).Links) == 1
-			}
-			s.awaitStatus("node2 is online", online)
-			s.installProgram(suite.binary, "picket")
-			token := s.createToken()
-			for _, n := range []string{"node2", "node1"} {
-				s.assertJoinRefused("node3", first, token, "picket upgrade finalize")
-				s.runPicket(n, "reload")
-				s.awaitStatus("the nodes are back", online)
-				s.assertStatusHolds("only the shared subnet is used", watchPeriod/3, online)
-			}
-			s.assertJoinRefused("node3", first, token, "picket upgrade finalize")
-			if strings.Contains(s.Logs(10000), "HEARTBEAT_DROPPED") {
-				s.Error("a node has dropped heartbeats")
-			}
-			s.retryPicket("node1", "upgrade", "finalize")
-			s.joinAndStart("node3", first+",10.10.10.11", token)
-			s.awaitAllPathsUp("eth0", "eth1")
-		})
-	})
-}
-
 // TestRoutedJoinNamesTheObstacle checks that a machine whose heartbeats would not arrive is refused with the cause, and can
 // use the same token afterward. The nodes have /32 addresses.
 func TestRoutedJoinNamesTheObstacle(t *testing.T) {

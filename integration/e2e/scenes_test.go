@@ -27,7 +27,7 @@ func TestScenes(t *testing.T) {
 // runScene runs a scene of the demo as a scenario.
 func (tc *testCluster) runScene(name string, sc cluster.Scenario) {
 	tc.runScenario(name, func(s *scenario) {
-		st := &cluster.Runner{Cluster: s.Cluster, HoldTime: watchPeriod, IgnoreOutage: !tier.Slow}
+		st := &cluster.Runner{Cluster: s.Cluster, HoldTime: watchPeriod}
 		r, err := st.Run(s.ctx, sc)
 		for _, c := range r.Checks {
 			if !c.OK {

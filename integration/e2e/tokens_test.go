@@ -18,38 +18,33 @@ func TestOldTokens(t *testing.T) {
 	// This matches the token and the leader's addresses.
 	varying := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+|\d+(\.\d+){3}`)
 	shape := func(line string) string { return varying.ReplaceAllString(line, "X") }
-	forEachRelease(t, func(t *testing.T, old release) {
-		tc := newReleaseCluster(t, old.program)
-		tc.runScenario("upgraded", func(s *scenario) {
-			oldLine := s.runPicket(s.owner, "token", "create")
-			s.replaceAllDaemons(suite.binary, s.replaceByReload)
-			s.awaitQuiescent()
-			line := s.runPicket(s.owner, "token", "create")
-			if shape(line) != shape(oldLine) {
-				s.Errorf("it prints %q, and printed %q", line, oldLine)
+	old := lastRelease(t)
+	tc := newReleaseCluster(t, old.program)
+	tc.runScenario("upgraded", func(s *scenario) {
+		oldLine := s.runPicket(s.owner, "token", "create")
+		s.replaceAllDaemons(suite.binary, s.replaceByReload)
+		s.awaitQuiescent()
+		line := s.runPicket(s.owner, "token", "create")
+		if shape(line) != shape(oldLine) {
+			s.Errorf("it prints %q, and printed %q", line, oldLine)
+		}
+		// Join a second node1 with its own files. The join is refused because of the duplicate name.
+		assertJoinRefused := func(line, want string) {
+			s.Helper()
+			script := fmt.Sprintf(`d=$(mktemp -d); echo '%s' | picket --config $d/node.yaml --state-dir $d/lib join %s --token-file - --name node1 --link eth0=%s --no-start`,
+				line, netlab.Addr(0, netlab.LinkPublic), netlab.Addr(2, netlab.LinkPublic))
+			out, err := s.Lab.Run(s.ctx, s.Nodes[2], "sh", "-c", script)
+			if s.must(err); out.Code == 0 || !strings.Contains(out.Stderr, want) {
+				s.Errorf("exit %d: %s; want %q", out.Code, out.Stderr, want)
 			}
-			// Join a second node1 with its own files. The join is refused because of the duplicate name.
-			assertJoinRefused := func(line, want string) {
-				s.Helper()
-				script := fmt.Sprintf(`d=$(mktemp -d); echo '%s' | picket --config $d/node.yaml --state-dir $d/lib join %s --token-file - --name node1 --link eth0=%s --no-start`,
-					line, netlab.Addr(0, netlab.LinkPublic), netlab.Addr(2, netlab.LinkPublic))
-				out, err := s.Lab.Run(s.ctx, s.Nodes[2], "sh", "-c", script)
-				if s.must(err); out.Code == 0 || !strings.Contains(out.Stderr, want) {
-					s.Errorf("exit %d: %s; want %q", out.Code, out.Stderr, want)
-				}
-			}
-			if old.format < 8 { // Such a release does not support revoking tokens.
-				assertJoinRefused(oldLine, "the token was revoked, although a leader that runs an older version")
-			} else {
-				assertJoinRefused(oldLine, "the token was revoked: create a new one")
-			}
-			s.replaceAllDaemons(suite.binary, s.replaceByRestart)
-			s.awaitQuiescent()
-			assertJoinRefused(oldLine, "it was revoked by a refused join of node1")
-			s.runPicket(s.owner, "upgrade", "finalize")
-			assertJoinRefused(oldLine, "it was revoked by a refused join of node1")
-			assertJoinRefused(line, "the token was revoked: create a new one")
-			assertJoinRefused(line, "it was revoked by a refused join of node1")
-		})
+		}
+		assertJoinRefused(oldLine, "the token was revoked: create a new one")
+		s.replaceAllDaemons(suite.binary, s.replaceByRestart)
+		s.awaitQuiescent()
+		assertJoinRefused(oldLine, "it was revoked by a refused join of node1")
+		s.runPicket(s.owner, "upgrade", "finalize")
+		assertJoinRefused(oldLine, "it was revoked by a refused join of node1")
+		assertJoinRefused(line, "the token was revoked: create a new one")
+		assertJoinRefused(line, "it was revoked by a refused join of node1")
 	})
 }

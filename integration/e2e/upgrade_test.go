@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,7 +21,6 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/tier"
 )
 
 // release is a released version of picket.
@@ -33,31 +33,21 @@ type release struct {
 // a release needs no "picket upgrade finalize", and a downgrade to it remains possible.
 func (r release) hasCurrentFormat() bool { return r.format == state.Format }
 
-// forEachRelease runs test with the latest release or, in the slow tier, with every release.
-func forEachRelease(t *testing.T, test func(t *testing.T, old release)) {
-	forReleasesWithFormats(t, 1, state.Format, test)
-}
+// buildLastRelease builds the last release when the first test needs it.
+var buildLastRelease = sync.OnceValues(func() (string, error) {
+	return history.Build(context.Background(), history.Last(), suite.dir)
+})
 
-// forReleasesWithFormats is like forEachRelease, but only for the releases with a log format from oldest to newest.
-func forReleasesWithFormats(t *testing.T, oldest, newest int, test func(t *testing.T, old release)) {
-	t.Parallel()
-	commits := slices.DeleteFunc(slices.Clone(history.Releases), func(c string) bool {
-		return history.Formats[c] < oldest || history.Formats[c] > newest
-	})
-	if !tier.Slow {
-		commits = commits[len(commits)-1:]
+// lastRelease returns the release from which clusters upgrade node by node.
+func lastRelease(t *testing.T) release {
+	t.Helper()
+	program, err := buildLastRelease()
+	if errors.Is(err, history.ErrCommitNotFound) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
 	}
-	for _, commit := range commits {
-		t.Run(commit, func(t *testing.T) {
-			old, err := history.Build(t.Context(), commit, t.TempDir())
-			if errors.Is(err, history.ErrCommitNotFound) {
-				t.Skip(err)
-			} else if err != nil {
-				t.Fatal(err)
-			}
-			test(t, release{program: old, format: history.Formats[commit]})
-		})
-	}
+	return release{program: program, format: history.Formats[history.Last()]}
 }
 
 // upgradeClusterFile returns the configuration for the upgrade tests. The group web serves the client, app runs
@@ -91,33 +81,32 @@ func newReleaseCluster(t *testing.T, old string) *testCluster {
 // that time upgrade the first release and then simply apply a configuration that uses them. Doing so must rule
 // out a downgrade to the first release, but not to any other.
 func TestUpgradeByFile(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old release) {
-		tc := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
-		tc.runScenario("apply", func(s *scenario) {
-			s.setFileOnAllNodes("newer.yaml", clusterFile(s.Nodes, "", "    on_stop_fail: block\n"))
-			known, err := s.PicketQuiet(s.ctx, s.owner, "config", "validate", "/etc/picket/newer.yaml")
-			s.must(err)
-			s.installProgram(suite.binary, "picket")
-			for _, n := range s.otherMembers() {
-				s.replaceByReload(n)
-				s.runForJSON(0, n, "wait", "healthy")
-				s.runForJSON(0, s.owner, "wait", "healthy") // The owner's daemon is still the old one.
-				if known.Code != 0 {
-					s.assertConfigRefused(n, "/etc/picket/newer.yaml")
-				}
+	old := lastRelease(t)
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
+	tc.runScenario("apply", func(s *scenario) {
+		s.setFileOnAllNodes("newer.yaml", clusterFile(s.Nodes, "", "    on_stop_fail: block\n"))
+		known, err := s.PicketQuiet(s.ctx, s.owner, "config", "validate", "/etc/picket/newer.yaml")
+		s.must(err)
+		s.installProgram(suite.binary, "picket")
+		for _, n := range s.otherMembers() {
+			s.replaceByReload(n)
+			s.runForJSON(0, n, "wait", "healthy")
+			s.runForJSON(0, s.owner, "wait", "healthy") // The owner's daemon is still the old one.
+			if known.Code != 0 {
+				s.assertConfigRefused(n, "/etc/picket/newer.yaml")
 			}
-			s.replaceByReload(s.owner)
-			if old.hasCurrentFormat() {
-				s.runPicket(s.owner, "apply", "/etc/picket/newer.yaml")
-				s.assertNothingToFinalize(s.owner)
-				s.replaceAllDaemons(old.program, s.replaceByReload)
-			} else {
-				s.applyDuringUpgrade(old, known.Code == 0)
-			}
-			s.assertNotMoved(s.awaitHealthy())
-			s.assertNoFencing()
-			s.assertNoOutage()
-		})
+		}
+		s.replaceByReload(s.owner)
+		if old.hasCurrentFormat() {
+			s.runPicket(s.owner, "apply", "/etc/picket/newer.yaml")
+			s.assertNothingToFinalize(s.owner)
+			s.replaceAllDaemons(old.program, s.replaceByReload)
+		} else {
+			s.applyDuringUpgrade(old, known.Code == 0)
+		}
+		s.assertNotMoved(s.awaitHealthy())
+		s.assertNoFencing()
+		s.assertNoOutage()
 	})
 }
 

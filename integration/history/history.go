@@ -11,12 +11,15 @@ import (
 	"strings"
 )
 
-// Releases lists the released commits, oldest first. Every later version must remain compatible with their
-// programs and files. packaging/release/release.sh appends to this list and to Formats.
+// Releases lists the released commits, oldest first. Every later version must open the data that they
+// have stored. packaging/release/release.sh appends to this list and to Formats.
 var Releases = []string{"ad1f0a1", "c1918b1", "31651f6", "d52cf06a", "aec86c6e"}
 
 // Formats maps each release to the Raft log format that it writes.
 var Formats = map[string]int{"ad1f0a1": 1, "c1918b1": 7, "31651f6": 8, "d52cf06a": 9, "aec86c6e": 10}
+
+// Last returns the latest release, which is the only one that must work in a cluster together with this version.
+func Last() string { return Releases[len(Releases)-1] }
 
 // ErrCommitNotFound indicates that a commit is unavailable, because the source tree is a shallow clone or not a
 // Git repository.

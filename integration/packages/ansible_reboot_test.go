@@ -13,10 +13,11 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-var rollingReboots = flag.Int("reboots", 4, "the number of times that TestAnsibleReboot reboots all nodes")
+var rollingReboots = flag.Int("reboots", tier.Rounds(2, 4), "the number of times that TestAnsibleReboot reboots all nodes")
 
 // A rebootRun is a three-node cluster with IPMI fencing that is rebooted under observation.
 type rebootRun struct {
@@ -62,6 +63,7 @@ func (r *rebootRun) daemonResponds(name string) bool {
 // takes the nodes in turn and one in which all nodes ask at once. In every ten rounds, each kind of play is also
 // interrupted once by a machine that fails to boot.
 func TestAnsibleReboot(t *testing.T) {
+	t.Parallel()
 	r := newRebootRun(t)
 	inTurn, atOnce := "reboot.yml", r.withPlayKeyword("reboot.yml", "strategy: free")
 	reported := 0
@@ -92,6 +94,7 @@ func TestAnsibleReboot(t *testing.T) {
 
 // TestAnsiblePatching tests check mode, picket_reboot_only_if_required and picket_drained_tasks.
 func TestAnsiblePatching(t *testing.T) {
+	t.Parallel()
 	r := newRebootRun(t)
 	r.check(allNodes, "reboot.yml")
 

@@ -15,6 +15,7 @@ const allNodes = "node1 node2 node3"
 // TestAnsibleThreeNodes runs the example inventory on three clean machines, changes their settings and the cluster
 // configuration, and reinstalls one of them.
 func TestAnsibleThreeNodes(t *testing.T) {
+	t.Parallel()
 	deb, _ := currentPackages(t)
 	c := newController(t, nodeNames...)
 	c.vars["picket_package"] = deb
@@ -112,6 +113,7 @@ func (c *controller) testReinstallation() {
 // TestAnsibleWitnessNode builds a cluster of two nodes and a witness node, one batch at a time and from the repository,
 // and then adds a node. The witness uses dnf.
 func TestAnsibleWitnessNode(t *testing.T) {
+	t.Parallel()
 	c := newController(t, "node1", "node2", "node3", "node4")
 	c.useFencing("node1", "node2")
 	c.vars["picket_repository_url"], c.vars["picket_repository_key"] = repositoryURL, c.publishRepository()
@@ -143,6 +145,7 @@ func TestAnsibleWitnessNode(t *testing.T) {
 
 // TestAnsibleWitnessServer builds a two-node cluster with a witness server. Its first run covers only one node.
 func TestAnsibleWitnessServer(t *testing.T) {
+	t.Parallel()
 	deb, _ := currentPackages(t)
 	c := newController(t, nodeNames...)
 	c.useFencing("node1", "node2")

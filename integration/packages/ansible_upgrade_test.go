@@ -6,11 +6,14 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/picket-ha/picket/integration/history"
 )
 
 // TestAnsibleUpgrade upgrades a cluster from the last release while a client uses it.
 func TestAnsibleUpgrade(t *testing.T) {
-	released, _ := releasedPackages(t)
+	t.Parallel()
+	released, _ := packagesOfCommit(t, history.Last(), releasedVersion)
 	current, _ := currentPackages(t)
 	c := newController(t, nodeNames...)
 	c.useFencing(nodeNames...)
@@ -48,10 +51,6 @@ func TestAnsibleUpgrade(t *testing.T) {
 		t.Fatal("the upgrade was finalized without picket_finalize")
 	}
 
-	// The older log format has no drain, so no node may be rebooted yet.
-	c.onShutdown = func(name string) bool { t.Fatalf("%s was rebooted without a drain", name); return true }
-	c.playFailing("picket upgrade finalize", "reboot.yml")
-
 	c.vars["picket_finalize"] = true
 	c.check("node3", "upgrade.yml")
 	c.playChanging("node3", "upgrade.yml")
@@ -59,8 +58,6 @@ func TestAnsibleUpgrade(t *testing.T) {
 		t.Fatalf("the upgrade was not finalized: %+v", upgrade)
 	}
 	c.playChanging("", "upgrade.yml")
-	// The release derived a longer stop timeout for HAProxy, so the same file creates one more revision.
-	c.nodes["node1"].mustRun("picket", "apply", "/packages/cluster.yaml")
 	// The role takes over a cluster that it did not build.
 	c.playChanging("", "site.yml")
 

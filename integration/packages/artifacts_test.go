@@ -3,57 +3,90 @@
 package packages
 
 import (
-	"flag"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/picket-ha/picket/integration/history"
 )
 
-const currentVersion, releasedVersion = "9.0.0", "0.2.0"
+const currentVersion, releasedVersion = "9.0.0", "8.0.0"
 
-var packageCache = flag.String("package-cache", "", "keep the packages for the automation tests in this directory, and build only the missing ones")
+// built holds the packages that the tests share. Each version is built once, into a directory with its name.
+var built struct {
+	sync.Mutex
+	dir string
+}
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "picket-packages-")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	built.dir = dir
+	m.Run()
+}
+
+// sharedPackages returns the paths of a deb and an rpm, which it builds from the directory that source returns.
+func sharedPackages(t testing.TB, version string, source func() string) (deb, rpm string) {
+	t.Helper()
+	built.Lock()
+	defer built.Unlock()
+	dir := filepath.Join(built.dir, version)
+	if files, _ := filepath.Glob(dir + "/picket*"); len(files) == 0 {
+		cmd := exec.CommandContext(t.Context(), "make", "-C", source(), "packages", "OUT="+dir, "VERSION="+version)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			if strings.Contains(string(out), "nfpm") && strings.Contains(string(out), "dial tcp") {
+				t.Skipf("nfpm cannot be fetched: %s", out)
+			}
+			t.Fatalf("make packages: %v\n%s", err, out)
+		}
+	}
+	debs, _ := filepath.Glob(filepath.Join(dir, "picket_"+version+"_*.deb"))
+	rpms, _ := filepath.Glob(filepath.Join(dir, "picket-"+version+"-*.rpm"))
+	if len(debs) != 1 || len(rpms) != 1 {
+		t.Fatalf("version %s: %q, %q", version, debs, rpms)
+	}
+	return debs[0], rpms[0]
+}
+
+func workingTree() string { return "../.." }
 
 // currentPackages returns the paths of a deb and an rpm of this source tree.
 func currentPackages(t *testing.T) (deb, rpm string) {
-	return cachedPackages(t, currentVersion, func(dir string) { buildPackages(t, dir, currentVersion) })
+	return sharedPackages(t, currentVersion, workingTree)
 }
 
-// releasedPackages returns the paths of a deb and an rpm of the release that has neither bootstrap nor drain.
-func releasedPackages(t *testing.T) (deb, rpm string) {
-	return cachedPackages(t, releasedVersion, func(dir string) {
+// packagesOfCommit returns the paths of a deb and an rpm that a commit's own Makefile has built.
+func packagesOfCommit(t *testing.T, commit, version string) (deb, rpm string) {
+	return sharedPackages(t, version, func() string {
 		source := t.TempDir()
-		if err := history.Extract(t.Context(), "31651f6", source); err != nil {
+		if err := history.Extract(t.Context(), commit, source); err != nil {
 			t.Skip(err)
 		}
-		cmd := exec.CommandContext(t.Context(), "make", "-C", source, "packages", "OUT="+dir, "VERSION="+releasedVersion)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("make packages: %v\n%s", err, out)
-		}
+		return source
 	})
 }
 
-func cachedPackages(t *testing.T, version string, build func(dir string)) (deb, rpm string) {
-	dir := *packageCache
-	if dir == "" {
-		dir = t.TempDir()
+// buildPackages puts a deb and an rpm of this source tree into dir, and returns their file names.
+func buildPackages(t testing.TB, dir, version string) (deb, rpm string) {
+	t.Helper()
+	deb, rpm = sharedPackages(t, version, workingTree)
+	return copyInto(t, dir, deb), copyInto(t, dir, rpm)
+}
+
+// copyInto copies a file into dir, and returns its name.
+func copyInto(t testing.TB, dir, file string) string {
+	t.Helper()
+	if out, err := exec.Command("cp", file, dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
-	dir, err := filepath.Abs(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pattern := filepath.Join(dir, "picket?"+version+`[_\-]*`)
-	files, _ := filepath.Glob(pattern)
-	if len(files) != 2 {
-		build(dir)
-		files, _ = filepath.Glob(pattern)
-	}
-	if len(files) != 2 {
-		t.Fatalf("%s matches %q, want an rpm and a deb", pattern, files)
-	}
-	return files[1], files[0]
+	return filepath.Base(file)
 }
 
 // repositoryURL is where the machines find the site that publishRepository creates.

@@ -10,6 +10,7 @@ import (
 // TestBootstrapUnit checks picket-bootstrap.service under a real systemd: the package starts it, it does not delay a
 // boot while it waits, it starts the daemon, and it never runs again once it has succeeded.
 func TestBootstrapUnit(t *testing.T) {
+	t.Parallel()
 	s := newTestLab(t, nodeNames[:1])
 	if s == nil {
 		return

@@ -17,6 +17,7 @@ import (
 
 // TestCloudInit boots three clean machines together with the example user data, and waits until the virtual IP answers.
 func TestCloudInit(t *testing.T) {
+	t.Parallel()
 	const seedDir = "/var/lib/cloud/seed/nocloud/"
 	f := newFleet(t, nodeNames...)
 	example, secret := readFile(t, "../../packaging/cloud-init/user-data.yaml"), newSecret()

@@ -30,6 +30,7 @@ printf '[containers]\npids_limit = 0\n' >/etc/containers/containers.conf`
 // TestContainerRecipe follows docs/how-to/containers.md with the unit file on Debian 12. It uses runc, because that
 // release's crun fails on a host that lacks CAP_SYS_RESOURCE.
 func TestContainerRecipe(t *testing.T) {
+	t.Parallel()
 	s := newContainerCluster(t, "bookworm", "runc", "Install the unit")
 	if s == nil {
 		return
@@ -41,6 +42,7 @@ func TestContainerRecipe(t *testing.T) {
 
 // TestQuadletRecipe follows docs/how-to/containers.md with the Quadlet file on Debian 13.
 func TestQuadletRecipe(t *testing.T) {
+	t.Parallel()
 	if s := newContainerCluster(t, "trixie", "crun", "Use Quadlet"); s != nil {
 		s.testContainerFailover()
 	}

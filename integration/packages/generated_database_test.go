@@ -10,6 +10,7 @@ import (
 // TestGeneratedDatabase applies the unedited output of picket config new to three machines without fence devices. The database is on
 // the node that the file lists last, and its rows must survive a power cut.
 func TestGeneratedDatabase(t *testing.T) {
+	t.Parallel()
 	s := newTestLab(t, nodeNames)
 	if s == nil {
 		return

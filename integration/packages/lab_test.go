@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -210,10 +211,15 @@ func debianWithApt(tb testing.TB) (tree string) {
 	return buildDebian(tb, "trixie", "picket-debian-apt", "--skip=cleanup/apt", "--customize-hook="+fetch)
 }
 
+// debianTrees keeps two tests from building the same tree.
+var debianTrees sync.Mutex
+
 // buildDebian returns the root directory of the Debian system that is cached under name. On first use, it runs
 // mmdebstrap with the given release and options.
 func buildDebian(tb testing.TB, release, name string, options ...string) (tree string) {
 	tb.Helper()
+	debianTrees.Lock()
+	defer debianTrees.Unlock()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()

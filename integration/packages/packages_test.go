@@ -14,24 +14,6 @@ import (
 	"testing"
 )
 
-// buildPackages runs "make packages" for a version and returns the file names of the deb and the rpm in dir.
-func buildPackages(t testing.TB, dir, version string) (deb, rpm string) {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "make", "-C", "../..", "packages", "OUT="+dir, "VERSION="+version)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		if strings.Contains(string(out), "nfpm") && strings.Contains(string(out), "dial tcp") {
-			t.Skipf("nfpm cannot be fetched: %s", out)
-		}
-		t.Fatalf("make packages: %v\n%s", err, out)
-	}
-	debs, _ := filepath.Glob(filepath.Join(dir, "picket_"+version+"_*.deb"))
-	rpms, _ := filepath.Glob(filepath.Join(dir, "picket-"+version+"-*.rpm"))
-	if len(debs) != 1 || len(rpms) != 1 {
-		t.Fatalf("version %s: %q, %q", version, debs, rpms)
-	}
-	return filepath.Base(debs[0]), filepath.Base(rpms[0])
-}
-
 const clusterFile = `cluster: demo
 single_node: accepted
 nodes: {node1: {}}
@@ -46,6 +28,7 @@ groups:
 // TestInstall checks the package's life cycle on a fresh Debian system, from the first installation to the
 // purge. The upgrade must not disturb the running service.
 func TestInstall(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	deb, rpm := buildPackages(t, dir, "9.0.0")
 	next, _ := buildPackages(t, dir, "9.0.1")

@@ -32,6 +32,7 @@ func requireProgram(t *testing.T, program string) {
 // TestPolicy checks that the packages meet the requirements of a distribution, such as complete license notices
 // and reproducible builds.
 func TestPolicy(t *testing.T) {
+	t.Parallel()
 	requireProgram(t, "dpkg-deb")
 	dir, root := t.TempDir(), t.TempDir()
 	deb, rpm := buildPackages(t, dir, "9.0.0")

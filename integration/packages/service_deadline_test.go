@@ -47,6 +47,7 @@ systemd-run /packages/overlap-server %d`, unitPort, containerPort, unmanagedPort
 // TestServiceDeadline checks that the sandboxed picket.service applies the deadline to a unit, a Podman container and a
 // script, and that routine systemctl commands neither break a connection nor remove the deadline.
 func TestServiceDeadline(t *testing.T) {
+	t.Parallel()
 	s := newPodmanLab(t, "trixie", "crun")
 	if s == nil {
 		return

@@ -102,6 +102,7 @@ func mountDisk(t *testing.T) string {
 // TestQuickStartAndExamples follows the quick start and the fencing guide on three fresh machines, and applies
 // the examples to the resulting cluster.
 func TestQuickStartAndExamples(t *testing.T) {
+	t.Parallel()
 	s := newTestLab(t, nodeNames)
 	if s == nil {
 		return
@@ -236,6 +237,7 @@ func (s *lab) testSharedDiskDatabase() {
 // with a confined daemon. It checks that rows survive a switchover, a power cut and a reboot, and that systemd
 // never starts a server as a primary.
 func TestReplicatedDatabase(t *testing.T) {
+	t.Parallel()
 	s := newTestLab(t, nodeNames)
 	if s == nil {
 		return

@@ -24,6 +24,7 @@ type databaseCluster struct {
 // TestTwoMachines follows docs/tutorials/postgresql.md. It checks that a power cut or a reboot loses no
 // acknowledged row, and that the machine with the older data never serves.
 func TestTwoMachines(t *testing.T) {
+	t.Parallel()
 	s := newTestLab(t, nodeNames[:2])
 	if s == nil {
 		return

@@ -4,7 +4,6 @@ package packages
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,21 +17,8 @@ const (
 // buildOldPackage builds the deb of version 0.1.0 from the Git history, with that version's Makefile, and
 // returns its file name in dir.
 func buildOldPackage(t *testing.T, dir string) (deb string) {
-	t.Helper()
-	source := t.TempDir()
-	if out, err := exec.Command("git", "-C", "../..", "archive", "-o", source+"/source.tar", "c1918b1").CombinedOutput(); err != nil {
-		t.Skipf("needs the history of the repository: %v: %s", err, out)
-	}
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", `tar -xf source.tar && make packages VERSION=0.1.0 OUT="$0"`, dir)
-	cmd.Dir = source
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	debs, _ := filepath.Glob(dir + "/picket_0.1.0_*.deb")
-	if len(debs) != 1 {
-		t.Fatalf("found the 0.1.0 packages %q, want exactly one", debs)
-	}
-	return filepath.Base(debs[0])
+	deb, _ = packagesOfCommit(t, "c1918b1", "0.1.0")
+	return copyInto(t, dir, deb)
 }
 
 // runningNode is a single-node cluster whose address changes are recorded in /run/watch.
@@ -113,6 +99,7 @@ func (s runningNode) runRemedy(message, after string) {
 // TestUnitsAfterUpgrade checks that an upgraded node ends up with the packaged systemd unit, however it
 // obtained its previous unit.
 func TestUnitsAfterUpgrade(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
 	old, next := "/packages/"+buildOldPackage(t, dir), "/packages/"+deb

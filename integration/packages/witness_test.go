@@ -20,6 +20,7 @@ import (
 // TestWitness checks that one command turns a fresh Debian system into a witness server. A vote must survive
 // SIGKILL and a package upgrade, but must be discarded when its file is restored from a backup.
 func TestWitness(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
 	m := bootMachine(t, minimalDebian(t), dir, 1)

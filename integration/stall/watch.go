@@ -2,7 +2,7 @@
 // processor time that a hypervisor takes away.
 //
 // A cluster reacts to such a pause as it would to a failure, so a test that fails reports the pauses that happened
-// while it ran. The report helps to find the cause. It never changes the result of a test.
+// while it ran. The report helps to find the cause.
 package stall
 
 import (
@@ -98,6 +98,15 @@ const LogPrefix = "while this test ran, "
 func (w *Watcher) Close() {
 	w.cancel()
 	w.wg.Wait()
+}
+
+// EachStall calls f with the start and the end of each stall that has ended.
+func (w *Watcher) EachStall(f func(from, to int64)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, s := range w.stalls {
+		f(s.from, s.to)
+	}
 }
 
 // DescribeStalls summarizes in one sentence the stalls that ended after since or are still in progress. It

@@ -2,6 +2,8 @@
 //
 // A test that belongs to the slow tier as a whole goes into a file with that build tag. This package is for a test that
 // runs in every tier but has additional cases, seeds or iterations in the slow one. CONTRIBUTING.md describes the tiers.
+//
+// The tag "soak", which only make soak sets, adds repetition and limits on the real clock. They need an idle machine.
 package tier
 
 import "testing"
@@ -12,4 +14,12 @@ func SkipUnlessSlow(t testing.TB, reason string) {
 	if !Slow {
 		t.Skipf("runs only with -tags slow: %s", reason)
 	}
+}
+
+// Rounds returns how often a test repeats its faults: usual times, or soak times in make soak.
+func Rounds(usual, soak int) int {
+	if Soak {
+		return soak
+	}
+	return usual
 }

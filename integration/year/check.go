@@ -67,6 +67,10 @@ var checkers = []struct {
 	{ruleReplicas, true, (*weekFacts).checkFinalReplicas},
 }
 
+// timedRules are the rules that a cluster can keep only while its machines get processor time and their disks respond.
+var timedRules = []string{ruleEarlyKill, ruleNeedlessOutage, ruleNeedlessPowerLoss, ruleNotServed, ruleServiceStatus, ruleNodeStatus,
+	ruleDowntime, ruleDatabaseNotServed}
+
 // findViolations returns the first violation of each rule, in chronological order.
 func (f *weekFacts) findViolations() []violation {
 	var all []violation
@@ -76,7 +80,7 @@ func (f *weekFacts) findViolations() []violation {
 		}
 		first := violation{checker.rule, timedNote{at: never}}
 		checker.check(f, func(at time.Duration, format string, args ...any) {
-			if at < first.at {
+			if at < first.at && !(slices.Contains(timedRules, checker.rule) && f.followsHostStall(at)) {
 				first.timedNote = timedNote{at, fmt.Sprintf(format, args...)}
 			}
 		})

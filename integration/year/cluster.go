@@ -20,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/stall"
 )
 
 const (
@@ -36,9 +37,8 @@ type testEnv struct {
 	// binaries maps a release to the path of its picket binary. The key "" is the current version.
 	binaries map[string]string
 	timing   string
-	// stallsSince describes the stalls of the test host since a value of check.Now, or returns "" if there were
-	// none.
-	stallsSince func(since int64) string
+	// host records the stalls of the machine that runs the test.
+	host *stall.Watcher
 }
 
 // A labCluster is a running cluster together with its services and its observer.

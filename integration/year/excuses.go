@@ -23,7 +23,16 @@ const (
 	powerOffLifetime = 78 * time.Second
 	// recordingDelay is how much later than its effect a cause may be recorded.
 	recordingDelay = time.Second
+	// minHostStall is the shortest stall of the host that can make a node miss one of the timeouts in relaxedTiming.
+	minHostStall = 500 * time.Millisecond
+	// hostStallEffect is how long the cluster may take to notice such a stall and to recover from it.
+	hostStallEffect = gracePeriod + recoveryBound
 )
+
+// followsHostStall reports whether a stall of the host may have caused what happened at t. Such a stall is a fault of every node.
+func (f *weekFacts) followsHostStall(t time.Duration) bool {
+	return slices.ContainsFunc(f.hostStalls, func(s span) bool { return s.overlaps(t-hostStallEffect, t) })
+}
 
 // hadImpact reports whether a fault with any of the impacts in mask affected the node and the group at some
 // time during s. An empty node or group matches any.

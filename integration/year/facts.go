@@ -29,8 +29,10 @@ type weekFacts struct {
 	wallStart time.Time
 	end       time.Duration
 
-	faults   []fault
-	remedies []timedNote
+	faults []fault
+	// hostStalls are the times in which the machine that runs the whole lab did not respond.
+	hostStalls []span
+	remedies   []timedNote
 	// adminReloads holds, by node, the successful reloads that the administrator ran outside a reload event.
 	adminReloads map[string][]span
 	// refusals are the recommended commands that picket refused while it kept recommending them.

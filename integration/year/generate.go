@@ -45,11 +45,11 @@ func familyWeights() map[string]int {
 }
 
 // generateYear returns the first weeks of the year for a seed. Every third seed has a witness node. Every
-// second seed starts with an earlier release, and these seeds cycle through the releases.
+// second seed starts with the last release.
 func generateYear(seed uint64, weeks int) scenario {
 	s := scenario{witnessNode: seed%3 == 0}
 	if seed%2 == 0 {
-		s.release = history.Releases[seed/2%uint64(len(history.Releases))]
+		s.release = history.Last()
 	}
 	return s.withWeeks(seed, weeks)
 }

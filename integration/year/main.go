@@ -153,7 +153,7 @@ func runAndShrink(ctx context.Context, o options, env *testEnv, name string, s s
 		}
 		if len(v.violations) > 0 {
 			errs, outcome = append(errs, v.save(weekDir(v))), fmt.Sprintf("%s (%s)", v.violations[0], weekDir(v))
-			if why := env.stallsSince(v.facts.start); why != "" {
+			if why := env.host.DescribeStalls(v.facts.start); why != "" {
 				outcome += "; " + why
 			}
 			failed = append(failed, v)

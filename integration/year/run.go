@@ -38,12 +38,10 @@ func newTestEnv(ctx context.Context, dir, picket, timing string, scenarios []sce
 			}
 		}
 	}
-	watch, err := stall.StartWatcher(dir, check.Now)
-	if err != nil {
+	if env.host, err = stall.StartWatcher(dir, check.Now); err != nil {
 		return nil, nil, err
 	}
-	env.stallsSince = watch.DescribeStalls
-	return env, watch.Close, nil
+	return env, env.host.Close, nil
 }
 
 // A weekResult is the outcome of one week.
@@ -78,6 +76,11 @@ func (env *testEnv) runScenario(ctx context.Context, dir string, s scenario, onW
 		if err != nil {
 			return errors.Join(err, lc.close())
 		}
+		env.host.EachStall(func(from, to int64) {
+			if s := (span{f.sinceStart(from), f.sinceStart(to)}); s.to-s.from >= minHostStall && s.to > -hostStallEffect {
+				f.hostStalls = append(f.hostStalls, s)
+			}
+		})
 		soFar.weeks = append(soFar.weeks, events)
 		weekOnly := scenario{witnessNode: s.witnessNode, witnessKind: s.witnessKind, postgres: f.db != nil, expiry: s.expiry, placement: f.placement, weeks: []week{events}}
 		if f.ranOldRelease {

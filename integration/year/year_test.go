@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/stall"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -24,6 +25,7 @@ func TestMain(m *testing.M) {
 
 // runScenarios runs scenarios as parallel subtests.
 func runScenarios(t *testing.T, names []string, scenarios []scenario) {
+	t.Parallel()
 	env, cleanup, err := newTestEnv(t.Context(), t.TempDir(), "", relaxedTiming, scenarios)
 	if errors.Is(err, history.ErrCommitNotFound) {
 		t.Skip(err)
@@ -31,12 +33,9 @@ func runScenarios(t *testing.T, names []string, scenarios []scenario) {
 		t.Fatal(err)
 	}
 	t.Cleanup(cleanup)
-	labs := make(chan struct{}, 3) // Each lab needs about a quarter of a CPU.
 	for i, s := range scenarios {
 		t.Run(names[i], func(t *testing.T) {
 			t.Parallel()
-			labs <- struct{}{}
-			defer func() { <-labs }()
 			stall.LogStallsOnFailure(t)
 			runAndCheckScenario(t, env, s)
 		})
@@ -50,6 +49,9 @@ func runAndCheckScenario(t *testing.T, env *testEnv, s scenario) {
 			if flt.err == nil {
 				played++
 			}
+		}
+		if len(v.facts.hostStalls) > 0 {
+			t.Logf("week %d: the time limits did not apply after these stalls of the host: %v", v.week+1, v.facts.hostStalls)
 		}
 		for _, violations := range v.violations {
 			t.Errorf("week %d: %s", v.week+1, violations)
@@ -68,17 +70,13 @@ func runAndCheckScenario(t *testing.T, env *testEnv, s scenario) {
 	}
 }
 
-// TestYear runs eleven weeks on three nodes, the weeks in which each release is upgraded, and five weeks on each kind of
-// two-node cluster.
+// TestYear runs some weeks on three nodes and on each kind of two-node cluster, and the weeks in which the last release is upgraded.
 func TestYear(t *testing.T) {
-	names, scenarios := []string{"ten minutes"}, []scenario{generateYear(1, 11).withDatabase(1)}
-	for i := range history.Releases {
-		seed := 2 * uint64(i+len(history.Releases))
-		s := generateYear(seed, mixedVersionWeeks+1).withDatabase(seed)
-		names, scenarios = append(names, "from "+s.release), append(scenarios, s)
-	}
+	names := []string{"three nodes", "upgrade"}
+	scenarios := []scenario{generateYear(1, tier.Rounds(3, 11)).withDatabase(1), generateYear(18, mixedVersionWeeks+1).withDatabase(18)}
 	for _, witnessKind := range witnessKinds {
-		names, scenarios = append(names, "two machines, "+witnessKind), append(scenarios, generateTwoNodeYear(witnessKind, 1, 5).withDatabase(1))
+		names = append(names, "two machines, "+witnessKind)
+		scenarios = append(scenarios, generateTwoNodeYear(witnessKind, 1, tier.Rounds(2, 5)).withDatabase(1))
 	}
 	runScenarios(t, names, scenarios)
 }

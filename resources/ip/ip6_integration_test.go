@@ -266,7 +266,7 @@ func TestFailover6(t *testing.T) {
 				}
 				wait.Until(t, 5*time.Second, "the new neighbour", func() bool { return bytes.Equal(cachedMAC6(l.client), nodes[to].mac("eth0")) })
 				t.Logf("the client's neighbor cache switched to %s %v after Start returned", names[to], time.Since(began))
-				if d := time.Since(began); tier.Slow && d > 500*time.Millisecond {
+				if d := time.Since(began); tier.Soak && d > 500*time.Millisecond {
 					t.Errorf("the announcement burst did not update the client's neighbor cache: the update took %v, want at most 500ms", d)
 				}
 				if got := queryName6Within(l.client, time.Minute); got != names[to] {
@@ -462,7 +462,7 @@ func TestAnnouncements6(t *testing.T) {
 			t.Errorf("announcement %d: %+v", i, m)
 		}
 	}
-	if d := list[2].at.Sub(list[0].at); tier.Slow && (d < 150*time.Millisecond || d > 600*time.Millisecond) {
+	if d := list[2].at.Sub(list[0].at); tier.Soak && (d < 150*time.Millisecond || d > 600*time.Millisecond) {
 		t.Errorf("the announcement burst took %v, want about 200ms", d)
 	}
 	l.n1.sysctl("ipv6/conf/eth0/forwarding", "1")

@@ -100,7 +100,7 @@ func TestFailover(t *testing.T) {
 		began := time.Now()
 		wait.Until(t, 5*time.Second, "the new neighbour", func() bool { return bytes.Equal(cachedMAC(l.client), nodes[to].mac("eth0")) })
 		t.Logf("the client's ARP cache switched to %s %v after Start returned", names[to], time.Since(began))
-		if d := time.Since(began); tier.Slow && d > 500*time.Millisecond {
+		if d := time.Since(began); tier.Soak && d > 500*time.Millisecond {
 			t.Errorf("the announcement burst did not update the client's ARP cache: the update took %v, want at most 500ms", d)
 		}
 		if got := queryNameWithin(l.client, time.Minute); got != names[to] {
@@ -189,7 +189,7 @@ func TestAnnouncements(t *testing.T) {
 			t.Errorf("packet %d is not the expected announcement: sent to %s, %+v", i, h.ethTo, h.Packet)
 		}
 	}
-	if d := list[5].at.Sub(list[1].at); tier.Slow && (d < 150*time.Millisecond || d > 600*time.Millisecond) {
+	if d := list[5].at.Sub(list[1].at); tier.Soak && (d < 150*time.Millisecond || d > 600*time.Millisecond) {
 		t.Errorf("the announcement burst took %v, want about 200ms", d)
 	}
 	mustStop(t, a)

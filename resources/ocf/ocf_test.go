@@ -46,7 +46,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	grace := &proctest.Grace{RealDeadlines: tier.Slow}
+	grace := &proctest.Grace{RealDeadlines: tier.Soak}
 	h, err := process.NewSupervisor(process.Options{ShortenGrace: grace.Shorten, ExtraStatusTime: time.Minute, Dir: t.TempDir(), Space: fmt.Sprintf("t%d-%x", os.Getpid(), time.Now().UnixNano()), NoCgroup: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if err != nil {
 		t.Fatal(err)

@@ -80,7 +80,7 @@ func TestLeftovers(t *testing.T) {
 			forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 				dir, log := t.TempDir(), &testlog.Log{}
 				opt.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), log), nil))
-				grace := &proctest.Grace{RealDeadlines: tier.Slow}
+				grace := &proctest.Grace{RealDeadlines: tier.Soak}
 				opt.ShortenGrace = grace.Shorten
 				sv, file := newTestSupervisor(t, opt), filepath.Join(dir, "main")
 				path := writeScript(t, "export D="+dir+"\n"+c.start+"\nuntil [ -s $D/main ]; do sleep 0.01; done\n")

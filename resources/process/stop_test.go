@@ -76,7 +76,7 @@ func TestHangingStatusLeavesTimeToStop(t *testing.T) {
 	// No program can run in virtual time, so the status action hangs by waiting for an earlier one that never
 	// exits.
 	synctest.Test(t, func(t *testing.T) { stopWithHangingStatus(t, true) })
-	if tier.Slow {
+	if tier.Soak {
 		stopWithHangingStatus(t, false)
 	}
 }

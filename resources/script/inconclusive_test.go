@@ -83,10 +83,10 @@ func TestInconclusiveMonitor(t *testing.T) {
 			if err := sc.Monitor(wait.Context(t, limit)); err == nil || errors.Is(err, resources.ErrUnsure) {
 				t.Errorf("Monitor after the service died = %v, want an error other than ErrUnsure", err)
 			}
-			if name == "it hangs" && !tier.Slow {
+			if name == "it hangs" && !tier.Soak {
 				write(string(good), 0o755) // A stop would wait for the hanging status three times.
 			}
-			if limit = time.Minute; name == "it hangs" && tier.Slow {
+			if limit = time.Minute; name == "it hangs" && tier.Soak {
 				limit = 20 * time.Second
 			}
 			checkError(t, "stop", sc.Stop(wait.Context(t, limit)), "")

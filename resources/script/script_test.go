@@ -43,7 +43,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	log, supervisorLog, grace := &strings.Builder{}, &strings.Builder{}, &proctest.Grace{RealDeadlines: tier.Slow}
+	log, supervisorLog, grace := &strings.Builder{}, &strings.Builder{}, &proctest.Grace{RealDeadlines: tier.Soak}
 	opt := process.Options{
 		Dir:             t.TempDir(),
 		Space:           fmt.Sprintf("t%d-%x", os.Getpid(), time.Now().UnixNano()),

@@ -85,7 +85,7 @@ func TestJoinThroughFollower(t *testing.T) {
 		t.Error("Shutdown returned only because its context ended")
 	}
 	won.crash()
-	if took := time.Since(began); tier.Slow && took > 5*time.Second {
+	if took := time.Since(began); tier.Soak && took > 5*time.Second {
 		t.Errorf("the shutdown took %v, want at most 5s", took)
 	}
 	tc.machines = all

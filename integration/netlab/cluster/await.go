@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -163,6 +164,16 @@ func (c *Cluster) LongestOutage(ctx context.Context, from, to int64) (check.Gap,
 		return "", err
 	})
 	return g, err
+}
+
+// LongestLoss waits until the client receives replies, and returns the longest time since the harness time from in which the first
+// VIP answered none of its requests.
+func (c *Cluster) LongestLoss(ctx context.Context, from int64, within time.Duration) (time.Duration, error) {
+	if err := c.AwaitEchoReplies(ctx, within); err != nil {
+		return 0, err
+	}
+	h, err := c.Lab.History(ctx)
+	return h.LongestLoss(c.vips[0].String(), from, check.Now(), cmp.Or(c.opt.EchoEvery, check.DefaultEchoInterval)), err
 }
 
 // AwaitEchoReplies waits until the client has received a new echo reply from every VIP.

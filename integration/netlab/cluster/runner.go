@@ -78,9 +78,6 @@ type Runner struct {
 	Output func(kind, text string, since time.Duration)
 	// HoldTime is how long a HELD group is observed before fencing is confirmed manually.
 	HoldTime time.Duration
-	// IgnoreOutage reports the gaps that the client measured without letting them fail a check. It is meant for
-	// busy hosts, which delay replies even if the cluster does nothing wrong.
-	IgnoreOutage bool
 
 	result       Result
 	before       Status
@@ -237,9 +234,8 @@ func (st *Runner) showOutage(d time.Duration, what string) {
 	st.Output(OutputClient, fmt.Sprintf("%s: the longest time without a response was %d ms", what, d.Milliseconds()), 0)
 }
 
-// OutageThreshold is the shortest gap between two replies that counts as an outage. The client pings every 5
-// ms, and the rest allows for scheduling delays on a busy host. A switchover may take less time than this, so
-// use VIPChanges to check that the VIP did not move.
+// OutageThreshold is the shortest loss of requests that counts as an outage. A switchover may take less time than this, so
+// use DescribeVIPChanges to check that the VIP did not move.
 const OutageThreshold = 300 * time.Millisecond
 
 // fencesSinceStart returns the fencing operations since the scenario began.

@@ -125,7 +125,11 @@ func runOneLinkDown(ctx context.Context, st *Runner) error {
 	if err != nil {
 		return err
 	}
-	st.expect((st.IgnoreOutage || st.result.Outage < OutageThreshold) && vipChanges == "",
+	loss, err := c.LongestLoss(ctx, st.faultAt, settleTimeout)
+	if err != nil {
+		return err
+	}
+	st.expect(loss < OutageThreshold && vipChanges == "",
 		"the client saw no outage, and no node gained or lost the virtual IP%s", vipChanges)
 	st.result.Action = "no action needed"
 	return st.expectFences(ctx, 0, "", "")
@@ -157,7 +161,7 @@ func (st *Runner) expectFailover(ctx context.Context, repair func(context.Contex
 	if s, err = c.AwaitHealthy(ctx, settleTimeout); err != nil {
 		return err
 	}
-	after, err := st.measureOutage(ctx, moved)
+	loss, err := c.LongestLoss(ctx, moved, settleTimeout)
 	if err != nil {
 		return err
 	}
@@ -173,9 +177,9 @@ func (st *Runner) expectFailover(ctx context.Context, repair func(context.Contex
 		oldOwner, newOwner, epoch)
 	st.expect(s.NodeNamed(oldOwner).BootID != st.before.NodeNamed(oldOwner).BootID,
 		"%s rebooted and rejoined with no resources running", oldOwner)
-	st.expect(g.Owner == newOwner && g.Epoch == epoch && (st.IgnoreOutage || after < OutageThreshold) && vipChanges == "",
-		"its return caused no restart: %s is on %s at epoch %d, the virtual IP did not change%s, and the client's longest gap was %d ms", WebGroup,
-		g.Owner, g.Epoch, vipChanges, after.Milliseconds())
+	st.expect(g.Owner == newOwner && g.Epoch == epoch && loss < OutageThreshold && vipChanges == "",
+		"its return caused no restart: %s is on %s at epoch %d, the virtual IP did not change%s, and the client lost requests for %d ms", WebGroup,
+		g.Owner, g.Epoch, vipChanges, loss.Milliseconds())
 	st.result.Action = "fencing, failover"
 	return st.expectFences(ctx, 1, oldOwner, "power-off")
 }

@@ -18,7 +18,7 @@ import (
 // release, or the reason codes that the client returns.
 func TestReleasedAPI(t *testing.T) {
 	t.Parallel()
-	commit, dir := history.Releases[len(history.Releases)-1], t.TempDir()
+	commit, dir := history.Last(), t.TempDir()
 	if err := history.Extract(t.Context(), commit, dir); errors.Is(err, history.ErrCommitNotFound) {
 		t.Skip(err)
 	} else if err != nil {

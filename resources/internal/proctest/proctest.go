@@ -55,7 +55,7 @@ func WriteExecutable(name string, data []byte, perm os.FileMode) error {
 // operation's deadline. The steps after that period then have ample time. The zero value is ready to use and
 // shortens nothing outside of Expire and RunWithGraceUntil.
 type Grace struct {
-	// RealDeadlines makes operations run against their real timeouts instead. The slow tier sets it.
+	// RealDeadlines makes operations run against their real timeouts instead. Only make soak sets it.
 	RealDeadlines bool
 
 	shorten atomic.Pointer[shortenFunc]

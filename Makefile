@@ -85,13 +85,15 @@ packages: go ## build a deb and an rpm in out/packages (OUT=DIR changes the dire
 	@VERSION='$(VERSION)' packaging/release/packages.sh
 
 ## Test
+ALL_TIERS = simulation checks big-endian slow race labs
+
 .PHONY: test
 test: go ## static checks, unit tests and the most valuable integration tests (under 10 minutes on 2 cores, once compiled)
 	@$(WITH) test packaging/dev/test.sh checks unit integration cluster
 
 .PHONY: test-all
-test-all: go ## every test: adds the race detector, a big-endian processor, the slow tests and the virtual machines (hours; resumes after an interruption)
-	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/dev/test.sh --resume checks race big-endian slow vm
+test-all: go ## every test except the virtual machines, with the race detector and a big-endian processor (under 75 minutes on 2 cores)
+	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/dev/test.sh $(ALL_TIERS)
 
 .PHONY: quick
 quick: go ## gofmt, and the unit tests that your changes affect; Go reuses the results of the others
@@ -110,30 +112,29 @@ unit: go ## only the unit tests
 integration: go ## only the tests of single packages that need namespaces or external programs
 	@OUT=$${OUT:-out/integration} $(WITH) test packaging/dev/test.sh integration
 
-.PHONY: cluster stories
+.PHONY: cluster
 cluster: go ## only the tests of whole clusters in namespaces
 	@OUT=$${OUT:-out/cluster} $(WITH) test packaging/dev/test.sh cluster
-stories: cluster
 
 .PHONY: race
-race: go ## only the tests under the race detector
-	@OUT=$${OUT:-out/race} $(WITH) test packaging/dev/test.sh --resume race
+race: go ## only the tests of the packages that have goroutines, under the race detector
+	@OUT=$${OUT:-out/race} $(WITH) all packaging/dev/test.sh race
 
 .PHONY: big-endian
 big-endian: go ## only the unit tests of wire formats, stored data and eBPF assembly, for s390x under qemu-user
 	@OUT=$${OUT:-out/big-endian} packaging/dev/test.sh big-endian
 
 .PHONY: slow
-slow: go ## the unit and integration tests, including the slow ones
-	@OUT=$${OUT:-out/slow} $(WITH) all packaging/dev/test.sh --resume slow
+slow: go ## the tests that make race omits, including the slow ones
+	@OUT=$${OUT:-out/slow} $(WITH) all packaging/dev/test.sh simulation slow labs
 
 .PHONY: vm
-vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks
-	@OUT=$${OUT:-out/vm} $(WITH) vm packaging/dev/test.sh --resume vm
+vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks (under 45 minutes on 2 cores)
+	@OUT=$${OUT:-out/vm} $(WITH) vm packaging/dev/test.sh vm
 
 .PHONY: sim
-sim: go ## the simulator with more seeds (SEEDS=2000)
-	go test -count=1 -timeout 24h ./consensus/sim -seeds $${SEEDS:-2000}
+sim: go ## the simulator's general random worlds (SEEDS=2000)
+	go test -count=1 -timeout 24h ./consensus/sim -run 'TestSeeds$$' -seeds $${SEEDS:-2000}
 
 ## Long-running tests, benchmarks and maintenance
 .PHONY: year
@@ -141,22 +142,22 @@ year: go namespaces ## a year of random failures and maintenance, compressed int
 	$(WITH) test go run ./integration/year -pair="$$PAIR" -seed $${SEED:-1} -weeks $${WEEKS:-52} -years $${YEARS:-1} -postgres=$${POSTGRES:-true} -expiry=$${EXPIRY:-false}
 
 .PHONY: sim-long
-sim-long: go ## the simulator, for hours (SEEDS=100000)
-	go test -count=1 -tags slow -timeout 24h ./consensus/sim -seeds $${SEEDS:-100000}
+sim-long: go ## the simulator, for hours: SCALE=40 times the random worlds of make test-all, beginning with seed FROM=1
+	go test -count=1 -tags slow -timeout 24h ./consensus/sim -scale $${SCALE:-40} -from $${FROM:-1}
 
 .PHONY: model
 model: go ## model-check the real state machine in a small cluster (DEPTH=8, which takes minutes and gigabytes of memory)
 	go test -count=1 -tags slow -timeout 24h -v ./consensus/model -run EverySchedule -depth $${DEPTH:-8}
 
-.PHONY: cluster-long stories-long
-stories-long: cluster-long
+.PHONY: cluster-long
 cluster-long: go namespaces ## repeat every cluster test in namespaces (COUNT=20)
 	PICKET_STORIES_REPEAT=$${COUNT:-20} $(WITH) all go test -count=1 -tags integration,slow -timeout 24h -v ./integration/e2e
 	$(WITH) all go test -count=$${COUNT:-20} -tags integration,slow -p 1 -timeout 24h ./integration/netlab/... ./cmd/picket-lab
 
 .PHONY: soak
-soak: namespaces build ## repeat the demo's scenarios, checked by independent observers (COUNT=50)
+soak: namespaces build ## on an idle machine, for hours: repeat the demo's scenarios (COUNT=50) and the tests' faults, with limits on the real clock
 	$(WITH) lab go run ./integration/soak -picket bin/picket -count $${COUNT:-50}
+	@OUT=$${OUT:-out/soak-tests} $(WITH) all packaging/dev/test.sh soak
 
 .PHONY: stress
 stress: namespaces build ## a healthy cluster under CPU, memory and fsync load, with and without realtime scheduling (STRESS=10m each, TIMING=default)
@@ -199,8 +200,8 @@ golden: go ## regenerate the golden files and the generated reference pages, and
 	git diff --stat -- '*testdata*' docs
 
 .PHONY: release-check
-release-check: go ## the tests that a release requires: every tier, with no upgrade or virtual machine test skipped (hours; resumes)
-	@OUT=$${OUT:-out/release-check} $(WITH) all packaging/dev/test.sh --release checks unit integration cluster race big-endian slow vm
+release-check: go ## the tests that a release requires: every tier, with no upgrade or virtual machine test skipped
+	@OUT=$${OUT:-out/release-check} $(WITH) all packaging/dev/test.sh --release $(ALL_TIERS) vm
 
 .PHONY: release
 release: go ## test, package and tag a release from a clean main; URL=https://... also builds the site and signed repositories

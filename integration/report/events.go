@@ -31,8 +31,6 @@ type event struct {
 const (
 	tierBegin = "tier"
 	tierEnd   = "tier-end"
-	// tierResumed replaces the missing tierEnd of a command that was interrupted.
-	tierResumed = "tier-resumed"
 )
 
 // maxLine limits the size of one event. go test emits one event for each line of output, and a test may print a
@@ -65,10 +63,10 @@ type tier struct {
 	tests                map[string]*test
 	builds               map[string]*test // build output by import path
 	packagesWithoutTests []string
+	began, endedAt       time.Time
 	elapsed              float64
 	cpu                  float64
 	ended                bool
-	interruptions        int
 	commandError         string // set if the command could not run, or failed although no test did
 }
 
@@ -90,14 +88,11 @@ func (t *tier) getOrAddTest(pkg, name string) *test {
 func (t *tier) handleEvent(e event) *test {
 	switch e.Action {
 	case tierBegin:
-		t.name, t.ended = e.Tier, false
+		t.name, t.ended, t.began = e.Tier, false, cmp.Or(t.began, e.Time)
 		return nil
-	case tierEnd, tierResumed:
+	case tierEnd:
 		t.ended, t.commandError = true, cmp.Or(t.commandError, e.Output)
-		if e.Action == tierResumed {
-			t.interruptions++
-		}
-		t.elapsed += e.Elapsed
+		t.elapsed, t.endedAt = t.elapsed+e.Elapsed, e.Time
 		t.cpu += e.CPU
 		return nil
 	case "build-output", "build-fail":
@@ -215,7 +210,7 @@ func readEvents(path string) ([]event, error) {
 	for line := range bytes.Lines(b[:bytes.LastIndexByte(b, '\n')+1]) {
 		var e event
 		if err := json.Unmarshal(line, &e); err != nil {
-			return nil, fmt.Errorf("read the events: %s contains an invalid line, so remove it to run the tier again: %w", path, err)
+			return nil, fmt.Errorf("read the events: %s contains an invalid line: %w", path, err)
 		}
 		events = append(events, e)
 	}

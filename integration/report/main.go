@@ -1,13 +1,10 @@
 // Command report runs the tiers of `make test` and summarizes them at the end. The summary shows how many tests
 // passed, failed and were skipped in each tier, and the reason for each skip.
 //
-//	report run  -out FILE -tier NAME -packages LIST -- go test -json ...  run a tier and save its events in FILE
-//	report step -out FILE -tier NAME -name CHECK -- CMD ...               run a plain command as one test of a tier
-//	report sum  FILE...                                                   print the final summary
-//	report release FILE...                                                like sum, but also require the tests of a release
-//
-// LIST holds import paths, separated by white space. If FILE exists, run and step keep the results that it records,
-// including failures, and run only the remaining tests.
+//	report run  -out FILE -tier NAME -- go test -json ...    run tests and append their events to FILE
+//	report step -out FILE -tier NAME -name CHECK -- CMD ...  run a plain command as one test of a tier
+//	report sum  FILE...                                      print the final summary
+//	report release FILE...                                   like sum, but also require the tests of a release
 //
 // The run and step commands exit with 0 even if tests fail, so that every tier gets to run. The sum command
 // exits with 1 if anything failed or a tier ran no test. All commands exit with 2 if they cannot do their work,
@@ -25,12 +22,9 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/picket-ha/picket/integration/history"
 )
 
 // Exit codes other than 0 and 1.
@@ -93,31 +87,26 @@ func summarizeFiles(files []string, isRelease bool, w io.Writer) (bool, error) {
 	if !isRelease {
 		return ok, nil
 	}
-	missing := missingForRelease(tiers, history.Releases)
+	missing := missingForRelease(tiers)
 	printList(w, "a release requires these results (see docs/releasing.md)", missing)
 	return ok && len(missing) == 0, nil
 }
 
-// runTier implements the run and step commands. It runs the tests that have no result yet, and saves their events.
+// runTier implements the run and step commands.
 func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.Writer) error {
 	fs := flag.NewFlagSet(verb, flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	out := fs.String("out", "", "file of events")
 	name := fs.String("tier", "", "name of the tier")
 	check := fs.String("name", "", "name of the check (step)")
-	packages := fs.String("packages", "", "import paths of the packages to test (run)")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	if *out == "" || *name == "" || fs.NArg() == 0 || (verb == "step") != (*check != "") || (verb == "run") != (*packages != "") {
-		return fmt.Errorf("%s requires -out FILE, -tier NAME and -- COMMAND; run also requires -packages LIST, and step -name CHECK", verb)
+	if *out == "" || *name == "" || fs.NArg() == 0 || (verb == "step") != (*check != "") {
+		return fmt.Errorf("%s requires -out FILE, -tier NAME and -- COMMAND; step also requires -name CHECK", verb)
 	}
 	if err := os.MkdirAll(filepath.Dir(*out), 0o755); err != nil {
 		return fmt.Errorf("save the events: %w", err)
-	}
-	done, err := resume(*out)
-	if err != nil {
-		return err
 	}
 	f, err := os.OpenFile(*out, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
@@ -126,21 +115,10 @@ func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.
 	defer f.Close()
 
 	if verb == "step" {
-		if done.includes(*name, *check) {
-			return nil
-		}
 		return runStep(ctx, newRecorder(f, *name, stdout), *check, newCommand(ctx, fs.Args()))
 	}
-	fmt.Fprintf(stdout, "\n== tier %s\n   %s\n", *name, strings.Join(fs.Args(), " "))
-	if len(done) > 0 {
-		fmt.Fprintf(stdout, "   keeping the results in %s\n", *out)
-	}
-	for _, rest := range done.remaining(strings.Fields(*packages)) {
-		if err := runGoTest(ctx, newRecorder(f, *name, stdout), newCommand(ctx, slices.Concat(fs.Args(), rest))); err != nil {
-			return err
-		}
-	}
-	return nil
+	fmt.Fprintf(stdout, "\n== tier %s\n", *name)
+	return runGoTest(ctx, newRecorder(f, *name, stdout), newCommand(ctx, fs.Args()))
 }
 
 // newCommand returns a command that receives SIGTERM when ctx is done and is killed 20 s later. The delay lets
@@ -150,21 +128,6 @@ func newCommand(ctx context.Context, argv []string) *exec.Cmd {
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 	c.WaitDelay = 20 * time.Second
 	return c
-}
-
-// signalDelay is how long a signal may take to cancel the context.
-var signalDelay = 250 * time.Millisecond
-
-// isInterrupted reports whether the run has been interrupted. Ctrl-C reaches the command and this program together, and
-// the command may fail before ctx is done. A resumed run would keep that failure, so a failure waits for the signal.
-func isInterrupted(ctx context.Context, hasFailed bool) bool {
-	if hasFailed {
-		select {
-		case <-ctx.Done():
-		case <-time.After(signalDelay):
-		}
-	}
-	return ctx.Err() != nil
 }
 
 // cpuTime returns the processor time that a finished command used, including the children that it waited for.
@@ -198,7 +161,7 @@ func runStep(ctx context.Context, rec *recorder, check string, c *exec.Cmd) erro
 	var out bytes.Buffer
 	c.Stdout, c.Stderr = &out, &out
 	err := c.Run()
-	if isInterrupted(ctx, err != nil) {
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	action := "pass"

@@ -8,6 +8,5 @@ import (
 
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
-	signalDelay = 0
 	m.Run()
 }

@@ -34,7 +34,7 @@ func (r *recorder) recordEvents(ctx context.Context, in io.Reader) error {
 	for sc.Scan() {
 		var e event
 		err := json.Unmarshal(sc.Bytes(), &e)
-		if isInterrupted(ctx, e.Action == "fail") {
+		if ctx.Err() != nil {
 			continue
 		}
 		if err != nil || e.Action == "" {
@@ -106,7 +106,7 @@ func (t *test) label() string { return strings.TrimSpace(shortPackageName(t.pkg)
 // recordEnd records how the command ended. If it failed although no test did, that counts as a failure of the
 // tier, so that a tier whose tests never started cannot appear to pass.
 func (r *recorder) recordEnd(ctx context.Context, err error, took, cpu time.Duration) error {
-	if isInterrupted(ctx, err != nil) {
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	e := event{Time: time.Now(), Action: tierEnd, Elapsed: took.Seconds(), CPU: cpu.Seconds()}

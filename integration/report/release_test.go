@@ -7,14 +7,13 @@ import (
 )
 
 func TestMissingForRelease(t *testing.T) {
-	for _, c := range []struct{ tier, skipped, untested, want string }{
+	for _, c := range []struct{ tier, skipped, want string }{
 		{},
 		{tier: "vm", skipped: "integration/vmlab TestFigures"},
-		{tier: "slow", skipped: "integration/e2e TestCompareFormerOwners"},
+		{tier: "labs", skipped: "integration/e2e TestCompareFormerOwners"},
 		{tier: "vm", skipped: "integration/vmlab TestDRBD", want: "TestDRBD was skipped"},
-		{tier: "slow", skipped: "integration/e2e TestUpgrade/abc", want: "TestUpgrade/abc did not pass"},
-		{tier: "slow", skipped: "integration/e2e TestPostgreSQLFromRelease/abc/move", want: "abc/move was skipped"},
-		{untested: "def", want: "TestUpgrade/def did not pass"},
+		{tier: "labs", skipped: "integration/e2e TestUpgrade", want: "TestUpgrade did not pass"},
+		{tier: "labs", skipped: "integration/e2e TestPostgreSQLFromRelease/move", want: "Release/move was skipped"},
 	} {
 		var tiers []*tier
 		for _, name := range releaseTiers {
@@ -23,15 +22,17 @@ func TestMissingForRelease(t *testing.T) {
 				pkg, test, _ := strings.Cut(label, " ")
 				results.handleEvent(event{Action: action, Package: modulePrefix + pkg, Test: test})
 			}
-			for _, label := range upgradeTests([]string{"abc"}) {
-				record("pass", label)
+			for _, label := range upgradeTests {
+				if name == "labs" {
+					record("pass", label)
+				}
 			}
 			if name == c.tier {
 				record("skip", c.skipped)
 			}
 			tiers = append(tiers, results)
 		}
-		got := strings.Join(missingForRelease(tiers, strings.Fields("abc "+c.untested)), "\n")
+		got := strings.Join(missingForRelease(tiers), "\n")
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%+v: got %q", c, got)
 		}

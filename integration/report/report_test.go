@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,7 +20,7 @@ func recordTier(t *testing.T, script string) (shown, file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "tier.json")
 	var out, errs bytes.Buffer
-	if code := run(t.Context(), []string{"run", "-out", file, "-tier", "x", "-packages", "p", "--", "sh", "-c", script}, &out, &errs); code != 0 {
+	if code := run(t.Context(), []string{"run", "-out", file, "-tier", "x", "--", "sh", "-c", script}, &out, &errs); code != 0 {
 		t.Fatalf("run exited with %d: %s", code, errs.String())
 	}
 	return out.String(), file
@@ -173,7 +172,7 @@ func TestTotals(t *testing.T) {
 {"Action":"pass","Package":"p","Test":"T"}'`)
 	_, other := recordTier(t, `printf "%s\n" '{"Action":"run","Package":"q","Test":"T"}
 {"Action":"pass","Package":"q","Test":"T"}'`)
-	text, code := summarize(t, good, other, good)
+	text, code := summarize(t, good, other)
 	if code != 0 || !strings.HasSuffix(text, "\n2 passed, 0 failed, 0 skipped\n") {
 		t.Errorf("code %d:\n%s", code, text)
 	}
@@ -207,7 +206,7 @@ func TestInterrupted(t *testing.T) {
 	done := make(chan int, 1)
 	go func() {
 		var out, errs bytes.Buffer
-		done <- run(ctx, []string{"run", "-out", filepath.Join(dir, "t.json"), "-tier", "x", "-packages", "p", "--",
+		done <- run(ctx, []string{"run", "-out", filepath.Join(dir, "t.json"), "-tier", "x", "--",
 			"sh", "-c", "trap 'echo down > " + mark + ".term; exit 0' TERM; echo up > " + mark + "; while :; do sleep 0.05; done"}, &out, &errs)
 	}()
 	wait.Until(t, 10*time.Second, "the command begins", func() bool {
@@ -220,44 +219,6 @@ func TestInterrupted(t *testing.T) {
 	}
 	if _, err := os.Stat(mark + ".term"); err != nil {
 		t.Errorf("the command did not receive SIGTERM: %v", err)
-	}
-}
-
-// TestInterruptionIsNoFailure checks a command that reacts to Ctrl-C before this program does.
-func TestInterruptionIsNoFailure(t *testing.T) {
-	defer func(d time.Duration) { signalDelay = d }(signalDelay)
-	signalDelay = time.Hour
-	for name, c := range map[string]struct{ verb, flag, script string }{
-		"check":      {"step", "-name", "exit 130"},
-		"test":       {"run", "-packages", `echo '{"Action":"fail","Package":"p","Test":"TestA"}'`},
-		"go command": {"run", "-packages", "exit 130"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			file := filepath.Join(t.TempDir(), "t.json")
-			done := make(chan int, 1)
-			go func() {
-				script := "echo $$ >" + file + ".pid; " + c.script
-				done <- run(ctx, []string{c.verb, "-out", file, "-tier", "x", c.flag, "p", "--", "sh", "-c", script}, io.Discard, io.Discard)
-			}()
-			wait.Until(t, 10*time.Second, "the command ends", func() bool {
-				pid, _ := os.ReadFile(file + ".pid")
-				_, err := os.Stat("/proc/" + strings.TrimSpace(string(pid)))
-				return err != nil
-			})
-			cancel()
-			<-done
-			events, err := readEvents(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, e := range events {
-				if e.Action != tierBegin {
-					t.Errorf("the interrupted command left the result %+v", e)
-				}
-			}
-		})
 	}
 }
 

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"sort"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/integration/stall"
 )
@@ -83,8 +86,8 @@ func (t *tier) stallsDuring(x *test) (out []string) {
 func printSummary(w io.Writer, tiers []*tier) bool {
 	ok := true
 	var total counts
-	var elapsed, cpu float64
-	passed := map[string]bool{} // Tiers overlap, but the total counts each test once.
+	var cpu float64
+	var times []time.Time // Tiers can run side by side, so their times do not add up.
 	var failed, skipped, notes []string
 	fmt.Fprintf(w, "\n== summary\n\n%-28s %7s %7s %7s %8s %8s\n", "tier", "passed", "failed", "skipped", "time", "CPU")
 	for _, t := range tiers {
@@ -120,24 +123,13 @@ func printSummary(w io.Writer, tiers []*tier) bool {
 			}
 			notes = append(notes, fmt.Sprintf("no test files (tier %s): %s", t.name, strings.Join(t.packagesWithoutTests, ", ")))
 		}
-		if t.interruptions > 0 {
-			notes = append(notes, fmt.Sprintf("tier %s was resumed (interruptions: %d), so its CPU time is incomplete", t.name, t.interruptions))
-		}
 		ok = ok && c.failed == 0
 		total.add(c)
-		for key, x := range t.tests {
-			if x.name == "" || x.action != "pass" || x.hasSubtests {
-				continue
-			}
-			if passed[key] {
-				total.passed--
-			}
-			passed[key] = true
-		}
 		cpu += t.cpu
-		elapsed += t.elapsed
+		times = append(times, t.began, cmp.Or(t.endedAt, t.began))
 		fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", t.name, c.passed, c.failed, c.skipped, t.elapsed, t.cpu)
 	}
+	elapsed := slices.MaxFunc(times, time.Time.Compare).Sub(slices.MinFunc(times, time.Time.Compare)).Seconds()
 	fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", "total", total.passed, total.failed, total.skipped, elapsed, cpu)
 	printList(w, "skipped tests, by reason", skipped)
 	printList(w, "noted", notes)

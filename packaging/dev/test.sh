@@ -1,43 +1,22 @@
 #!/bin/bash
-# Usage: test.sh [--resume|--release] TIER...
+# Usage: test.sh [--release] TIER...
 #
-# Runs tiers of tests one after another and prints a summary. The exit status is not 0 if a test failed or a tier ran no
-# test. CONTRIBUTING.md describes the tiers. The output of go test -json is kept in $OUT, by default out/test.
+# Runs tiers of tests and prints a summary. The exit status is not 0 if a test failed or a tier ran no test.
+# CONTRIBUTING.md describes the tiers. The output of go test -json is kept in $OUT, by default out/test.
 #
-# With --resume, the results in $OUT are kept if they are from the same source files and the same version of Go, and
-# only the remaining tests run. --release also fails unless the results suffice for a release (docs/releasing.md).
+# --release also fails unless the results suffice for a release (docs/releasing.md).
 set -u -o pipefail
 cd "$(dirname "$0")/../.." || exit 2
 OUT=${OUT:-out/test}
 
-# fingerprint identifies the files that Git does not ignore. It fails outside a Git repository.
-fingerprint() {
-	local file
-	git ls-files -z --cached --others --exclude-standard | sort -z | while IFS= read -r -d '' file; do
-		[[ ! -f $file || $PWD/$file == "$records"/* ]] || printf '%s\0' "$file"
-	done | xargs -0 sha256sum | cat - <(go version) | sha256sum
-}
-
-records=$(realpath -ms "$OUT")
-tree=
 summary=sum
-[ "${1:-}" != --release ] || summary=release
-if [[ ${1:-} == --resume || ${1:-} == --release ]]; then
-	shift
-	tree=$(fingerprint 2>/dev/null) || { tree= && echo "This run cannot be resumed, because Git cannot list the source files."; }
-fi
-if [ -n "$tree" ] && [ "$tree" = "$(cat "$OUT/tree" 2>/dev/null)" ]; then
-	echo "Continuing the run in $OUT, because no source file has changed. To start again, remove that directory."
-else
-	rm -rf "$OUT" && mkdir -p "$OUT" && echo "$tree" >"$OUT/tree" || exit 2
-fi
-go build -o "$OUT/report" ./integration/report || exit 2
+if [ "${1:-}" = --release ]; then summary=release && shift; fi
+rm -rf "$OUT" && mkdir -p "$OUT" && go build -o "$OUT/report" ./integration/report || exit 2
+tested="Tested $(git describe --always --dirty 2>/dev/null || echo "this source tree") with $(go env GOVERSION)."
 
-# go_test TAGS PACKAGES FLAG... runs one tier. PACKAGES is a list of patterns, separated by white space.
+# go_test TAGS PACKAGES FLAG... runs tests for the current tier. PACKAGES is a list of patterns, separated by white space.
 go_test() {
-	local packages
-	packages=$(go list -e -tags "$1" $2) &&
-		"$OUT/report" run -out "$OUT/$tier.json" -tier "$tier" -packages "$packages" -- go test -json -count=1 ${1:+-tags "$1"} "${@:3}" || exit
+	"$OUT/report" run -out "$OUT/$tier.json" -tier "$tier" -- go test -json -count=1 -vet=off ${1:+-tags "$1"} $2 "${@:3}" || exit
 }
 
 # with_integration_tests lists those of the given packages that have tests which the unit tier has not run already.
@@ -46,13 +25,24 @@ with_integration_tests() {
 	go list -e -tags integration -f "$files" "$@" | grep -vxFf <(go list -e -f "$files" "$@") | cut -d ' ' -f 1
 }
 
+# with_goroutines lists those of the given packages that start goroutines or protect their data from them.
+with_goroutines() {
+	local package files
+	go list -e -f '{{.ImportPath}}{{range .GoFiles}} {{$.Dir}}/{{.}}{{end}}' "$@" | sed "s| $PWD/| |g" | while read -r package files; do
+		! grep -qE '^\s*go [a-z(]|\.Go\(|AfterFunc\(|"sync(/atomic)?"' $files </dev/null || echo "$package"
+	done
+}
+
 # except PACKAGES EXCLUDED lists the packages that match the first list of patterns but not the second.
-except() { go list -e $1 | grep -vxFf <([ -z "$2" ] || go list -e $2); }
+except() { go list -e -tags integration,slow $1 | grep -vxFf <([ -z "$2" ] || go list -e -tags integration,slow $2); }
 
 product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
 # go test starts packages in the order given, so each tier begins with those that take longest.
 integration=$(with_integration_tests ./cmd/picket/node ./packaging/release ./resources/{script,ocf,process} $product ./packaging/...)
 cluster=$(with_integration_tests ./integration/e2e ./integration/... ./cmd/picket-lab)
+concurrent=$(with_goroutines ./resources/postgresql ./cmd/picket/{node,web} ./resources/{ocf,script,process} $product)
+simulation="./consensus/sim ./consensus/model/..."
+labs="./integration/e2e ./integration/packages ./integration/year ./integration/... ./cmd/picket-lab"
 # These packages turn numbers into bytes for the network, a disk or the kernel.
 encodings="./heartbeat/wire ./consensus/state ./consensus/raftnode ./consensus/raftnode/mesh ./consensus/vote/disk ./consensus/vote/sel
 	./fencing/ipmi ./resources/reservation ./cmd/picket/internal/addrfilter"
@@ -60,6 +50,13 @@ encodings="./heartbeat/wire ./consensus/state ./consensus/raftnode ./consensus/r
 covered=
 [[ " $* " != *" integration "* ]] || covered+=" $integration"
 [[ " $* " != *" cluster "* ]] || covered+=" $cluster"
+
+# simulate runs the simulator and the models. They use no real time, so they get only what other tiers leave of the processors.
+simulate() {
+	chrt --idle --pid 0 $BASHPID
+	go_test slow ./consensus/sim -timeout 4h -from "$first_seed"
+	go_test slow ./consensus/model/... -timeout 4h
+}
 
 files=()
 for tier; do
@@ -72,25 +69,33 @@ for tier; do
 	unit) go_test "" "$(except "./consensus/sim ./..." "$covered")" ;;
 	integration) go_test integration "$integration" -p 4 -parallel 4 ;;
 	cluster) go_test integration "$cluster" -p 2 -parallel 5 -timeout 20m ;;
-	race) CGO_ENABLED=1 go_test integration "$product" -race -timeout 1h ;;
+	simulation)
+		commit=$(git rev-parse HEAD 2>/dev/null) || commit=0
+		first_seed=${FROM:-$((16#${commit:0:7} + 1))}
+		tested+=" The random worlds began with seed $first_seed."
+		simulate &
+		;;
+	# The programs that a test builds need no C compiler.
+	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0" -p 4 -parallel 5 -timeout 1h ;;
+	slow) go_test integration,slow "$(except ./... "$concurrent $simulation $labs")" -p 3 -parallel 4 -timeout 1h ;;
+	labs)
+		go_test integration,slow ./integration/e2e -parallel 8 -timeout 2h
+		go_test integration,slow "$(except "$labs" ./integration/e2e)" -p 2 -parallel 4 -timeout 1h
+		;;
 	big-endian)
 		qemu=$(packaging/dev/install-qemu.sh "${PICKET_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/picket-tools}") || qemu=qemu-s390x
-		GOARCH=s390x go_test "" "$encodings" -vet=off -exec "$qemu" -timeout 1h
+		GOARCH=s390x go_test "" "$encodings" -exec "$qemu" -timeout 1h
 		;;
-	slow) go_test integration,slow ./... -p 1 -parallel 3 -timeout 8h ;;
-	vm) go_test vm ./integration/vmlab -timeout 6h ;;
-	*) echo "usage: test.sh [--resume|--release] checks|unit|integration|cluster|race|big-endian|slow|vm..." >&2; exit 2 ;;
+	soak)
+		repeating=$(grep -rlE --include='*_test.go' 'tier\.(Soak|Rounds)' . | xargs dirname | sort -u)
+		go_test integration,slow,soak "$repeating" -p 1 -parallel 3 -timeout 12h
+		;;
+	vm) wait && go_test vm ./integration/vmlab -timeout 3h ;;
+	*) echo "usage: test.sh [--release] checks|unit|integration|cluster|simulation|race|slow|labs|big-endian|soak|vm..." >&2; exit 2 ;;
 	esac
 	files+=("$OUT/$tier.json")
 done </dev/null
+wait
 
-if [ -n "$tree" ]; then
-	if [ "$tree" != "$(fingerprint)" ]; then
-		rm "$OUT/tree"
-		"$OUT/report" sum "${files[@]}"
-		echo "The source files changed while the tests ran, so these results describe no single version. Run the command again." >&2
-		exit 1
-	fi
-	printf '\nTested %s with %s.\n' "$(git describe --always --dirty)" "$(go env GOVERSION)"
-fi
+printf '\n%s\n' "$tested"
 "$OUT/report" "$summary" "${files[@]}"

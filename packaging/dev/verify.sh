@@ -4,7 +4,7 @@ set -u
 cd "$(dirname "$0")/../.." || exit 2
 
 # Go files are checked without build tags and with all of them, which together covers every file.
-tags=integration,slow,vm,shiftclock
+tags=integration,slow,soak,vm,shiftclock
 
 # require_tool TOOL FLAG downloads a tool and skips the check if that fails, so that the failure is not reported as a finding.
 require_tool() {

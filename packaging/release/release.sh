@@ -75,7 +75,7 @@ echo "$version" >packaging/VERSION
 sed -i "s/^## $version (unreleased)/## $version/" CHANGELOG.md
 git commit -qam "Release $version"
 env -u URL -u SITE -u KEY OUT="$repo/out/release-check" make release-check ||
-	die "the tests did not pass; to repeat them without changing the source, first remove their results in out/release-check"
+	die "the tests did not pass; their results are in out/release-check"
 
 # The packages carry the plain release version. A build from the tag would append the commit ID.
 mkdir "$tmp/out"

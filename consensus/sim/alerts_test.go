@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,8 +12,6 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-var alertSeeds = flag.Int("alert-seeds", byTier(0, 100), "how many random combinations TestAlerts runs")
 
 // alertScenario causes a lasting outage of the only group, which must be paged within the time that the manual states.
 type alertScenario struct {
@@ -172,11 +169,15 @@ func TestAlerts(t *testing.T) {
 			}
 		})
 	}
-	for seed := *firstSeed; seed < *firstSeed+uint64(*alertSeeds); seed++ {
+}
+
+// TestAlertSeeds combines the scenarios of TestAlerts with random disturbances.
+func TestAlertSeeds(t *testing.T) {
+	window{normal: 1, slow: 25}.run(t, func(seed uint64) bool {
 		s := alertScenarios[seed%uint64(len(alertScenarios))]
 		s.within = 3 * time.Minute // A disturbance may turn one kind of outage into another.
-		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { runAlertScenario(t, seed, s, 3) })
-	}
+		return t.Run(fmt.Sprint(seed), func(t *testing.T) { runAlertScenario(t, seed, s, 3) })
+	})
 }
 
 // TestPlannedWorkIsNotPagedEarly checks the longer delay of the modes that have a duration.

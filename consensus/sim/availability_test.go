@@ -1,15 +1,10 @@
 package sim
 
 import (
-	"flag"
-	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 )
-
-var availabilityRuns = flag.Int("availability-runs", byTier(5, 1000), "how many worlds each test of availability runs")
 
 // TestAvailability checks the availability rule in random worlds that combine every kind of proof with every operator mode, with
 // reloads, renames and rollbacks, and with starts and stops that fail or hang.
@@ -24,24 +19,16 @@ func checkAvailability(t *testing.T, options func(seed uint64) Options) {
 	var mu sync.Mutex
 	var longest time.Duration
 	var longestSeed uint64
-	forEachSeed(*availabilityRuns, func(seed uint64) bool {
+	window{normal: 5, slow: 150}.run(t, func(seed uint64) bool {
 		r, down := runLastingWorld(seed, options(seed))
 		mu.Lock()
 		defer mu.Unlock()
-		if *printTrace {
-			fmt.Println(strings.Join(r.Trace, "\n"))
-		}
-		if len(r.Violations) > 0 {
-			t.Errorf("seed %d (go test ./consensus/sim -run %s -from %[1]d -availability-runs 1 -tell):\nVIOLATION %[3]s",
-				seed, t.Name(), strings.Join(r.Violations, "\nVIOLATION "))
-			return false
-		}
 		if down > longest {
 			longest, longestSeed = down, seed
 		}
-		return true
+		return checkResult(t, seed, r)
 	})
-	t.Logf("in %d worlds, the longest outage without an excuse took %v (seed %d)", *availabilityRuns, longest, longestSeed)
+	t.Logf("the longest outage without an excuse took %v (seed %d)", longest, longestSeed)
 }
 
 // availabilityMutants each cause an outage that the availability rule must find without a scripted scenario, apart from one that is too
@@ -49,35 +36,35 @@ func checkAvailability(t *testing.T, options func(seed uint64) Options) {
 var availabilityMutants = []mutant{
 	{"availability: a group is granted to a node that cannot stop it", []sourceEdit{
 		{"plan/former_owners.go", "if former == nil {", "if true {"},
-		{"core/owner_former.go", `if blocker.stopFailure == "" {`, "if true {"}}, 300, caughtByAvailability},
+		{"core/owner_former.go", `if blocker.stopFailure == "" {`, "if true {"}}, caughtByAvailability},
 	{"availability: a node with an unfinished stop gets no lease", []sourceEdit{
-		{"core/owner.go", `return !o.mayBeRunningAsOwner() || o.leader != "" && current != o.streakLeader`, "return !o.mayBeRunning()"}}, 1000, caughtByAvailability},
+		{"core/owner.go", `return !o.mayBeRunningAsOwner() || o.leader != "" && current != o.streakLeader`, "return !o.mayBeRunning()"}}, caughtByAvailability},
 	{"availability: a reload lets the addresses of an unmanaged group expire", []sourceEdit{
-		{"core/owner_expiry.go", "if !l.leftover || g.Phase", "if true || g.Phase"}}, 300, caughtByAvailability},
+		{"core/owner_expiry.go", "if !l.leftover || g.Phase", "if true || g.Phase"}}, caughtByAvailability},
 	{"availability: the report of a former primary blocks a renamed group", []sourceEdit{
 		{"state/cmd_config_set.go", "if !c.has(RuleEpochFollowsReplica) ||", "if true ||"},
-		{"state/replicas_primary.go", "if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {", "if false {"}}, 1000, caughtByAvailability},
+		{"state/replicas_primary.go", "if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {", "if false {"}}, caughtByAvailability},
 	{"availability: a node that cannot stop a renamed group is not fenced", []sourceEdit{
-		{"plan/stop_failure.go", "if conf != nil && conf.Resource(r.ID) != nil {", "if true {"}}, 1000, caughtByAvailability},
+		{"plan/stop_failure.go", "if conf != nil && conf.Resource(r.ID) != nil {", "if true {"}}, caughtByAvailability},
 	{"availability with constraints: a group waits for a node that its occupant cannot leave", []sourceEdit{
-		{"plan/constraints.go", "o.isPinned() && o.group", "false && o.group"}}, 0, caughtByPlan},
+		{"plan/constraints.go", "o.isPinned() && o.group", "false && o.group"}}, caughtByPlan},
 	{"availability with constraints: dependents stop for a release that cannot happen", []sourceEdit{
-		{"plan/dependents.go", `if c.pinnedBy != "" && !c.urgent {`, "if false {"}}, 300, caughtByAvailability},
+		{"plan/dependents.go", `if c.pinnedBy != "" && !c.urgent {`, "if false {"}}, "TestConstrainedAvailability"},
 	{"firewalls: a leader without heartbeats keeps the leadership", []sourceEdit{
-		{"core/leader_offer.go", "if !d.isReady() ||", "if true ||"}}, 300, caughtByAvailability},
+		{"core/leader_offer.go", "if !d.isReady() ||", "if true ||"}}, "TestFirewallAvailability"},
 	{"firewalls: a starting node does not offer to lead", []sourceEdit{
-		{"core/leader_offer.go", "d.stage >= lifeLeaving", "d.stage != lifeUp"}}, 300, caughtByAvailability},
+		{"core/leader_offer.go", "d.stage >= lifeLeaving", "d.stage != lifeUp"}}, "TestFirewallAvailability"},
 	{"preferences: groups are not separated", []sourceEdit{
-		{"plan/placement.go", "p.separationReason(); !why.IsZero()", "p.separationReason(); false"}}, 300, caughtByAvailability},
+		{"plan/placement.go", "p.separationReason(); !why.IsZero()", "p.separationReason(); false"}}, "TestPreferences"},
 	{"preferences: a group leaves before the other has started", []sourceEdit{
-		{"plan/preferences.go", "!o.dormant && !isUp(o) {", "false {"}}, 300, caughtByAvailability},
+		{"plan/preferences.go", "!o.dormant && !isUp(o) {", "false {"}}, "TestPreferences"},
 	{"preferences: a group is stopped again for a node on which it cannot start", []sourceEdit{
 		{"plan/preferences.go", "failurePenalty(p.group, best) > 0,", ""},
-		{"plan/placement.go", "d != 0 {\n\t\t\treturn d\n", "false {\n\t\t\treturn d\n"}}, 300, caughtByAvailability},
+		{"plan/placement.go", "d != 0 {\n\t\t\treturn d\n", "false {\n\t\t\treturn d\n"}}, "TestPreferences"},
 	{"availability: a kept group stops without quorum", []sourceEdit{
-		{"core/owner_keep.go", "if !l.mayBeKept() || o.hasLostOwnership(l) {", "if true {"}}, 300, caughtByAvailability},
+		{"core/owner_keep.go", "if !l.mayBeKept() || o.hasLostOwnership(l) {", "if true {"}}, caughtByAvailability},
 	{"availability: a kept group is not restarted without quorum", []sourceEdit{
-		{"core/owner_keep.go", "case !k.inEffect || k.unmanaged:", "case true || k.unmanaged:"}}, 3000, caughtByAvailability},
+		{"core/owner_keep.go", "case !k.inEffect || k.unmanaged:", "case true || k.unmanaged:"}}, caughtByAvailability},
 	{"availability: a kept group fails over by expiry before its owner knows", []sourceEdit{
-		{"state/keep.go", "		g.MayBeKept = true\n	}", "		g.MayBeKept = true\n	} else {\n		g.MayBeKept = false\n	}"}}, 3000, caughtByAvailability},
+		{"state/keep.go", "		g.MayBeKept = true\n	}", "		g.MayBeKept = true\n	} else {\n		g.MayBeKept = false\n	}"}}, caughtByAvailability},
 }

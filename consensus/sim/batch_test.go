@@ -1,23 +1,23 @@
 package sim
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 )
 
 // TestBatches checks the invariants in random worlds that have enough groups for events to arrive in batches.
 func TestBatches(t *testing.T) {
-	batched := 0
-	for seed := range uint64(byTier(6, 60)) {
-		o := SeedOptions(seed + 1)
+	var batched atomic.Int64
+	window{normal: 6, slow: 20}.run(t, func(seed uint64) bool {
+		o := SeedOptions(seed)
 		o.Many, o.Duration = 5, 40*time.Second
-		w := newWorld(seed+1, o)
-		for _, v := range w.runSeed(seed + 1).Violations {
-			t.Errorf("seed %d: %s", seed+1, v)
-		}
-		batched += w.batchedEntries
-	}
-	if batched < 100 {
-		t.Errorf("only %d entries were applied in batches", batched)
+		w := newWorld(seed, o)
+		w.runSeed(seed)
+		batched.Add(int64(w.batchedEntries))
+		return w.reportViolations(t, seed)
+	})
+	if batched.Load() < 100 && *seedCount == 0 {
+		t.Errorf("only %d entries were applied in batches", batched.Load())
 	}
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"maps"
 	"slices"
 	"testing"
@@ -13,30 +12,23 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-var clientCheckRuns = flag.Int("client-check-runs", byTier(2, 300), "how many random worlds TestClientCheckSeeds runs")
-
 // TestClientCheckSeeds checks the invariants in random worlds in which services become unreachable from outside, along
 // with the other faults. Every fourth world has a replicated database, which must lose no write.
 func TestClientCheckSeeds(t *testing.T) {
-	var sum Stats
-	for i := range uint64(*clientCheckRuns) {
-		seed := *firstSeed + 9*i // The step changes both the class and the features.
+	var sum totals
+	window{normal: 2, slow: 60, required: func() map[string]int {
+		return map[string]int{"move by a client check": sum.ClientCheckMoves}
+	}}.run(t, func(n uint64) bool {
+		seed := spreadSeed(n)
 		o := SeedOptions(seed)
 		if seed%4 == 0 {
 			o = Options{Class: Class(seed / 4 % uint64(numClasses)), Groups: 1, Relay: true, Replicas: true, Async: seed/4%3 == 0, Operator: true, Failback: seed/4%2 == 0}
 		}
 		o.ClientChecks, o.Older, o.Duration = true, false, *faultDuration
 		r := Run(seed, o)
-		if sum = addStats(sum, r.Stats); len(r.Violations) > 0 {
-			t.Logf("to repeat this run: go test ./consensus/sim -run TestClientCheckSeeds -from %d -client-check-runs 1", seed)
-			reportSeed(t, seed, r)
-			return
-		}
-	}
-	t.Logf("%d moves by client checks, %d elections, %d fences, %d snapshots", sum.ClientCheckMoves, sum.Elections, sum.Fences, sum.Snapshots)
-	if *clientCheckRuns >= 8 && sum.ClientCheckMoves == 0 {
-		t.Errorf("no client check moved a group: %+v", sum)
-	}
+		sum.add(r.Stats)
+		return checkResult(t, seed, r)
+	})
 }
 
 // setUnreachable makes the services on the machines with the given indexes unreachable, and all others reachable.

@@ -1,32 +1,24 @@
 package sim
 
 import (
-	"flag"
 	"testing"
 	"time"
 )
 
-var confirmRuns = flag.Int("confirm-runs", byTier(2, 300), "how many random worlds TestConfirmationSeeds runs")
-
 // TestConfirmationSeeds checks the invariants in random worlds whose operator applies configurations with a time limit.
 // No rollback may come early or follow a confirmation, and no revision may remain unconfirmed at the end.
 func TestConfirmationSeeds(t *testing.T) {
-	var sum Stats
-	for i := range uint64(*confirmRuns) {
-		seed := *firstSeed + 9*i // The step changes both the class and the features.
+	var sum totals
+	window{normal: 2, slow: 60, required: func() map[string]int {
+		return map[string]int{"rollback": sum.RolledBack, "confirmation": sum.Confirmed}
+	}}.run(t, func(n uint64) bool {
+		seed := spreadSeed(n)
 		o := SeedOptions(seed)
 		o.Confirm, o.Older, o.Duration = true, false, *faultDuration
 		r := Run(seed, o)
-		if sum = addStats(sum, r.Stats); len(r.Violations) > 0 {
-			t.Logf("to repeat this run: go test ./consensus/sim -run TestConfirmationSeeds -from %d -confirm-runs 1", seed)
-			reportSeed(t, seed, r)
-			return
-		}
-	}
-	t.Logf("%d rollbacks, %d confirmations, %d elections, %d fences, %d snapshots", sum.RolledBack, sum.Confirmed, sum.Elections, sum.Fences, sum.Snapshots)
-	if *confirmRuns >= 8 && (sum.RolledBack == 0 || sum.Confirmed == 0) {
-		t.Errorf("the simulations missed a rollback or a confirmation: %+v", sum)
-	}
+		sum.add(r.Stats)
+		return checkResult(t, seed, r)
+	})
 }
 
 // TestConfirmationDelay checks the delays of a rollback that the manual states.
@@ -76,6 +68,6 @@ func TestConfirmationRegression(t *testing.T) {
 	o := SeedOptions(seed)
 	o.Confirm, o.Older = true, false
 	if r := Run(seed, o); len(r.Violations) > 0 {
-		reportSeed(t, seed, r)
+		checkResult(t, seed, r)
 	}
 }

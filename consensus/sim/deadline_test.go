@@ -1,11 +1,9 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -13,8 +11,6 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-var deadlineRuns = flag.Int("deadline-runs", byTier(4, 600), "how many worlds TestDeadlineSeeds runs")
 
 // newDeadlineWorld returns a settled world without fence devices, and the owner of db, which leads only if asked to.
 func newDeadlineWorld(t *testing.T, seed uint64, o Options, ownerLeads bool) (*World, *machine) {
@@ -151,9 +147,10 @@ func TestDeadlineWithALaggingVoter(t *testing.T) {
 
 // TestDeadlineSeeds checks rules 29, 30 and 33 with random faults, and with clocks that are being slewed.
 func TestDeadlineSeeds(t *testing.T) {
-	var mu sync.Mutex
-	var sum Stats
-	forEachSeed(*deadlineRuns, func(seed uint64) bool {
+	var sum totals
+	window{normal: 4, slow: 120, required: func() map[string]int {
+		return map[string]int{"failover that relied on a deadline": sum.ByDeadline}
+	}}.run(t, func(seed uint64) bool {
 		o := Options{Expiry: true, Deadline: true, NoFence: seed%5 != 0, Relay: seed%2 == 0, Reconfigure: seed%3 == 0, Disk: seed%7 == 0,
 			Hangs: seed%7 == 1, Log: seed%7 == 2, Profile: state.Profiles[seed/4%3]}
 		if seed%4 == 3 {
@@ -166,23 +163,9 @@ func TestDeadlineSeeds(t *testing.T) {
 		if seed%2 == 0 {
 			w.randomMachine().ppm = []int64{-95_000, 95_000}[seed/2%2]
 		}
-		r := w.runSeed(seed)
-		mu.Lock()
-		defer mu.Unlock()
-		sum = addStats(sum, r.Stats)
-		if *printTrace {
-			fmt.Println(strings.Join(r.Trace, "\n"))
-		}
-		if len(r.Violations) > 0 {
-			t.Errorf("seed %d (go test ./consensus/sim -run %s -from %[1]d -deadline-runs 1 -tell):\nVIOLATION %[3]s",
-				seed, t.Name(), strings.Join(r.Violations, "\nVIOLATION "))
-		}
-		return len(r.Violations) == 0
+		sum.add(w.runSeed(seed).Stats)
+		return w.reportViolations(t, seed)
 	})
-	t.Logf("%d worlds: %+v", *deadlineRuns, sum)
-	if *deadlineRuns >= 8 && sum.ByDeadline == 0 && !t.Failed() {
-		t.Error("no failover relied on a deadline")
-	}
 }
 
 // TestAddressOutlastsASlowAdoption checks that a restarted daemon keeps an address whose start takes longer than its lifetime.

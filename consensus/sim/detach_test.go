@@ -1,17 +1,11 @@
 package sim
 
 import (
-	"flag"
-	"fmt"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-var detachRuns = flag.Int("detach-runs", byTier(8, 400), "how many worlds TestFencingByReplication runs")
 
 // detachWorldOptions returns the options of a world with 'proof: replication'. One in four has two nodes, and about one
 // in three also has fence devices.
@@ -29,24 +23,13 @@ func detachWorldOptions(seed uint64) Options {
 // TestFencingByReplication checks rule 28 with random faults and operator commands: a primary that outlives its
 // ownership acknowledges no new write, nothing is lost, and the cluster survives the loss of a machine without a device.
 func TestFencingByReplication(t *testing.T) {
-	var mu sync.Mutex
-	var sum Stats
-	forEachSeed(*detachRuns, func(seed uint64) bool {
+	var sum totals
+	window{normal: 8, slow: 100}.run(t, func(seed uint64) bool {
 		r := Run(seed, detachWorldOptions(seed))
-		mu.Lock()
-		defer mu.Unlock()
-		sum = addStats(sum, r.Stats)
-		if *printTrace {
-			fmt.Println(strings.Join(r.Trace, "\n"))
-		}
-		if len(r.Violations) > 0 {
-			t.Errorf("seed %d (go test ./consensus/sim -run %s -from %[1]d -detach-runs 1 -tell):\nVIOLATION %[3]s",
-				seed, t.Name(), strings.Join(r.Violations, "\nVIOLATION "))
-		}
-		return len(r.Violations) == 0
+		sum.add(r.Stats)
+		return checkResult(t, seed, r)
 	})
-	t.Logf("%d worlds: %+v", *detachRuns, sum)
-	if *detachRuns >= 8 && sum.FormerPrimaries == 0 && !t.Failed() {
+	if sum.FormerPrimaries == 0 && *seedCount == 0 && !t.Failed() {
 		t.Error("no primary outlived its ownership")
 	}
 }
@@ -85,19 +68,19 @@ var withoutDetachCheck = sourceEdit{"state/detach.go", "if r.Copies == Promoted 
 // detachMutants each remove a part of rule 28.
 var detachMutants = []mutant{
 	{"detach: an isolated primary removes its standbys when it returns", []sourceEdit{
-		{"core/core.go", "c.replicas.withdraw(e.Token)", "c.replicas.abandon(e.Token)"}}, 1, caughtByDetach},
+		{"core/core.go", "c.replicas.withdraw(e.Token)", "c.replicas.abandon(e.Token)"}}, caughtByDetach},
 	{"detach: DRBD is not told of a former primary", []sourceEdit{
-		{"core/replica_view.go", "v.FormerPrimary = f.Owner.Node", `v.FormerPrimary = ""`}}, 1, caughtByDetach},
+		{"core/replica_view.go", "v.FormerPrimary = f.Owner.Node", `v.FormerPrimary = ""`}}, caughtByDetach},
 	{"detach: a former DRBD primary never resets itself", []sourceEdit{
-		{"core/lifecycle_former_primary.go", "if isStuck && n.isResetHarmless(f) {", "if isStuck && false {"}}, 1, caughtByDetach},
+		{"core/lifecycle_former_primary.go", "if isStuck && n.isResetHarmless(f) {", "if isStuck && false {"}}, caughtByDetach},
 	{"detach: a former DRBD primary resets itself at any cost", []sourceEdit{
-		{"core/lifecycle_former_primary.go", "if isStuck && n.isResetHarmless(f) {", "if isStuck {"}}, 1, caughtByDetach},
+		{"core/lifecycle_former_primary.go", "if isStuck && n.isResetHarmless(f) {", "if isStuck {"}}, caughtByDetach},
 	{"detach: an ownership lapses before a standby has detached", []sourceEdit{withoutDetachCheck,
-		{"state/detach.go", "return c == nil || c.Detached != g.Epoch", "return c == nil"}}, 400, caughtByDetach},
+		{"state/detach.go", "return c == nil || c.Detached != g.Epoch", "return c == nil"}}, caughtByDetach},
 	{"detach: a standby outside the in-sync set counts", []sourceEdit{withoutDetachCheck,
-		{"state/detach.go", "return cloneWithout(x.Complete,", "return cloneWithout(s.Config.Group(g.Name).Nodes,"}}, 400, caughtByDetach},
+		{"state/detach.go", "return cloneWithout(x.Complete,", "return cloneWithout(s.Config.Group(g.Name).Nodes,"}}, caughtByDetach},
 	{"detach: a node reports a standby as detached without asking it", []sourceEdit{
-		{"core/replica_plan.go", "if c.Detached && p.View.Deposed {", "if p.View.Deposed {"}}, 400, caughtByDetach},
+		{"core/replica_plan.go", "if c.Detached && p.View.Deposed {", "if p.View.Deposed {"}}, caughtByDetach},
 	{"detach: the standbys are not told to detach", []sourceEdit{
-		{"core/replica_view.go", "v.Deposed = h.LapseAt != 0", "v.Deposed = false"}}, 400, caughtByDetach},
+		{"core/replica_view.go", "v.Deposed = h.LapseAt != 0", "v.Deposed = false"}}, caughtByDetach},
 }

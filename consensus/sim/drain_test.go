@@ -1,9 +1,6 @@
 package sim
 
 import (
-	"flag"
-	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,8 +8,6 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
 )
-
-var drainRuns = flag.Int("drain-runs", byTier(3, 400), "how many worlds each of the TestDrain tests runs")
 
 // drainWorldOptions returns the options for a seed. Eight consecutive seeds cover three members, a witness node and
 // both kinds of pairs, each with and without a database.
@@ -34,20 +29,13 @@ func drainWorldOptions(seed uint64) Options {
 
 // forEachDrainWorld runs a test in a range of worlds that have just started, and reports their violations.
 func forEachDrainWorld(t *testing.T, run func(w *World, seed uint64)) {
-	forEachSeed(*drainRuns, func(seed uint64) bool {
+	window{normal: 3, slow: 64}.run(t, func(seed uint64) bool {
 		w := newWorld(seed, drainWorldOptions(seed))
 		w.hideLinkEvents = true
 		w.start()
 		w.run(30 * time.Second)
 		run(w, seed)
-		if *printTrace {
-			fmt.Println(strings.Join(w.trace, "\n"))
-		}
-		if len(w.violations) > 0 {
-			t.Errorf("seed %d (go test ./consensus/sim -run '%s$' -from %[1]d -drain-runs 1 -tell):\nVIOLATION %[3]s",
-				seed, t.Name(), strings.Join(w.violations, "\nVIOLATION "))
-		}
-		return len(w.violations) == 0
+		return w.reportViolations(t, seed)
 	})
 }
 

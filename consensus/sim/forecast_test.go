@@ -2,20 +2,16 @@ package sim
 
 import (
 	"fmt"
-	"os"
-	"runtime"
+	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/integration/tier"
 )
 
 // TestForecast checks forecasts against reality. The leader of a random, stable cluster predicts the effect of
@@ -23,50 +19,32 @@ import (
 // where each group ends up and why, on the order of each resource's stops and starts, on which nodes are fenced
 // and with what proof, and on which groups survive.
 //
-// For every seedsPerForecastCase of -seeds, the test runs one three-node and one two-node case with three
-// forecasts each. For example, -seeds 6700 gives about 2,000 forecasts of each kind.
+// Each seed has one three-node and one two-node case, with three forecasts each.
 func TestForecast(t *testing.T) {
-	n := *seedCount
-	if !tier.Slow && !isFlagSet("seeds") {
-		n = 2 * seedsPerForecastCase
-	}
-	if v, err := strconv.Atoi(os.Getenv("PICKET_SIM_SEEDS")); err == nil && v > 0 {
-		n = v
-	}
-	n = max(n/seedsPerForecastCase, 1)
-	var next, bad, compared atomic.Int64
 	var mu sync.Mutex
-	seen := map[string]int{}
-	var wg sync.WaitGroup
-	for range runtime.GOMAXPROCS(0) {
-		wg.Go(func() {
-			for i := next.Add(1); i <= int64(2*n) && bad.Load() < int64(*maxFailures); i = next.Add(1) {
-				s := newForecastCase(*firstSeed+uint64(i-1)/2, i%2 == 0)
-				diff := s.run()
-				compared.Add(int64(s.compared))
-				mu.Lock()
-				for _, k := range s.seen {
-					seen[k]++
-				}
-				if diff != "" || *printTrace {
-					fmt.Printf("seed %d: %s\n%s\n", s.seed, s.event, strings.Join(s.relevantTrace(), "\n"))
-				}
-				if diff != "" {
-					bad.Add(1)
-					t.Errorf("seed %d: %s: go test ./consensus/sim -run TestForecast -from %d -seeds 1 -tell\n%s",
-						s.seed, s.event, s.seed, diff)
-				}
-				mu.Unlock()
+	seen := map[string]int{eventNodeDies: 0, eventPowerLoss: 0, eventTwoNodesDie: 0, eventNewConfig: 0, "running": 0, "held": 0, "fenced": 0, "moved": 0}
+	compared := 0
+	window{normal: 2, slow: 25, required: func() map[string]int { return maps.Clone(seen) }}.run(t, func(seed uint64) bool {
+		for _, isPair := range []bool{false, true} {
+			s := newForecastCase(seed, isPair)
+			diff := s.run()
+			mu.Lock()
+			compared += s.compared
+			for _, k := range s.seen {
+				seen[k]++
 			}
-		})
-	}
-	wg.Wait()
-	t.Logf("%d scenarios, %d forecasts compared with the simulation: %v", 2*n, compared.Load(), seen)
-	for _, k := range []string{eventNodeDies, eventPowerLoss, eventTwoNodesDie, eventNewConfig, "running", "held", "fenced", "moved"} {
-		if n >= 200/seedsPerForecastCase && bad.Load() == 0 && seen[k] == 0 {
-			t.Errorf("the forecasts never covered %q, so the comparison is not meaningful", k)
+			mu.Unlock()
+			if diff != "" || *printTrace {
+				fmt.Printf("seed %d: %s\n%s\n", seed, s.event, strings.Join(s.relevantTrace(), "\n"))
+			}
+			if diff != "" {
+				t.Errorf("seed %d: %s\n%s", seed, s.event, diff)
+				return false
+			}
 		}
-	}
+		return true
+	})
+	t.Logf("%d forecasts compared with the simulation: %v", compared, seen)
 }
 
 // TestForecastRegressions checks the cases in which a forecast once differed from reality.
@@ -85,9 +63,6 @@ func TestForecastRegressions(t *testing.T) {
 		}
 	}
 }
-
-// seedsPerForecastCase is the approximate cost of one forecast case, measured in seeds of TestSeeds.
-const seedsPerForecastCase = 10
 
 // These are the events whose effect is predicted.
 const (

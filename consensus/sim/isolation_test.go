@@ -125,19 +125,17 @@ func TestIsolatedPrimary(t *testing.T) {
 
 // TestIsolatedPrimarySeeds combines rule 34 with random faults and operator commands.
 func TestIsolatedPrimarySeeds(t *testing.T) {
-	for seed := range uint64(byTier(2, 100)) {
+	window{normal: 2, slow: 30}.run(t, func(seed uint64) bool {
 		o := replicaWorldOptions(seed, 2+int(seed%2))
 		o.Silences = true
-		if r := Run(seed, o); len(r.Violations) > 0 {
-			t.Errorf("seed %d: VIOLATION %q", seed, r.Violations)
-		}
-	}
+		return checkResult(t, seed, Run(seed, o))
+	})
 }
 
 // isolationMutants each remove a part of rule 34.
 var isolationMutants = []mutant{
-	{"an isolated primary keeps answering", []sourceEdit{{"core/isolation.go", "2*silent >= voters", "2*silent > voters+1"}}, 1, caughtByIsolation},
-	{"an election silences a primary", []sourceEdit{{"core/isolation.go", "if i.lacksQuorumOfHeartbeats() {", "if true {"}}, 1, caughtByIsolation},
-	{"an unmanaged primary is silenced", []sourceEdit{{"core/isolation.go", " || o.isUnmanaged(l, g)", ""}}, 1, caughtByIsolation},
-	{"a primary with the witness vote stays silent", []sourceEdit{{"core/isolation.go", "|| ok && ", "|| false && ok && "}}, 1, caughtByIsolation},
+	{"an isolated primary keeps answering", []sourceEdit{{"core/isolation.go", "2*silent >= voters", "2*silent > voters+1"}}, caughtByIsolation},
+	{"an election silences a primary", []sourceEdit{{"core/isolation.go", "if i.lacksQuorumOfHeartbeats() {", "if true {"}}, caughtByIsolation},
+	{"an unmanaged primary is silenced", []sourceEdit{{"core/isolation.go", " || o.isUnmanaged(l, g)", ""}}, caughtByIsolation},
+	{"a primary with the witness vote stays silent", []sourceEdit{{"core/isolation.go", "|| ok && ", "|| false && ok && "}}, caughtByIsolation},
 }

@@ -5,19 +5,18 @@ import "testing"
 // TestMistakes checks that a mistake with one group never interrupts another group, and causes no fence except
 // for the one that a failed stop requires.
 func TestMistakes(t *testing.T) {
-	fences := 0
-	for seed := uint64(1); seed <= uint64(max(1, *seedCount/50)); seed++ {
+	var sum totals
+	window{normal: 1, slow: 6}.run(t, func(seed uint64) bool {
 		for kind := range numMistakes {
 			r := RunMistake(seed, kind)
-			fences += r.Stats.Fences
-			if len(r.Violations) > 0 {
+			if sum.add(r.Stats); !checkResult(t, seed, r) {
 				t.Logf("mistake %d", kind)
-				reportSeed(t, seed, r)
-				return
+				return false
 			}
 		}
-	}
-	if fences == 0 {
+		return true
+	})
+	if sum.Fences == 0 && !t.Failed() {
 		t.Error("no failed stop led to fencing, so the runs are not meaningful")
 	}
 }

@@ -5,19 +5,19 @@ const alertsDir = "../cmd/picket/alerts/"
 // alertMutants each restore a way in which a page has been lost in the past.
 var alertMutants = []mutant{
 	{"alerts: a node that boots without quorum knows no targets", []sourceEdit{
-		{alertsDir + "alerts.go", "if r.Known == nil {", "if true {"}}, 0, caughtByAlerts},
+		{alertsDir + "alerts.go", "if r.Known == nil {", "if true {"}}, caughtByAlerts},
 	{"alerts: a held-back resolution hides a new outage", []sourceEdit{
-		{alertsDir + "compose/damping.go", "return isNewCause || lasted >= recurrenceDelay || x.wasUrgent && lasted >= urgentRecurrenceDelay", "return lasted < 0"}}, 0, caughtByAlerts},
+		{alertsDir + "compose/damping.go", "return isNewCause || lasted >= recurrenceDelay || x.wasUrgent && lasted >= urgentRecurrenceDelay", "return lasted < 0"}}, caughtByAlerts},
 	{"alerts: a new outage joins an incident that is already open", []sourceEdit{
-		{alertsDir + "compose/parts.go", "cmd.NewIncident && s.Has(state.RuleOutagesPage)", "false"}}, 0, caughtByAlerts},
+		{alertsDir + "compose/parts.go", "cmd.NewIncident && s.Has(state.RuleOutagesPage)", "false"}}, caughtByAlerts},
 	{"alerts: only the first node reports the loss of the leader", []sourceEdit{
-		{alertsDir + "leaderless.go", "return min(turn, maxTurns)", "return 1000 * turn"}}, 0, caughtByAlerts},
+		{alertsDir + "leaderless.go", "return min(turn, maxTurns)", "return 1000 * turn"}}, caughtByAlerts},
 	{"alerts: flapping leaders report nothing", []sourceEdit{
-		{alertsDir + "leadership.go", "l.elections >= flappingElections ||", "false ||"}}, 0, caughtByAlerts},
+		{alertsDir + "leadership.go", "l.elections >= flappingElections ||", "false ||"}}, caughtByAlerts},
 	{"alerts: a leader that cannot commit tells nobody", []sourceEdit{
-		{alertsDir + "leadership.go", "if err != nil && r.Leads() {", "if false {"}}, 0, caughtByAlerts},
+		{alertsDir + "leadership.go", "if err != nil && r.Leads() {", "if false {"}}, caughtByAlerts},
 	{"alerts: a crash in a forgotten maintenance mode counts as planned work", []sourceEdit{
-		{alertsDir + "snapshot.go", "return maintenancePageDelay,", "return plannedWorkPageDelay,"}}, 0, caughtByAlerts},
+		{alertsDir + "snapshot.go", "return maintenancePageDelay,", "return plannedWorkPageDelay,"}}, caughtByAlerts},
 	{"alerts: a requested operation that hangs stays a warning", []sourceEdit{
-		{alertsDir + "snapshot.go", "return orderedPageDelay, reason.Warning", "return time.Hour, reason.Warning"}}, 0, caughtByAlerts},
+		{alertsDir + "snapshot.go", "return orderedPageDelay, reason.Warning", "return time.Hour, reason.Warning"}}, caughtByAlerts},
 }

@@ -6,8 +6,10 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -111,7 +113,8 @@ func (m *mutatedFile) add(n int, text string) error {
 	if rest != changedRest || len(original) != len(changed) {
 		return fmt.Errorf("a mutant may change functions only")
 	}
-	for key, f := range changed {
+	for _, key := range slices.Sorted(maps.Keys(changed)) { // A fixed order lets Go reuse the build.
+		f := changed[key]
 		if f.textOf(f) == original[key].textOf(original[key]) {
 			continue
 		}

@@ -5,48 +5,48 @@ var diskMutants = []mutant{
 	{"disks are reserved by mount point only, not by their identity", []sourceEdit{
 		{"state/reserve.go", "\tcase !s.Has(RuleObjectClaims):", "	case true:"},
 		{"state/check_claims.go", "\tif !old.Has(RuleObjectClaims) {", "	if true {"},
-		{"core/owner_disks.go", "\t\tcase !m.st.Has(state.RuleObjectClaims) && !l.keep.allowed:", "		case true:"}}, 64, ""},
+		{"core/owner_disks.go", "\t\tcase !m.st.Has(state.RuleObjectClaims) && !l.keep.allowed:", "		case true:"}}, caughtByAnyWorld},
 	{"a disk is mounted before the log has assigned it to the owner", []sourceEdit{
-		{"core/owner_disks.go", "\t\tcase !m.st.Has(state.RuleObjectClaims) && !l.keep.allowed:", "		case true:"}}, 64, ""},
+		{"core/owner_disks.go", "\t\tcase !m.st.Has(state.RuleObjectClaims) && !l.keep.allowed:", "		case true:"}}, caughtByAnyWorld},
 	{"a disk claim does not wait for the previous owner to release the disk", []sourceEdit{
 		{"state/cmd_claim_disk.go", "d.Waits = c.s.Reserved().conflictingGroup(g.Name, d.Claims)", "d.Waits = \"\""},
-		{"state/disks.go", "o.group != g.Name && c.ConflictsWith(o.Claim)", "false"}}, 64, ""},
+		{"state/disks.go", "o.group != g.Name && c.ConflictsWith(o.Claim)", "false"}}, caughtByAnyWorld},
 	{"a change of a group ends its claims on disks that it still uses", []sourceEdit{
-		{"state/cmd_settled.go", "func(d Disk) bool { return !d.belongsTo(g.Held) }", "func(d Disk) bool { return true }"}}, 64, ""},
+		{"state/cmd_settled.go", "func(d Disk) bool { return !d.belongsTo(g.Held) }", "func(d Disk) bool { return true }"}}, caughtByAnyWorld},
 	{"a group that is being stopped keeps waiting for a disk", []sourceEdit{
-		{"core/owner.go", "if l == nil || l.serial != serial || l.state != localActive {", "if l == nil || l.serial != serial {"}}, 0, caughtByCore},
+		{"core/owner.go", "if l == nil || l.serial != serial || l.state != localActive {", "if l == nil || l.serial != serial {"}}, caughtByCore},
 	{"a start does not wait until another group has released the disk", []sourceEdit{
-		{"core/owner.go", "return l.leftover || why.IsZero()", "return l.leftover || why.IsZero() || true"}}, 0, caughtByCore},
+		{"core/owner.go", "return l.leftover || why.IsZero()", "return l.leftover || why.IsZero() || true"}}, caughtByCore},
 	{"stacks: a disk is added to a running group, which does not wait for it", []sourceEdit{
-		{"state/held.go", " || changesDisks(g.Held, gc.Resources) {", " {"}}, 100, caughtByAvailability},
+		{"state/held.go", " || changesDisks(g.Held, gc.Resources) {", " {"}}, "TestStackAvailability"},
 	{"stacks: groups that exchange disks wait for each other", []sourceEdit{
-		{"state/held.go", "gc == nil || g.mustStopToFreeResources(gc)", "gc == nil"}}, 100, caughtByAvailability},
+		{"state/held.go", "gc == nil || g.mustStopToFreeResources(gc)", "gc == nil"}}, "TestStackAvailability"},
 	{"stacks: a running group waits for a disk that its node cannot stop", []sourceEdit{
-		{"plan/former_owners.go", "former == nil || c.f.failedStop(former)", "true || c.f.failedStop(former)"}}, 1000, caughtByAvailability},
+		{"plan/former_owners.go", "former == nil || c.f.failedStop(former)", "true || c.f.failedStop(former)"}}, "TestStackAvailability"},
 	{"stacks: a running group that lacks a disk is not reported as down", []sourceEdit{
-		{"plan/former_owners.go", "former == nil || !c.isRunning()", "true"}}, 0, caughtByPlan},
+		{"plan/former_owners.go", "former == nil || !c.isRunning()", "true"}}, caughtByPlan},
 	{"stacks: a volume on reserved disks needs fencing", []sourceEdit{
-		{"state/proof.go", "case r.Disks != nil && r.Disks.Life > 0:", "case r.IsDisk() && r.Disks.Life > 0:"}}, 0, caughtByReservedDisks},
+		{"state/proof.go", "case r.Disks != nil && r.Disks.Life > 0:", "case r.IsDisk() && r.Disks.Life > 0:"}}, caughtByReservedDisks},
 	{"stacks: the address deadline shortens the wait for a disk", []sourceEdit{
-		{"state/address_deadline.go", "list[i].IsStorage()", "list[i].Filesystem != nil"}}, 0, caughtByReservedDisks},
+		{"state/address_deadline.go", "list[i].IsStorage()", "list[i].Filesystem != nil"}}, caughtByReservedDisks},
 	{"stacks: a volume may start before the last disk", []sourceEdit{
-		{"state/reserved_disks.go", "len(taken) < max(len(disks), 1)", "len(taken) == 0"}}, 0, caughtByState},
+		{"state/reserved_disks.go", "len(taken) < max(len(disks), 1)", "len(taken) == 0"}}, caughtByState},
 	{"disk keys: a disk from another group is reserved with the epoch", []sourceEdit{
-		{"core/owner_disk_keys.go", "if key == 0 || m.history.wasHeldByOtherSince(l.name, d, key) {", "if key == 0 {"}}, 0, caughtByReservedDisks},
+		{"core/owner_disk_keys.go", "if key == 0 || m.history.wasHeldByOtherSince(l.name, d, key) {", "if key == 0 {"}}, caughtByReservedDisks},
 	{"disk keys: the epoch is used although entries may have been missed", []sourceEdit{
-		{"core/owner_disk_keys.go", "uint64(l.epoch) > max(m.inc.Gen, m.history.restoredAt)", "true"}}, 0, caughtByReservedDisks},
+		{"core/owner_disk_keys.go", "uint64(l.epoch) > max(m.inc.Gen, m.history.restoredAt)", "true"}}, caughtByReservedDisks},
 	{"disk keys: a snapshot does not count as missed entries", []sourceEdit{
-		{"core/owner_disk_keys.go", "max(m.inc.Gen, m.history.restoredAt)", "m.inc.Gen"}}, 0, caughtByReservedDisks},
+		{"core/owner_disk_keys.go", "max(m.inc.Gen, m.history.restoredAt)", "m.inc.Gen"}}, caughtByReservedDisks},
 	{"disk keys: the epoch is never used, so an older version cannot adopt a mount", []sourceEdit{
-		{"core/owner_disk_keys.go", "		key = l.epoch\n", ""}}, 0, caughtByReservedDisks},
+		{"core/owner_disk_keys.go", "		key = l.epoch\n", ""}}, caughtByReservedDisks},
 	{"disk keys: a key is not recorded for the next process", []sourceEdit{
-		{"core/owner_disk_keys.go", "DiskKey{d, key})\n		m.record()\n", "DiskKey{d, key})\n"}}, 0, caughtByReservedDisks},
+		{"core/owner_disk_keys.go", "DiskKey{d, key})\n		m.record()\n", "DiskKey{d, key})\n"}}, caughtByReservedDisks},
 	{"disk keys: the key of a disk that was given away is used again", []sourceEdit{
-		{"core/owner_change.go", "		o.disks.forgetDroppedKeys(l)\n", ""}}, 0, caughtByReservedDisks},
+		{"core/owner_change.go", "		o.disks.forgetDroppedKeys(l)\n", ""}}, caughtByReservedDisks},
 	{"disk keys: an upgrade changes the key of a mounted disk", []sourceEdit{
-		{"core/owner_disk_keys.go", "	if keys == nil {", "	if false {"}}, 0, caughtByReservedDisks},
+		{"core/owner_disk_keys.go", "	if keys == nil {", "	if false {"}}, caughtByReservedDisks},
 	{"disk keys: an upgrade keeps the epoch for a disk that could not be mounted", []sourceEdit{
-		{"core/owner_disk_keys.go", "if len(k.Disk.Claims) == 0 && g.FindAdded(k.Disk.Resource) != nil {", "if false {"}}, 0, caughtByReservedDisks},
+		{"core/owner_disk_keys.go", "if len(k.Disk.Claims) == 0 && g.FindAdded(k.Disk.Resource) != nil {", "if false {"}}, caughtByReservedDisks},
 	{"disk keys: two file systems on one disk get different keys", []sourceEdit{
-		{"core/owner_disk_keys.go", "return hasName(k.Disk, c.What) }", "return false }"}}, 0, caughtByCore},
+		{"core/owner_disk_keys.go", "return hasName(k.Disk, c.What) }", "return false }"}}, caughtByCore},
 }

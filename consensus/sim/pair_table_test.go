@@ -6,7 +6,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -180,45 +179,49 @@ func TestTableOfFailures(t *testing.T) {
 	if *tableRows > 0 && !isRewriting() {
 		rows = rows[:min(*tableRows, len(rows))]
 	}
-	lines := make([]string, len(rows))
-	forEachSeed(len(rows), func(n uint64) bool {
-		row := rows[n-*firstSeed]
-		var names []string
-		for _, f := range row {
-			names = append(names, f.name)
-		}
-		line := "| " + strings.Join(names, " + ")
-		for _, o := range []Options{{Witness: true}, {Pair: defaultStore}, {Pair: vote.BMC}} {
-			o.Profile = "default"
-			cell := "-"
-			if o.Pair != vote.BMC || !slices.Contains(names, witnessFailure) {
-				cell = describeOutcome(t, o, row)
-			}
-			if o.Watchdog = true; strings.HasPrefix(cell, "waits") {
-				if with := describeOutcome(t, o, row); !strings.HasPrefix(with, "waits") {
-					cell += "; with a watchdog, " + with
-				}
-			}
-			line += " | " + cell
-		}
-		lines[n-*firstSeed] = line + " |\n"
-		return true
-	})
-	b, err := os.ReadFile(page)
+	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, rest, _ := strings.Cut(string(b), head)
-	table := strings.Join(lines, "")
-	if isRewriting() {
-		_, after, _ := strings.Cut("\n"+rest, "\n\n")
-		err = os.WriteFile(page, []byte(before+head+table+"\n"+after), 0o644)
-	} else if !strings.HasPrefix(rest, table) {
-		err = fmt.Errorf("%s says something else (-rewrite):\n%s", page, table)
+	before, rest, _ := strings.Cut(string(text), head)
+	table, after, _ := strings.Cut(rest+"\n", "\n\n")
+	lines, documented := make([]string, len(rows)), strings.Split(table, "\n")
+	inParallel(len(rows), func(n int) {
+		var names []string
+		for _, f := range rows[n] {
+			names = append(names, f.name)
+		}
+		t.Run(strings.Join(names, " + "), func(t *testing.T) {
+			lines[n] = simulateRow(t, names, rows[n])
+			if !isRewriting() && (n >= len(documented) || documented[n] != lines[n]) {
+				t.Errorf("row %d in %s should be (-rewrite):\n%s", n+1, page, lines[n])
+			}
+		})
+	})
+	if isRewriting() && !slices.Contains(lines, "") {
+		if err := os.WriteFile(page, []byte(strings.TrimRight(before+head+strings.Join(lines, "\n")+"\n\n"+after, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if err != nil {
-		t.Error(err)
+}
+
+// simulateRow returns the line of the table for failures that happen together.
+func simulateRow(t *testing.T, names []string, failures []componentFailure) string {
+	line := "| " + strings.Join(names, " + ")
+	for _, o := range []Options{{Witness: true}, {Pair: defaultStore}, {Pair: vote.BMC}} {
+		o.Profile = "default"
+		cell := "-"
+		if o.Pair != vote.BMC || !slices.Contains(names, witnessFailure) {
+			cell = describeOutcome(t, o, failures)
+		}
+		if o.Watchdog = true; strings.HasPrefix(cell, "waits") {
+			if with := describeOutcome(t, o, failures); !strings.HasPrefix(with, "waits") {
+				cell += "; with a watchdog, " + with
+			}
+		}
+		line += " | " + cell
 	}
+	return line + " |"
 }
 
 // isRewriting reports whether the -rewrite flag of the datadriven package is set.
@@ -228,24 +231,20 @@ func isRewriting() bool { return flag.Lookup("rewrite").Value.String() == "true"
 // table or from injectPairFault begin and end at random times. The usual invariants must hold, and the service
 // must be running again at the end.
 func TestFailuresAtAnyTime(t *testing.T) {
-	for _, name := range []string{"node", "store", "bmc"} {
-		if *witnessTypeFlag != "" && *witnessTypeFlag != name {
-			continue
-		}
-		var mu sync.Mutex
-		var sum Stats
-		begun := time.Now()
-		forEachSeed(*pairRuns, func(seed uint64) bool {
-			w := runShortPairWorld(seed, Options{Witness: name == "node", Pair: map[string]string{"store": defaultStore, "bmc": vote.BMC}[name]})
-			mu.Lock()
-			defer mu.Unlock()
-			sum = addStats(sum, w.stats)
-			return w.reportViolations(t, seed)
+	for _, witness := range []string{"node", "store", "bmc"} {
+		t.Run(witness, func(t *testing.T) {
+			var sum totals
+			window{normal: 10, slow: 60, required: func() map[string]int {
+				if witness == "node" {
+					return map[string]int{"fence": sum.Fences}
+				}
+				return map[string]int{"fence": sum.Fences, "node that continued alone": sum.Alone}
+			}}.run(t, func(seed uint64) bool {
+				w := runShortPairWorld(seed, Options{Witness: witness == "node", Pair: map[string]string{"store": defaultStore, "bmc": vote.BMC}[witness]})
+				sum.add(w.stats)
+				return w.reportViolations(t, seed)
+			})
 		})
-		fmt.Printf("sim: %d short worlds of two machines (%s) in %v: %+v\n", *pairRuns, name, time.Since(begun).Round(time.Second), sum)
-		if *pairRuns >= 100 && !t.Failed() && (sum.Fences == 0 || name != "node" && sum.Alone == 0) {
-			t.Error("the simulations never fenced a node, or no node ever continued without its peer")
-		}
 	}
 }
 

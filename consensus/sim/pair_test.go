@@ -1,13 +1,8 @@
 package sim
 
 import (
-	"flag"
-	"fmt"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,54 +11,20 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-var (
-	pairRuns        = flag.Int("pairs", byTier(10, 100), "how many worlds TestPairs runs for each type of witness")
-	witnessTypeFlag = flag.String("way", "", "run only this type of witness: node, store or bmc")
-)
-
-// forEachSeed calls f for n seeds in parallel, starting at -from. It stops early when f has returned false as
-// often as -stop allows.
-func forEachSeed(n int, f func(seed uint64) bool) {
-	var next, bad atomic.Int64
-	var wg sync.WaitGroup
-	for range runtime.GOMAXPROCS(0) {
-		wg.Go(func() {
-			for i := next.Add(1); i <= int64(n) && bad.Load() < int64(*maxFailures); i = next.Add(1) {
-				if !f(*firstSeed + uint64(i) - 1) {
-					bad.Add(1)
-				}
-			}
-		})
-	}
-	wg.Wait()
-}
-
 // TestPairs is like TestSeeds for two-node clusters with a witness vote. It also checks that either node could
 // claim the vote at the end.
 func TestPairs(t *testing.T) {
-	for _, w := range [][2]string{{"store", defaultStore}, {"bmc", vote.BMC}} {
-		if *witnessTypeFlag != "" && *witnessTypeFlag != w[0] {
-			continue
-		}
-		var mu sync.Mutex
-		var sum Stats
-		begun := time.Now()
-		forEachSeed(*pairRuns, func(seed uint64) bool {
-			r := Run(seed, PairOptions(seed, w[1]))
-			mu.Lock()
-			defer mu.Unlock()
-			sum = addStats(sum, r.Stats)
-			if text := strings.Join(r.Trace, "\n"); len(r.Violations) > 0 {
-				t.Errorf("world %d (%s): go test ./consensus/sim -run TestPairs -way %[2]s -from %[1]d -pairs 1\n%[3]s", seed, w[0], text)
-			} else if *printTrace {
-				fmt.Println(text)
-			}
-			return len(r.Violations) == 0
+	for _, witness := range [][2]string{{"store", defaultStore}, {"bmc", vote.BMC}} {
+		t.Run(witness[0], func(t *testing.T) {
+			var sum totals
+			window{normal: 10, slow: 50, required: func() map[string]int {
+				return map[string]int{"node that continued alone": sum.Alone, "renewal": sum.Renewed, "race": sum.Raced, "store fault": sum.StoreFaults, "fence": sum.Fences}
+			}}.run(t, func(seed uint64) bool {
+				r := Run(seed, PairOptions(seed, witness[1]))
+				sum.add(r.Stats)
+				return checkResult(t, seed, r)
+			})
 		})
-		fmt.Printf("sim: %d worlds of two machines (%s) in %v: %+v\n", *pairRuns, w[0], time.Since(begun).Round(time.Second), sum)
-		if seen := []int{sum.Alone, sum.Renewed, sum.Raced, sum.StoreFaults, sum.Fences}; *pairRuns >= 100 && !t.Failed() && slices.Contains(seen, 0) {
-			t.Errorf("the simulations missed a required event: a node continuing without its peer, a renewal, a race, a store fault or a fence")
-		}
 	}
 }
 
@@ -100,20 +61,10 @@ func newSettledWorld(t *testing.T, seed uint64, o Options) *World {
 	return w
 }
 
-// reportViolations fails the test with the trace if the world has violations. It returns true if there are
-// none.
-func (w *World) reportViolations(t *testing.T, seed uint64) bool {
-	t.Helper()
-	if len(w.violations) > 0 {
-		t.Errorf("world %d (%+v):\n%s", seed, w.opt, strings.Join(w.trace, "\n"))
-	}
-	return len(w.violations) == 0
-}
-
 // TestPairsDoNotNeedTheirStore checks that faults of the witness store cause no restart and no election while
 // both nodes are healthy.
 func TestPairsDoNotNeedTheirStore(t *testing.T) {
-	forEachSeed(max(1, *pairRuns/10), func(seed uint64) bool {
+	window{normal: 1, slow: 10}.run(t, func(seed uint64) bool {
 		w := newSettledWorld(t, seed*2, Options{Pair: []string{defaultStore, vote.BMC}[seed%2]})
 		was := w.stats
 		for range 20 {
@@ -207,17 +158,16 @@ func TestPairsKeepServing(t *testing.T) {
 			return time.Minute
 		},
 	} {
-		seeds := []uint64{0, 5} // One seed uses a store and the other the BMCs, with different leaders.
-		if *pairRuns >= 100 {
-			seeds = []uint64{0, 1, 2, 3, 4, 5, 6, 7}
-		}
-		for _, seed := range seeds {
-			w := newSettledWorld(t, seed, Options{Pair: []string{defaultStore, vote.BMC}[seed/4], Profile: "default"})
-			most := scenario(w, w.machines[0], w.machines[1])
-			if pause, served := w.measureOutage(most + 20*time.Second); !served || pause > most {
-				w.violationf("%s: no service for %v", name, pause)
-			}
-			w.reportViolations(t, seed)
-		}
+		t.Run(name, func(t *testing.T) {
+			window{normal: 2, slow: 8}.run(t, func(n uint64) bool {
+				seed := (n - 1) * 5 % 8 // The first two use a store and the BMCs, with different leaders.
+				w := newSettledWorld(t, seed, Options{Pair: []string{defaultStore, vote.BMC}[seed/4], Profile: "default"})
+				most := scenario(w, w.machines[0], w.machines[1])
+				if pause, served := w.measureOutage(most + 20*time.Second); !served || pause > most {
+					w.violationf("%s: no service for %v", name, pause)
+				}
+				return w.reportViolations(t, seed)
+			})
+		})
 	}
 }

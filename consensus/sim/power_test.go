@@ -1,11 +1,8 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
-	"runtime"
-	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,43 +11,20 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-var powerRuns = flag.Int("power-runs", byTier(10, 150), "how many short worlds TestPower runs")
-
 // TestPower checks short worlds in which machines lose power or are isolated while their fence devices are
 // slow, unreachable or freshly restarted. No operator switches anything on or off. Besides the usual
 // invariants, every machine that has power must be running at the end.
 func TestPower(t *testing.T) {
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	worlds := *powerRuns
-	next, bad, fences, late := *firstSeed, 0, 0, 0
-	for range runtime.GOMAXPROCS(0) {
-		wg.Go(func() {
-			for {
-				mu.Lock()
-				seed, done := next, next >= *firstSeed+uint64(worlds) || bad >= *maxFailures
-				next++
-				mu.Unlock()
-				if done {
-					return
-				}
-				w := runPowerWorld(seed)
-				mu.Lock()
-				fences += w.stats.Fences
-				late += w.stats.Late
-				if len(w.violations) > 0 {
-					bad++
-					t.Errorf("world %d (%+v): go test ./consensus/sim -run TestPower -from %d -power-runs 1\n%s", seed, w.opt, seed, strings.Join(w.trace, "\n"))
-				}
-				mu.Unlock()
-			}
-		})
-	}
-	wg.Wait()
-	fmt.Printf("sim: %d short worlds: %d failed, %d fences, %d late shots\n", worlds, bad, fences, late)
-	if worlds >= 50 && bad == 0 && (fences < worlds/2 || late == 0) {
-		t.Error("the simulations produced too few fences or no late power command")
-	}
+	var sum totals
+	var worlds atomic.Int64
+	window{normal: 10, slow: 80, required: func() map[string]int {
+		return map[string]int{"fence per two worlds": 2 * sum.Fences / int(worlds.Load()), "late power command": sum.Late}
+	}}.run(t, func(seed uint64) bool {
+		w := runPowerWorld(seed)
+		sum.add(w.stats)
+		worlds.Add(1)
+		return w.reportViolations(t, seed)
+	})
 }
 
 // runPowerWorld runs one world of TestPower. A virtual machine may stay off if its fence lost the answer to a

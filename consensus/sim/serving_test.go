@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,8 +11,6 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-var servingRuns = flag.Int("serving-runs", 8, "how many random worlds TestServingSeeds runs")
 
 // testDrain is longer than the stop timeout and the leader's allowance together, so a drain that counted against the stop
 // timeout would get the node fenced.
@@ -218,7 +215,7 @@ func TestServingEndsBeforeExpiry(t *testing.T) {
 
 // TestServingSeeds is like TestSeeds with a connection drain, so that faults hit groups that are draining.
 func TestServingSeeds(t *testing.T) {
-	forEachSeed(*servingRuns, func(seed uint64) bool {
+	window{normal: 8, slow: 16}.run(t, func(seed uint64) bool {
 		o := SeedOptions(seed * 13) // Consecutive seeds differ only in their class of faults.
 		o.Older, o.ConnectionDrain = false, time.Duration(1+seed%4)*1500*time.Millisecond
 		w := newWorld(seed, o)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -15,8 +14,6 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-var statusSeeds = flag.Int("status-seeds", byTier(2, 200), "how many random worlds TestStatus runs")
 
 // statusScenario is a scripted scenario for the status judge. It begins with db running on node1 and with node3
 // as the leader.
@@ -136,11 +133,15 @@ func TestStatus(t *testing.T) {
 			}
 		})
 	}
-	for seed := *firstSeed; seed < *firstSeed+uint64(*statusSeeds); seed++ {
-		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
+}
+
+// TestStatusSeeds runs the status judge in random worlds.
+func TestStatusSeeds(t *testing.T) {
+	window{normal: 2, slow: 50}.run(t, func(seed uint64) bool {
+		return t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			runJudged(t, newWorld(seed, statusOptions(seed)), func(w *World) { w.runSeed(seed) })
 		})
-	}
+	})
 }
 
 // statusOptions derives a world from a seed. It leaves out the gentle classes, in which status has little to say.

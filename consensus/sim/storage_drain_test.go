@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -56,27 +55,23 @@ func TestStorageDrain(t *testing.T) {
 
 // TestStorageDrainSeeds checks that random faults lose no write of a database that fails over without the drain time.
 func TestStorageDrainSeeds(t *testing.T) {
-	forEachSeed(byTier(3, 100), func(seed uint64) bool {
+	window{normal: 3, slow: 30}.run(t, func(seed uint64) bool {
 		o := replicaWorldOptions(seed, 2+int(seed%2))
 		o.Async, o.Format8, o.Adjust = false, false, withDatabaseKind("postgresql", 0)
-		r := Run(seed, o)
-		if len(r.Violations) > 0 {
-			t.Errorf("seed %d:\nVIOLATION %s", seed, strings.Join(r.Violations, "\nVIOLATION "))
-		}
-		return len(r.Violations) == 0
+		return checkResult(t, seed, Run(seed, o))
 	})
 }
 
 // storageDrainMutants each change which resources are exempt from the drain time.
 var storageDrainMutants = []mutant{
 	{"storage drain: a synchronous database waits", []sourceEdit{
-		{"state/storage_drain.go", "err == nil && options.MaxLoss == 0", "err == nil && false"}}, 1, caughtByStorageDrain},
+		{"state/storage_drain.go", "err == nil && options.MaxLoss == 0", "err == nil && false"}}, caughtByStorageDrain},
 	{"storage drain: an asynchronous database does not wait", []sourceEdit{
-		{"state/storage_drain.go", " && options.MaxLoss == 0", ""}}, 1, caughtByStorageDrain},
+		{"state/storage_drain.go", " && options.MaxLoss == 0", ""}}, caughtByStorageDrain},
 	{"storage drain: no replicated resource waits", []sourceEdit{
-		{"state/storage_drain.go", `r.Kind() != "postgresql"`, "r.Other == nil"}}, 1, caughtByStorageDrain},
+		{"state/storage_drain.go", `r.Kind() != "postgresql"`, "r.Other == nil"}}, caughtByStorageDrain},
 	{"storage drain: a database exempts its whole group", []sourceEdit{
-		{"state/storage_drain.go", "&& r.ToleratesLateWrites()", "&& g.Held[0].ToleratesLateWrites()"}}, 1, caughtByStorageDrain},
+		{"state/storage_drain.go", "&& r.ToleratesLateWrites()", "&& g.Held[0].ToleratesLateWrites()"}}, caughtByStorageDrain},
 	{"storage drain: the exemption applies in older log formats", []sourceEdit{
-		{"state/storage_drain.go", "c.has(RuleNoDrainForOwnCopy) && ", ""}}, 1, caughtByStorageDrain},
+		{"state/storage_drain.go", "c.has(RuleNoDrainForOwnCopy) && ", ""}}, caughtByStorageDrain},
 }

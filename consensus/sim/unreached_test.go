@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"regexp"
 	"slices"
 	"sync/atomic"
@@ -11,8 +10,6 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-var unreachedRuns = flag.Int("unreached-runs", byTier(5, 200), "how many worlds TestUnreachedSeeds runs")
 
 // newWorldWithStoppedDB returns a cluster that node3 leads, in which db is stopped and prefers node1. With two groups, web
 // runs on node1.
@@ -221,7 +218,9 @@ var stalledGrantLine = regexp.MustCompile(`will be stopped and released: .* has 
 func TestUnreachedSeeds(t *testing.T) {
 	classes := []Class{ClassAll, ClassNetwork, ClassProcess, ClassPower, ClassService}
 	var revoked atomic.Int64
-	forEachSeed(*unreachedRuns, func(seed uint64) bool {
+	window{normal: 5, slow: 50, required: func() map[string]int {
+		return map[string]int{"grant that was revoked because of a hung disk": int(revoked.Load())}
+	}}.run(t, func(seed uint64) bool {
 		o := SeedOptions(seed * uint64(numClasses))
 		o.Class, o.Log, o.Groups = classes[seed%uint64(len(classes))], true, max(o.Groups, 2)
 		w := newWorld(seed, o)
@@ -248,8 +247,4 @@ func TestUnreachedSeeds(t *testing.T) {
 		}
 		return w.reportViolations(t, seed)
 	})
-	t.Logf("%d of %d worlds revoked a grant because of a hung disk", revoked.Load(), *unreachedRuns)
-	if *unreachedRuns >= 100 && revoked.Load() == 0 {
-		t.Error("no world revoked a grant because of a hung disk, so the test proves nothing")
-	}
 }

@@ -34,7 +34,7 @@ const (
 	lockPollInterval = time.Millisecond
 	// idlePollInterval is the time between polls while the node has no VIP. A netlink event wakes the agent
 	// when one appears.
-	idlePollInterval = 50 * time.Millisecond
+	idlePollInterval = 250 * time.Millisecond
 	// minReportInterval is the shortest time between two reports that a VIP is still present. The last sighting
 	// is not lost, because the release record includes it.
 	minReportInterval = 50 * time.Millisecond

@@ -13,7 +13,7 @@ import (
 // floodWithCommands sends count commands that change nothing to a node, with the given number in progress at a time.
 func (s *scenario) floodWithCommands(node, group string, count, parallel int) {
 	s.Helper()
-	s.runOn(node, "curl", "-sSZ", "--parallel-max", fmt.Sprint(parallel), "--unix-socket", controlSocket,
+	s.runOn(node, "curl", "-sSZ", "--parallel-max", fmt.Sprint(parallel), "--unix-socket", cluster.ControlSocket,
 		"-d", `{"kind":"group-cleanup","group":"`+group+`"}`, fmt.Sprintf("http://picket/v1/operate?n=[1-%d]", count))
 }
 

@@ -367,7 +367,7 @@ func (s *scenario) discoverRoutes(program string) []string {
 func (s *scenario) callRoute(node, route, query, body string) response {
 	s.Helper()
 	method, path, _ := strings.Cut(route, " ")
-	argv := []string{"curl", "-sS", "-w", "%{stderr}%{http_code}", "--unix-socket", controlSocket, "http://picket" + path + query}
+	argv := []string{"curl", "-sS", "-w", "%{stderr}%{http_code}", "--unix-socket", cluster.ControlSocket, "http://picket" + path + query}
 	if method == "POST" {
 		argv = append(argv, "-d", body)
 	}

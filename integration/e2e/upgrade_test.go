@@ -157,8 +157,6 @@ func (s *scenario) assertConfigRefused(node, file string) {
 	}
 }
 
-const controlSocket = "/run/picket/picket.sock"
-
 // installProgram atomically installs program under name on all nodes, as a package manager would.
 func (s *scenario) installProgram(program, name string) {
 	s.Helper()

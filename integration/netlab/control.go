@@ -75,9 +75,12 @@ func (s *supervisor) serveConn(c *net.UnixConn) {
 		defer s.tools.subscribe(func(line string) { respond(controlReply{Kind: replyEcho, Text: line}) })()
 	}
 	r := controlReply{Kind: replyDone}
-	if req.Op == "exec" {
+	switch req.Op {
+	case "exec":
 		r.Code, err = s.exec(c, req, files, respond)
-	} else {
+	case opConnect:
+		err = s.connect(req, files)
+	default:
 		r.Data, err = s.handleRequest(req)
 	}
 	if err != nil {
@@ -89,7 +92,7 @@ func (s *supervisor) serveConn(c *net.UnixConn) {
 	}
 }
 
-// handleRequest executes any request other than exec and returns the data for the reply.
+// handleRequest executes any request without attached files and returns the data for the reply.
 func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) {
 	switch req.Op {
 	case "status":
@@ -202,6 +205,22 @@ func (s *supervisor) removeLinkFaults(req controlRequest) error {
 	}
 	n, err := s.sw.removeLinkFaults(req.Node, req.Link)
 	s.rec.Add(check.Record{Stream: check.StreamFault, Kind: "heal", Node: req.Node, Text: fmt.Sprintf("restored %d link(s) %s", n, req.Link)})
+	return err
+}
+
+// connect connects the socket that the client passed to a Unix socket on a node.
+func (s *supervisor) connect(req controlRequest, files []*os.File) error {
+	if len(files) != 1 || len(req.Argv) != 1 {
+		return errors.New("a request to connect requires a socket and a path")
+	}
+	m, err := s.findMachine(req.Node, true)
+	if err != nil {
+		return err
+	}
+	l, err := m.currentInstance()
+	if err == nil {
+		_, err = l.call(initRequest{Op: opConnect, Argv: req.Argv}, files...)
+	}
 	return err
 }
 

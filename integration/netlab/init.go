@@ -29,9 +29,10 @@ type initConfig struct {
 
 // Operations of a node's init process.
 const (
-	opRun    = "run"    // start Argv with the three attached files; replies initStarted, then initExited
-	opSignal = "signal" // send Sig to Pid, or to a process group if Pid is negative
-	opList   = "list"   // list the node's processes
+	opRun     = "run"     // start Argv with the three attached files; replies initStarted, then initExited
+	opSignal  = "signal"  // send Sig to Pid, or to a process group if Pid is negative
+	opList    = "list"    // list the node's processes
+	opConnect = "connect" // connect the attached socket to the path Argv[0]
 )
 
 // initRequest is a request from the supervisor to a node's init process.
@@ -139,6 +140,8 @@ func (p *initProcess) handle(req initRequest, files []*os.File) {
 		if err = unix.Kill(req.Pid, unix.Signal(req.Sig)); err != nil {
 			err = fmt.Errorf("signal process %d: %w", req.Pid, err)
 		}
+	case opConnect:
+		err = unix.Connect(int(files[0].Fd()), &unix.SockaddrUnix{Name: req.Argv[0]})
 	case opList:
 		r.Procs, err = listProcesses()
 	default:

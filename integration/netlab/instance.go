@@ -180,8 +180,8 @@ func (l *instance) awaitReply(c <-chan initReply) (initReply, error) {
 }
 
 // call sends a request to the init process and returns its single reply.
-func (l *instance) call(req initRequest) (initReply, error) {
-	c, err := l.sendRequest(req)
+func (l *instance) call(req initRequest, files ...*os.File) (initReply, error) {
+	c, err := l.sendRequest(req, files...)
 	if err != nil {
 		return initReply{}, err
 	}

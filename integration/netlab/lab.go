@@ -79,7 +79,7 @@ func (l *Lab) dial() (*net.UnixConn, error) {
 }
 
 // call sends a request and waits for its final reply. If out is not nil, the reply's data is decoded into it.
-func (l *Lab) call(ctx context.Context, req controlRequest, out any) error {
+func (l *Lab) call(ctx context.Context, req controlRequest, out any, files ...*os.File) error {
 	timeout := requestTimeout
 	if req.Op == "signal" {
 		timeout += stopTimeout
@@ -93,7 +93,7 @@ func (l *Lab) call(ctx context.Context, req controlRequest, out any) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	req.Echo = l.echo != nil
-	if err := send(c, req); err != nil {
+	if err := send(c, req, files...); err != nil {
 		return err
 	}
 	r, err := l.awaitReply(ctx, c)
@@ -338,6 +338,21 @@ func (l *Lab) Exec(ctx context.Context, node string, argv, env []string, stdio [
 	}()
 	r, err := l.awaitReply(ctx, c)
 	return r.Code, err
+}
+
+// DialUnix connects to the Unix socket at path on a node. It costs far less than running a client there.
+func (l *Lab) DialUnix(ctx context.Context, node, path string) (net.Conn, error) {
+	// The node's init process must not block if the backlog of a paused server is full.
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, fmt.Errorf("make a socket: %w", err)
+	}
+	socket := os.NewFile(uintptr(fd), path)
+	defer socket.Close()
+	if err := l.call(ctx, controlRequest{Op: opConnect, Node: node, Argv: []string{path}}, nil, socket); err != nil {
+		return nil, fmt.Errorf("connect to %s on %s: %w", path, node, err)
+	}
+	return net.FileConn(socket)
 }
 
 // Output holds the output and the exit code of a program.

@@ -348,7 +348,7 @@ func (m *machine) startAddressAgent(l *instance) error {
 	if err != nil {
 		return fmt.Errorf("encode the agent's configuration: %w", err)
 	}
-	req := initRequest{Self: true, Argv: []string{"picket-lab-agent", argAgent, string(b), m.lab.dir}, Env: []string{"PATH=" + nodePath}}
+	req := initRequest{Self: true, Argv: []string{"picket-lab-agent", argAgent, string(b), m.lab.dir}, Env: []string{"PATH=" + nodePath, oneProcessor}}
 	var t *task
 	if cfg.Wire != nil {
 		t, err = m.spawnWithInput(l, req, "console.log", cfg.Wire.Socket)

@@ -86,7 +86,7 @@ func prepareDir(o Options) error {
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		return fmt.Errorf("create the program directory: %w", err)
 	}
-	// The binary is copied so that rebuilding it does not change what the nodes of a running lab execute.
+	// The lab has its own name for the binary, so that rebuilding it does not change what the nodes of a running lab execute.
 	return copyPicketBinary(o.Picket, filepath.Join(bin, "picket"))
 }
 
@@ -96,7 +96,10 @@ func copyPicketBinary(from, to string) error {
 		return fmt.Errorf("open the picket binary: %w", err)
 	}
 	defer src.Close()
-	_ = os.Remove(to) // left by an earlier lab
+	_ = os.Remove(to)                                                                         // left by an earlier lab
+	if target, err := filepath.EvalSymlinks(from); err == nil && os.Link(target, to) == nil { // Labs then share its pages.
+		return nil
+	}
 	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755)
 	if err != nil {
 		return fmt.Errorf("copy the picket binary: %w", err)
@@ -107,6 +110,9 @@ func copyPicketBinary(from, to string) error {
 	}
 	return nil
 }
+
+// oneProcessor is for the environment of the lab's own processes. They mostly wait, and Go would wake a second thread for each event.
+const oneProcessor = "GOMAXPROCS=1"
 
 // launchSupervisor starts the supervisor in new namespaces and waits until it is ready.
 func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error) {
@@ -123,7 +129,7 @@ func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error)
 	defer log.Close()
 	cmd := exec.Command("/proc/self/exe", argSupervisor, o.Dir) // the directory only identifies the process in ps(1)
 	cmd.Args[0] = "picket-lab-supervisor"
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LANG=C.UTF-8"}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LANG=C.UTF-8", oneProcessor}
 	for _, k := range []string{"GORACE", "GOTRACEBACK"} { // needed by the lab's own tests
 		if v := os.Getenv(k); v != "" {
 			cmd.Env = append(cmd.Env, k+"="+v)

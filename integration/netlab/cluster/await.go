@@ -12,9 +12,9 @@ import (
 )
 
 // minPollInterval is the shortest pause between two polls of the cluster.
-const minPollInterval = 60 * time.Millisecond
+const minPollInterval = 150 * time.Millisecond
 
-// SleepAfterPoll sleeps after a poll that started at began. A poll starts a process or two, so the delay grows with
+// SleepAfterPoll sleeps after a poll that started at began. A poll may start processes, so the delay grows with
 // the duration of the poll, up to a second. This keeps polling a small part of the load on a slow host.
 func SleepAfterPoll(ctx context.Context, began time.Time) error {
 	return sleep(ctx, min(max(minPollInterval, 10*time.Since(began)), time.Second))

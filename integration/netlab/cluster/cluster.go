@@ -23,6 +23,8 @@ const (
 	VIP = "192.168.60.200"
 	// WebGroup is the name of the only resource group in the default cluster configuration.
 	WebGroup = "web"
+	// ControlSocket is the path of the daemon's control socket on a node.
+	ControlSocket = "/run/picket/picket.sock"
 	// commandTimeout limits one picket command.
 	commandTimeout = 20 * time.Second
 	// formTimeout limits each wait while the cluster forms.

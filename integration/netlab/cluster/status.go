@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -212,10 +214,27 @@ func (c *Cluster) runPicketJSON(ctx context.Context, node string, into any, args
 	return nil
 }
 
-// StatusFromNode returns the status as one node reports it.
-func (c *Cluster) StatusFromNode(ctx context.Context, node string) (Status, error) {
-	var s Status
-	return s, c.runPicketJSON(ctx, node, &s, "status", "--json")
+// StatusFromNode returns what picket status --json prints on a node. Tests poll it, so it asks the daemon without starting a process.
+func (c *Cluster) StatusFromNode(ctx context.Context, node string) (s Status, err error) {
+	client := http.Client{Timeout: commandTimeout, Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return c.Lab.DialUnix(ctx, node, ControlSocket)
+		},
+		DisableKeepAlives: true,
+	}}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://picket/v1/status", nil)
+	if err != nil {
+		return s, err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return s, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return s, fmt.Errorf("the status of %s: %s", node, response.Status)
+	}
+	return s, json.NewDecoder(response.Body).Decode(&s)
 }
 
 // NodesWithRunningDaemon returns the nodes whose daemon is running, in the lab's order.

@@ -91,6 +91,9 @@ func TestUpgradeOfSnapshots(t *testing.T) {
 		const entries = 1024                                             // the release's SnapshotThreshold
 		for st := s.before; st.Index <= entries; st = s.awaitHealthy() { // A busy daemon refuses some of the requests.
 			s.floodWithCommands(st.Leader, "idle", 384, 8)
+			// Commands that change nothing do not advance st.Index.
+			s.runPicket(st.Leader, "group", "stop", "idle")
+			s.runPicket(st.Leader, "group", "start", "idle")
 		}
 	})
 	tc.runScenario("a snapshot", func(s *scenario) {

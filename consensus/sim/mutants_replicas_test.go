@@ -42,15 +42,15 @@ var replicaMutants = []mutant{
 	{"durability: the default cannot be given up", []sourceEdit{
 		{"state/min_standbys.go", " && !slices.Contains(s.Config.MayCommitAlone, r.ID)", ""}}, "TestDurability"},
 	{"second site: a replica node gets a vote", []sourceEdit{
-		{"core/leader_members.go", "if n.Role == state.ReplicaOnly {", "if false {"}}, "TestSecondSite"},
+		{"core/leader_members.go", "if n.Role == state.ReplicaOnly {", "if false {"}}, "TestSecondSite.*"},
 	{"second site: a replica node counts as one of a pair", []sourceEdit{
-		{"core/shared.go", "VotingPair(s.possibleVoters())", "VotingPair(s.servers)"}}, "TestSecondSite"},
+		{"core/shared.go", "VotingPair(s.possibleVoters())", "VotingPair(s.servers)"}}, "TestSecondSite.*"},
 	{"second site: commits wait for an asynchronous node", []sourceEdit{
-		{"core/replica_view.go", "async != nil,", "false,"}}, "TestSecondSite"},
+		{"core/replica_view.go", "async != nil,", "false,"}}, "TestSecondSite.*"},
 	{"second site: an asynchronous node gets no replica", []sourceEdit{
-		{"core/replica_view.go", "gc.NodesFor(&c), self", "gc.Nodes, self"}}, "TestSecondSite"},
+		{"core/replica_view.go", "gc.NodesFor(&c), self", "gc.Nodes, self"}}, "TestSecondSite.*"},
 	{"second site: a drain counts a replica node toward quorum", []sourceEdit{
-		{"state/drain.go", "total := c.s.CountPossibleVoters()", "total := len(c.s.Nodes)"}}, "TestSecondSite"},
+		{"state/drain.go", "total := c.s.CountPossibleVoters()", "total := len(c.s.Nodes)"}}, "TestSecondSite.*"},
 	{"replicas: a failed switchover does not cancel the move", []sourceEdit{
 		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, caughtByPlan},
 }

@@ -40,6 +40,7 @@ func newCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 // cluster, which no other test should run alongside.
 func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	t.Helper()
+	stall.AwaitSpareCPU(t)
 	stall.LogStallsOnFailure(t)
 	o := cluster.Options{
 		Timing: tolerantTiming,

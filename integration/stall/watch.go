@@ -2,7 +2,7 @@
 // processor time that a hypervisor takes away.
 //
 // A cluster reacts to such a pause as it would to a failure, so a test that fails reports the pauses that happened
-// while it ran. The report helps to find the cause.
+// while it ran. The report helps to find the cause. AwaitSpareCPU keeps parallel tests from causing such pauses.
 package stall
 
 import (
@@ -41,11 +41,11 @@ type Watcher struct {
 	diskWriteStart int64       // when the pending disk probe began; 0 if there is none
 }
 
-// A cpuSample holds the total CPU time since boot, and the part of it that the hypervisor gave to other guests
-// (steal in proc_stat(5)).
+// A cpuSample holds the total CPU time since boot, the part of it that the hypervisor gave to other guests
+// (steal in proc_stat(5)), and the part that was spare (nice, idle and iowait).
 type cpuSample struct {
-	at            int64
-	stolen, total float64 // in kernel clock ticks
+	at                   int64
+	stolen, spare, total float64 // in kernel clock ticks
 }
 
 // A stall is an interval in which the processors or the disk did not respond.
@@ -189,7 +189,10 @@ func parseCPUSample(text string) (s cpuSample) {
 		if err != nil || i > 8 {
 			continue
 		}
-		if s.total += n; i == 8 {
+		switch s.total += n; i {
+		case 2, 4, 5:
+			s.spare += n
+		case 8:
 			s.stolen = n
 		}
 	}

@@ -66,10 +66,18 @@ func TestDescribeSteal(t *testing.T) {
 	if s := parseCPUSample("cpu  100 1 50 800 9 0 10 30 7 0\ncpu0 1 2 3\n"); s.stolen != 30 || s.total != 1000 {
 		t.Errorf("stolen %v of %v, want 30 of 1000", s.stolen, s.total)
 	}
-	w := &Watcher{cpuSamples: []cpuSample{{10, 0, 1000}, {20, 100, 1200}, {30, 130, 1400}}}
+	w := &Watcher{cpuSamples: []cpuSample{{10, 0, 0, 1000}, {20, 100, 0, 1200}, {30, 130, 0, 1400}}}
 	for since, want := range map[int64]string{0: "the hypervisor took 32 % of this machine's CPU time", 25: "", 30: ""} {
 		if got := w.DescribeSteal(since); got != want {
 			t.Errorf("since %d: %q, want %q", since, got, want)
 		}
+	}
+}
+
+func TestSpareShare(t *testing.T) {
+	before := parseCPUSample("cpu  100 100 100 100 100 0 0 0 0 0\ncpu0 1 1 1 1")
+	after := parseCPUSample("cpu  130 120 110 115 105 0 10 10 0 0\ncpu0 1 1 1 1")
+	if got := after.spareSince(before); got != 0.4 {
+		t.Errorf("spare share = %v, want 0.4", got)
 	}
 }

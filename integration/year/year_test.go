@@ -36,6 +36,7 @@ func runScenarios(t *testing.T, names []string, scenarios []scenario) {
 	for i, s := range scenarios {
 		t.Run(names[i], func(t *testing.T) {
 			t.Parallel()
+			stall.AwaitSpareCPU(t)
 			stall.LogStallsOnFailure(t)
 			runAndCheckScenario(t, env, s)
 		})

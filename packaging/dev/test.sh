@@ -53,7 +53,7 @@ covered=
 
 # simulate runs the simulator and the models. They use no real time, so they get only what other tiers leave of the processors.
 simulate() {
-	chrt --idle --pid 0 $BASHPID
+	renice 19 -p $BASHPID >/dev/null && chrt --idle --pid 0 $BASHPID
 	go_test slow ./consensus/sim -timeout 4h -from "$first_seed"
 	go_test slow ./consensus/model/... -timeout 4h
 }
@@ -78,10 +78,8 @@ for tier; do
 	# The programs that a test builds need no C compiler.
 	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0" -p 4 -parallel 5 -timeout 1h ;;
 	slow) go_test integration,slow "$(except ./... "$concurrent $simulation $labs")" -p 3 -parallel 4 -timeout 1h ;;
-	labs)
-		go_test integration,slow ./integration/e2e -parallel 8 -timeout 2h
-		go_test integration,slow "$(except "$labs" ./integration/e2e)" -p 2 -parallel 4 -timeout 1h
-		;;
+	# The tests start as many labs as the processors can bear.
+	labs) go_test integration,slow "$(except "$labs" "")" -p 2 -parallel 16 -timeout 4h ;;
 	big-endian)
 		qemu=$(packaging/dev/install-qemu.sh "${PICKET_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/picket-tools}") || qemu=qemu-s390x
 		GOARCH=s390x go_test "" "$encodings" -exec "$qemu" -timeout 1h

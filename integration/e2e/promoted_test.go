@@ -18,6 +18,9 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
+// agentTimeout bounds the wait for a promotion. The PostgreSQL agents start so many processes that one takes minutes on a busy machine.
+const agentTimeout = 5 * time.Minute
+
 // promotableAgent describes one of Debian's promotable OCF agents, with the shell commands that a test uses to
 // inspect and disrupt its service.
 type promotableAgent struct {
@@ -121,6 +124,7 @@ func testPromotableAgent(t *testing.T, p promotableAgent) {
 		}
 	}
 	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Own = dataDirs })
+	tc.scenarioTimeout = 3 * agentTimeout
 	x := &promotionTest{promotableAgent: p}
 	run := func(name string, body func(*scenario)) {
 		tc.runScenario(name, func(s *scenario) {
@@ -194,7 +198,7 @@ func (*promotionTest) ownerAndPeer(st cluster.Status) (owner, other string) {
 // the latest write.
 func (x *promotionTest) awaitPrimaryOn(s *scenario, node string) {
 	s.Helper()
-	s.awaitStatusWithin(settleTimeout, "store runs on "+node, func(st cluster.Status) bool {
+	s.awaitStatusWithin(agentTimeout, "store runs on "+node, func(st cluster.Status) bool {
 		return st.Group("store").State == "running" && st.Group("store").Owner == node
 	})
 	if !x.scriptSucceeds(s.ctx, s, node, x.primaryCheck) {
@@ -247,7 +251,7 @@ func (x *promotionTest) testFirstStart(s *scenario) {
 			s.runOn(n, "sh", "-ec", x.prepare(n))
 		}
 	}
-	list := []string{x.entry + ", promote: true, monitor: 2s, start_timeout: 2m, stop_timeout: 4m10s", "ip: " + storeAddr + "/24, interface: eth0"}
+	list := []string{x.entry + ", promote: true, monitor: {interval: 5s, timeout: 1m}, start_timeout: 2m, stop_timeout: 4m10s", "ip: " + storeAddr + "/24, interface: eth0"}
 	if x.dataDir == agentPgHome { // The standby receives the last writes through the virtual IP, so that must stop last.
 		slices.Reverse(list)
 	}

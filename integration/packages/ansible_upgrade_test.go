@@ -28,7 +28,7 @@ func TestAnsibleUpgrade(t *testing.T) {
 
 	// An unhealthy cluster is not upgraded at all.
 	c.nodes["node3"].mustRun("systemctl", "stop", "picket")
-	c.playFailing(`\"state\": \"left\"`, "upgrade.yml", "-e", "picket_timeout=2")
+	c.playFailing("NODE_AWAY", "upgrade.yml", "-e", "picket_timeout=2")
 	c.nodes["node3"].mustRun("systemctl", "start", "picket")
 	c.assertVersions(releasedVersion, releasedVersion, releasedVersion)
 

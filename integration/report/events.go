@@ -64,7 +64,6 @@ type tier struct {
 	builds               map[string]*test // build output by import path
 	packagesWithoutTests []string
 	began, endedAt       time.Time
-	elapsed              float64
 	cpu                  float64
 	ended                bool
 	commandError         string // set if the command could not run, or failed although no test did
@@ -92,7 +91,7 @@ func (t *tier) handleEvent(e event) *test {
 		return nil
 	case tierEnd:
 		t.ended, t.commandError = true, cmp.Or(t.commandError, e.Output)
-		t.elapsed, t.endedAt = t.elapsed+e.Elapsed, e.Time
+		t.endedAt = e.Time
 		t.cpu += e.CPU
 		return nil
 	case "build-output", "build-fail":

@@ -27,8 +27,7 @@ func missingForRelease(tiers []*tier) (missing []string) {
 	for _, t := range tiers {
 		for _, x := range t.tests {
 			isUpgrade := slices.ContainsFunc(upgradeTests, func(label string) bool { return strings.HasPrefix(x.label()+"/", label+"/") })
-			isVM := t.name == "vm" && x.name != "TestFigures" // Only make vm-figures runs that test.
-			if x.action == "skip" && (isUpgrade || isVM) {
+			if x.action == "skip" && (isUpgrade || t.name == "vm") {
 				missing = append(missing, x.label()+" was skipped")
 			}
 			passed[x.label()] = x.action == "pass"

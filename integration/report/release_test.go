@@ -9,7 +9,6 @@ import (
 func TestMissingForRelease(t *testing.T) {
 	for _, c := range []struct{ tier, skipped, want string }{
 		{},
-		{tier: "vm", skipped: "integration/vmlab TestFigures"},
 		{tier: "labs", skipped: "integration/e2e TestCompareFormerOwners"},
 		{tier: "vm", skipped: "integration/vmlab TestDRBD", want: "TestDRBD was skipped"},
 		{tier: "labs", skipped: "integration/e2e TestUpgrade", want: "TestUpgrade did not pass"},

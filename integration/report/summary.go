@@ -127,7 +127,7 @@ func printSummary(w io.Writer, tiers []*tier) bool {
 		total.add(c)
 		cpu += t.cpu
 		times = append(times, t.began, cmp.Or(t.endedAt, t.began))
-		fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", t.name, c.passed, c.failed, c.skipped, t.elapsed, t.cpu)
+		fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", t.name, c.passed, c.failed, c.skipped, cmp.Or(t.endedAt, t.began).Sub(t.began).Seconds(), t.cpu)
 	}
 	elapsed := slices.MaxFunc(times, time.Time.Compare).Sub(slices.MinFunc(times, time.Time.Compare)).Seconds()
 	fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", "total", total.passed, total.failed, total.skipped, elapsed, cpu)

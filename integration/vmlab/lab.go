@@ -1,7 +1,7 @@
 // Package vmlab runs a cluster of virtual machines on one host, for behavior that namespaces cannot reproduce:
 // a watchdog reset, a kernel hang or a pause by the hypervisor.
 //
-// The machines run Debian's kernel in QEMU under TCG (software emulation). Two networks connect them to each
+// The machines run Debian's kernel in QEMU, under KVM or TCG (software emulation). Two networks connect them to each
 // other, and a third connects them to their BMCs, which are instances of OpenIPMI's ipmi_sim and really control
 // the machines' power. Each machine has a private disk, and all machines share another disk.
 package vmlab

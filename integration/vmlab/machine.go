@@ -140,7 +140,7 @@ func (m *Machine) startQEMU(extraArgs ...string) error {
 	return nil
 }
 
-// qemuArgs returns QEMU's command line. It describes a minimal q35 machine under TCG, which works on any host.
+// qemuArgs returns QEMU's command line. It describes a minimal q35 machine.
 func (m *Machine) qemuArgs() []string {
 	k := m.lab.kernel
 	var addrs []string
@@ -148,7 +148,7 @@ func (m *Machine) qemuArgs() []string {
 	if m.lab.lean {
 		cpu, layout = "qemu64", "nokaslr norandmaps init_on_alloc=0"
 	}
-	a := []string{"-name", m.Name, "-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", cpu, "-m", strconv.Itoa(m.lab.memoryMB), "-smp", "1", "-nodefaults", "-no-user-config",
+	a := []string{"-name", m.Name, "-machine", "q35", "-cpu", cpu, "-m", strconv.Itoa(m.lab.memoryMB), "-smp", "1", "-nodefaults", "-no-user-config",
 		"-display", "none", "-serial", "stdio", "-uuid", UUID(m.Index), "-kernel", k.Image, "-initrd", m.lab.initramfs,
 		"-qmp", "unix:" + filepath.Join(m.dir, "qmp") + ",server=on,wait=off",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci", "-device", "i6300esb",
@@ -156,6 +156,7 @@ func (m *Machine) qemuArgs() []string {
 		"-device", "virtserialport,chardev=port,name=" + proto.PortName,
 		"-drive", "if=none,id=own,format=raw,cache=unsafe,file=" + filepath.Join(m.dir, "disk"), "-device", "virtio-blk-pci,drive=own,serial=own",
 		"-drive", "if=none,id=shared,format=raw,cache=none,file.locking=off,file=" + m.lab.sharedDisk, "-device", "virtio-blk-pci,drive=shared,share-rw=on,serial=shared"}
+	a = append(a, acceleratorArgs()...)
 	var root string
 	if m.lab.rootImage != "" { // Writes to the root image are discarded at power-off.
 		a = append(a, "-drive", "if=none,id=root,format=raw,snapshot=on,file="+m.lab.rootImage, "-device", "virtio-blk-pci,drive=root,serial=root")

@@ -46,6 +46,10 @@ labs="./integration/e2e ./integration/packages ./integration/year ./integration/
 # These packages turn numbers into bytes for the network, a disk or the kernel.
 encodings="./heartbeat/wire ./consensus/state ./consensus/raftnode ./consensus/raftnode/mesh ./consensus/vote/disk ./consensus/vote/sel
 	./fencing/ipmi ./resources/reservation ./cmd/picket/internal/addrfilter"
+# These tests of the VM tier have one machine each. The two lists run side by side.
+one_machine=("TestStores|TestNFSServer|TestServiceSandbox|TestLoginSessions|TestAddressFilter|TestNFS"
+	"TestSystemd|TestAddressDeadlineUnderSystemd|TestServiceDeadline|TestStorageKernel|TestReservationTargets|TestEventLog")
+vm_measurements="TestFigures|TestCompareStorageFailover"
 # The integration and cluster tiers also run the unit tests of their packages, so the unit tier can leave them out.
 covered=
 [[ " $* " != *" integration "* ]] || covered+=" $integration"
@@ -88,7 +92,13 @@ for tier; do
 		repeating=$(grep -rlE --include='*_test.go' 'tier\.(Soak|Rounds)' . | xargs dirname | sort -u)
 		go_test integration,slow,soak "$repeating" -p 1 -parallel 3 -timeout 12h
 		;;
-	vm) wait && go_test vm ./integration/vmlab -timeout 3h ;;
+	vm)
+		wait # An emulated machine needs a core of its own.
+		go_test vm ./integration/vmlab -timeout 1h -run "^(${one_machine[0]})$" &
+		go_test vm ./integration/vmlab -timeout 1h -run "^(${one_machine[1]})$"
+		wait
+		go_test vm ./integration/vmlab -timeout 4h -skip "^(${one_machine[0]}|${one_machine[1]}|$vm_measurements)$"
+		;;
 	*) echo "usage: test.sh [--release] checks|unit|integration|cluster|simulation|race|slow|labs|big-endian|soak|vm..." >&2; exit 2 ;;
 	esac
 	files+=("$OUT/$tier.json")

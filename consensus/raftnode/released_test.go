@@ -17,15 +17,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/integration/history"
 )
 
 // TestReleasedStateDirectories opens a state directory of each released format, and compares its contents with what the release
 // reported about it. Each has a revision and a fence in its snapshot, and another of each in the log that follows. The keys in the
 // archives protect nothing. docs/releasing.md explains how to record one.
 func TestReleasedStateDirectories(t *testing.T) {
-	for _, commit := range history.Releases {
-		format := history.Formats[commit]
+	for format := 1; format <= state.ReleasedFormat; format = max(format+1, 7) { // Formats 2 to 6 were never released.
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
 			t.Parallel()
 			archive, err := zip.OpenReader(fmt.Sprintf("testdata/released/format%d.zip", format))

@@ -382,3 +382,16 @@ func TestInfrequentProbes(t *testing.T) {
 		t.Error(r.Violations, r.NotObserved)
 	}
 }
+
+// TestLongestLoss checks that unanswered requests count as a loss, and that a prober which was not scheduled causes none.
+func TestLongestLoss(t *testing.T) {
+	var h History
+	for _, reply := range [][2]int{{0, 1}, {50, 2}, {2000, 3}, {2050, 4}, {2500, 13}} {
+		h.Records = append(h.Records, Record{T: ms(reply[0]), Stream: StreamEcho, Kind: KindReply, VIP: vip, N: uint64(reply[1])})
+	}
+	for _, c := range []struct{ from, to, want int }{{0, 2100, 0}, {0, 3000, 400}, {2400, 3000, 100}} {
+		if got := h.LongestLoss(vip, ms(c.from), ms(c.to), 50*time.Millisecond); got != time.Duration(c.want)*time.Millisecond {
+			t.Errorf("from %d to %d ms: lost %v, want %d ms", c.from, c.to, got, c.want)
+		}
+	}
+}

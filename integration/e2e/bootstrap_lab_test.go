@@ -36,7 +36,7 @@ const (
 func newBlankCluster(t *testing.T, nodes []string, witnessNode string) *testCluster {
 	t.Helper()
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
+	awaitTurn(t)
 	stall.LogStallsOnFailure(t)
 	c, err := cluster.StartUnformed(t.Context(), cluster.Options{Lab: netlab.Options{
 		Dir: filepath.Join(t.TempDir(), "lab"), Picket: suite.binary, EchoEvery: echoInterval,

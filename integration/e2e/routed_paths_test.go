@@ -20,7 +20,7 @@ import (
 func newUnformedCluster(t *testing.T, o netlab.Options) *testCluster {
 	t.Helper()
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
+	awaitTurn(t)
 	stall.LogStallsOnFailure(t)
 	o.Dir, o.EchoEvery = filepath.Join(t.TempDir(), "lab"), echoInterval
 	if o.Picket == "" {

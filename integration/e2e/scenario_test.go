@@ -36,11 +36,18 @@ func newCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	return newSerialCluster(t, options...)
 }
 
+// awaitTurn limits the clusters of the slow tier. The others are few and light, so -parallel suffices.
+func awaitTurn(t *testing.T) {
+	if tier.Slow {
+		stall.AwaitSpareCPU(t)
+	}
+}
+
 // newSerialCluster is like newCluster but does not mark the test as parallel. Use it for a CPU-intensive
 // cluster, which no other test should run alongside.
 func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	t.Helper()
-	stall.AwaitSpareCPU(t)
+	awaitTurn(t)
 	stall.LogStallsOnFailure(t)
 	o := cluster.Options{
 		Timing: tolerantTiming,

@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/picket-ha/picket/integration/tier"
 )
 
 const (
@@ -24,12 +22,9 @@ var (
 	runningLabs atomic.Int32
 )
 
-// AwaitSpareCPU delays a test of the slow tier until the machine can run its lab beside the others. Labs differ widely in their
+// AwaitSpareCPU delays a test until the machine can run its lab beside the others. Labs differ widely in their
 // load and machines in their speed, so no fixed value of -parallel both uses a fast machine and spares a slow one.
 func AwaitSpareCPU(t testing.TB) {
-	if !tier.Slow {
-		return
-	}
 	admission.Lock()
 	defer admission.Unlock()
 	began := time.Now()

@@ -99,6 +99,12 @@ func TestCheckers(t *testing.T) {
 		"nothing happens": {func(s *factsBuilder) { s.addStatus(50*sec, "ok", "") }, ""},
 
 		"a second copy of picket's": {func(s *factsBuilder) { s.addEntry(30*sec, "web.node2.2", entryStarted, concurrentWith("web.node1.0")) }, ruleSplitBrain},
+		"a second copy after a stall of the host": {func(s *factsBuilder) {
+			s.hostStalls = []span{{28 * sec, 29 * sec}}
+			s.addEntry(30*sec, "web.node2.2", entryStarted, concurrentWith("web.node1.0"))
+		}, ruleSplitBrain},
+		"a move after a stall of the host":  {func(s *factsBuilder) { s.hostStalls = []span{{28 * sec, 29 * sec}}; s.moveWeb(32 * sec) }, ""},
+		"a move before a stall of the host": {func(s *factsBuilder) { s.hostStalls = []span{{40 * sec, 41 * sec}}; s.moveWeb(32 * sec) }, ruleNeedlessOutage},
 		"a second copy by hand": {func(s *factsBuilder) {
 			s.addEntry(30*sec, "web.node2.2", entryStarted, concurrentWith("web.node1.0"), markManual)
 		}, ""},

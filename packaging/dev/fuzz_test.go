@@ -133,7 +133,7 @@ func TestEveryDecoderIsFuzzed(t *testing.T) {
 	used := map[string]bool{}
 	for _, root := range productRoots {
 		forEachGoFile(t, root, func(name string, file *ast.File) {
-			if strings.HasSuffix(name, "_test.go") || strings.HasPrefix(name, "consensus/sim/") {
+			if strings.HasSuffix(name, "_test.go") || strings.HasPrefix(name, "consensus/sim/") || strings.Contains(name, "/testdata/") {
 				return
 			}
 			call := ""

@@ -92,7 +92,7 @@ test: go ## static checks, unit tests and the most valuable integration tests (u
 	@$(WITH) test packaging/dev/test.sh checks unit integration cluster
 
 .PHONY: test-all
-test-all: go ## every test except the virtual machines, with the race detector and a big-endian processor (under 75 minutes on 2 cores)
+test-all: go ## every test except the virtual machines, with the race detector and a big-endian processor
 	@OUT=$${OUT:-out/test-all} $(WITH) all packaging/dev/test.sh $(ALL_TIERS)
 
 .PHONY: quick
@@ -129,7 +129,7 @@ slow: go ## the tests that make race omits, including the slow ones
 	@OUT=$${OUT:-out/slow} $(WITH) all packaging/dev/test.sh simulation slow labs
 
 .PHONY: vm
-vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks (under 45 minutes on 2 cores)
+vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs and disks
 	@OUT=$${OUT:-out/vm} $(WITH) vm packaging/dev/test.sh vm
 
 .PHONY: sim

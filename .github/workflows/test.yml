@@ -1,4 +1,4 @@
-# Runs "make test" for every change, and the race and slow tiers every night. CONTRIBUTING.md describes the tiers.
+# Runs "make test" for every change, and "make race" and "make slow" every night. CONTRIBUTING.md describes the tiers.
 name: test
 
 on:

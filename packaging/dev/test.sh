@@ -33,8 +33,8 @@ with_goroutines() {
 	done
 }
 
-# except PACKAGES EXCLUDED lists the packages that match the first list of patterns but not the second.
-except() { go list -e -tags integration,slow $1 | grep -vxFf <([ -z "$2" ] || go list -e -tags integration,slow $2); }
+# except TAGS PACKAGES EXCLUDED lists the packages that match the first list of patterns but not the second.
+except() { go list -e -tags "$1" $2 | grep -vxFf <([ -z "$3" ] || go list -e -tags "$1" $3); }
 
 product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
 # go test starts packages in the order given, so each tier begins with those that take longest.
@@ -70,7 +70,7 @@ for tier; do
 			"$OUT/report" step -out "$OUT/$tier.json" -tier "$tier" -name "$check" -- packaging/dev/verify.sh "$check" || exit
 		done
 		;;
-	unit) go_test "" "$(except "./consensus/sim ./..." "$covered")" ;;
+	unit) go_test "" "$(except "" "./consensus/sim ./..." "$covered")" ;;
 	integration) go_test integration "$integration" -p 4 -parallel 4 ;;
 	cluster) go_test integration "$cluster" -p 2 -parallel 5 -timeout 20m ;;
 	simulation)
@@ -81,9 +81,9 @@ for tier; do
 		;;
 	# The programs that a test builds need no C compiler.
 	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0" -p 4 -parallel 5 -timeout 1h ;;
-	slow) go_test integration,slow "$(except ./... "$concurrent $simulation $labs")" -p 3 -parallel 4 -timeout 1h ;;
+	slow) go_test integration,slow "$(except integration,slow ./... "$concurrent $simulation $labs")" -p 3 -parallel 4 -timeout 1h ;;
 	# The tests start as many labs as the processors can bear.
-	labs) go_test integration,slow "$(except "$labs" "")" -p 2 -parallel 16 -timeout 4h ;;
+	labs) go_test integration,slow "$labs" -p 2 -parallel 16 -timeout 4h ;;
 	big-endian)
 		qemu=$(packaging/dev/install-qemu.sh "${PICKET_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/picket-tools}") || qemu=qemu-s390x
 		GOARCH=s390x go_test "" "$encodings" -exec "$qemu" -timeout 1h

@@ -48,7 +48,7 @@ type placement struct {
 	// constraints.wouldNotStartNow).
 	avoided, displaced []neighbour
 	idle               bool
-	// dormant is true if the group is idle for a reason that lasts (see constraints.isDormant and isFailoverBlocked).
+	// dormant is true if the group is idle for a reason that lasts (see constraints.isDormant, isFailoverBlocked and lastingWait).
 	dormant bool
 	// unwanted is true if the group will not start until an operator acts. Unlike dormant, it is known before any group is placed.
 	unwanted bool
@@ -65,6 +65,10 @@ type placement struct {
 	// placed is true once the other fields are complete.
 	placed bool
 }
+
+// lastingWait is how long other groups leave room for an unowned group that waits for something else. It outlasts the waits of an
+// ordinary failover. A longer one may never end, for example if a former owner that cannot be fenced holds one of its resources.
+const lastingWait = ReplicaReportTimeout + 5*time.Second
 
 // computePlacements returns a placement for each of the groups, owned or not, in the same order.
 func computePlacements(s state.State, f Facts, v nodeViews, groups []*state.Group) []placement {
@@ -122,6 +126,7 @@ func (c *situation) place() {
 	}
 	c.dormant, c.placed = c.constraints.isDormant(c.all, c.at) || c.isFailoverBlocked(), true
 	c.idle = c.constraints.wouldNotStartNow(c.all, c.at)
+	c.dormant = c.dormant || c.idle && c.f.outage(g).Unowned >= lastingWait
 	c.reserveSlot(c.v)
 }
 

@@ -13,13 +13,16 @@ func TestAvailability(t *testing.T) {
 }
 
 // TestConstrainedAvailability adds colocation, ordering, anti-colocation and a group limit to the worlds of TestAvailability.
-func TestConstrainedAvailability(t *testing.T) { checkAvailability(t, constrainedOptions) }
+func TestConstrainedAvailability(t *testing.T) {
+	checkAvailability(t, constrainedOptions,
+		123456874) // A renamed group kept a node's last slot while it waited for a former owner that could not be fenced.
+}
 
-func checkAvailability(t *testing.T, options func(seed uint64) Options) {
+func checkAvailability(t *testing.T, options func(seed uint64) Options, recorded ...uint64) {
 	var mu sync.Mutex
 	var longest time.Duration
 	var longestSeed uint64
-	window{normal: 5, slow: 150}.run(t, func(seed uint64) bool {
+	window{normal: 5, slow: 150, recorded: recorded}.run(t, func(seed uint64) bool {
 		r, down := runLastingWorld(seed, options(seed))
 		mu.Lock()
 		defer mu.Unlock()

@@ -177,7 +177,7 @@ func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 	conf := w.ledger.head.Config.Group(a.Request.Group)
 	isPromised := !w.opt.Older && conf != nil && conf.Resource(a.Request.Resource) != nil && conf.Resource(a.Request.Resource).Proof().NeedsFencing()
 	for _, o := range w.machines {
-		if run := o.running[a.Request.Resource]; o != p.m && o.isOn() && run != nil && !o.isBlocked(a.Request.Resource) &&
+		if run := o.running[a.Request.Resource]; o != p.m && o.isOn() && run != nil && !run.overslept && !o.isBlocked(a.Request.Resource) &&
 			(isPromised || !w.mayOutlive[ownedResource{a.Request.Resource, run.epoch}]) && !w.isFormerPrimary(a.Request.Resource, run.epoch) {
 			w.violationf("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
 		}

@@ -148,7 +148,8 @@ func TestDeadlineWithALaggingVoter(t *testing.T) {
 // TestDeadlineSeeds checks rules 29, 30 and 33 with random faults, and with clocks that are being slewed.
 func TestDeadlineSeeds(t *testing.T) {
 	var sum totals
-	window{normal: 4, slow: 120, required: func() map[string]int {
+	const cancelsWaitingStart = 123456864 // The start of an address is canceled while it waits for a lease.
+	window{normal: 4, slow: 120, recorded: []uint64{cancelsWaitingStart}, required: func() map[string]int {
 		return map[string]int{"failover that relied on a deadline": sum.ByDeadline}
 	}}.run(t, func(seed uint64) bool {
 		o := Options{Expiry: true, Deadline: true, NoFence: seed%5 != 0, Relay: seed%2 == 0, Reconfigure: seed%3 == 0, Disk: seed%7 == 0,

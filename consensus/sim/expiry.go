@@ -137,7 +137,7 @@ func (m *machine) extendAddress(r ids.Resource, run *runningResource, until time
 		w.tracef("%s: %s is back", m.name, r)
 	}
 	for _, o := range w.machines {
-		if o != m && o.isOn() && o.running[r] != nil && !o.isBlocked(r) {
+		if o != m && o.isOn() && o.running[r] != nil && !o.running[r].overslept && !o.isBlocked(r) {
 			w.violationf("TWO OWNERS: %s runs on %s and is extended on %s", r, o.name, m.name)
 		}
 	}
@@ -150,14 +150,23 @@ func (m *machine) extendAddress(r ids.Resource, run *runningResource, until time
 		late = maxKernelDelay
 	}
 	span := life + late
-	w.after(span-time.Duration(int64(span)/1_000_000*m.rawPPM), func() {
-		if m.boot == boot && m.isOn() && m.addrs.generation[r] == generation && m.running[r] == run {
+	var expire func()
+	expire = func() {
+		switch {
+		case m.boot != boot || m.addrs.generation[r] != generation || m.running[r] != run:
+		case m.power == hibernated: // The kernel's timers stand still.
+			run.overslept = true
+			rest := w.now - m.frozenAt
+			m.deferredEvents = append(m.deferredEvents, func() { w.after(rest, expire) })
+		case m.isOn():
 			w.tracef("%s: %s has expired", m.name, r)
 			w.stats.Lapsed++
 			m.addrs.expired[r] = run
 			delete(m.running, r)
 		}
-	})
+	}
+	run.overslept = false
+	w.after(span-time.Duration(int64(span)/1_000_000*m.rawPPM), expire)
 	return true
 }
 
@@ -217,10 +226,15 @@ func (p *process) startIfExtensionPermitted(a core.Run, do func() string) (why s
 
 // startWithinExtensionWindow delays the start of an expiring resource until a lease grant permits an extension.
 // It then calls do and passes the result to done. If the start times out first, done receives an error text.
-func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done func(string)) {
+// As in resources/ip, a cancellation ends the wait.
+func (op *operation) startWithinExtensionWindow(do func() string, done func(string)) {
+	p, a := op.p, op.run
 	end := p.m.clock() + a.Request.Timeout
 	var try func()
 	try = func() {
+		if op.finished {
+			return
+		}
 		why, isPermitted := p.startIfExtensionPermitted(a, do)
 		switch {
 		case isPermitted:

@@ -47,6 +47,14 @@ func (p *process) applyCanceledStart(a core.Run) {
 	p.applyOp(a)
 }
 
+// apply makes the operation take effect, unless it was canceled while it waited for its disk.
+func (op *operation) apply() string {
+	if op.finished {
+		return ""
+	}
+	return op.p.applyOp(op.run)
+}
+
 // finish reports the operation's result to the core. An empty err means success. Later calls have no effect.
 func (op *operation) finish(err string) {
 	if op.finished {
@@ -82,6 +90,9 @@ type runningResource struct {
 	volumeDisks []int
 	// hung is set if the resource serves no client and fails its health check until it is stopped.
 	hung bool
+	// overslept is set if the machine was hibernated when the address should have expired. It answers for the rest of its
+	// lifetime after the machine resumes, which docs/safety.md lists as a limit of address expiry.
+	overslept bool
 	// byHand is set if an operator has started it, and no daemon knows of it.
 	byHand bool
 	// startedBy is the process that started or adopted the resource. It extends the lifetime, and restores an expired address.
@@ -146,9 +157,9 @@ func (p *process) runOp(a core.Run) {
 		if op.finished {
 			return
 		}
-		do, done := func() string { return p.applyOp(a) }, func(err string) { answer(0, err) }
+		do, done := op.apply, func(err string) { answer(0, err) }
 		if a.Request.Op == resources.OpStart && a.Resource.RenewalLifetime() > 0 && a.Resource.CoveringDisks() == nil {
-			p.whenDiskAssigned(a, done, func() { p.startWithinExtensionWindow(a, do, done) })
+			p.whenDiskAssigned(a, done, func() { op.startWithinExtensionWindow(do, done) })
 			return
 		}
 		p.runAfterDiskClaim(a, do, done)

@@ -32,6 +32,8 @@ const maxExtraSeeds = 2000
 type window struct {
 	// normal and slow are the numbers of worlds in the two tiers.
 	normal, slow int
+	// recorded lists worlds that once failed. They run before every window, unless -seeds is given.
+	recorded []uint64
 	// required counts the events without which the test would prove little. Some are so rare that a window may lack them by
 	// chance, so a window of at least the slow tier's size is extended until each has occurred.
 	required func() map[string]int
@@ -40,10 +42,6 @@ type window struct {
 // run calls play with each seed, in parallel, until it has returned false as often as -stop allows.
 func (w window) run(t *testing.T, play func(seed uint64) bool) {
 	t.Helper()
-	size := *seedCount
-	if size == 0 {
-		size = byTier(w.normal, w.slow) * *seedScale
-	}
 	var failures atomic.Int64
 	playRange := func(first uint64, n int) {
 		inParallel(n, func(i int) {
@@ -52,6 +50,13 @@ func (w window) run(t *testing.T, play func(seed uint64) bool) {
 				t.Errorf("to repeat this world: go test ./consensus/sim -run '%s' -from %d -seeds 1 -tell", exactPattern(t.Name()), seed)
 			}
 		})
+	}
+	size := *seedCount
+	if size == 0 {
+		size = byTier(w.normal, w.slow) * *seedScale
+		for _, seed := range w.recorded {
+			playRange(seed, 1)
+		}
 	}
 	playRange(*firstSeed, size)
 	if w.required == nil || size < w.slow {

@@ -111,6 +111,11 @@ func (n *Node) startRaft() error {
 	if err := n.store.checkLog(index); err != nil {
 		return err
 	}
+	if end := snaps.boundary.Load(); end != nil { // A crash may have come between the snapshot and the deletion of stale entries.
+		if err := snaps.recordSnapshotEnd(*end); err != nil {
+			return err
+		}
+	}
 	if n.lastIndexAtOpen, err = n.store.LastIndex(); err != nil {
 		return fmt.Errorf("read the end of the Raft log: %w", err)
 	}

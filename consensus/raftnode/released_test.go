@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/cpu"
 
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -23,6 +24,9 @@ import (
 // reported about it. Each has a revision and a fence in its snapshot, and another of each in the log that follows. The keys in the
 // archives protect nothing. docs/releasing.md explains how to record one.
 func TestReleasedStateDirectories(t *testing.T) {
+	if cpu.IsBigEndian {
+		t.Skip("the directories come from little-endian machines, and bbolt stores its files in the byte order of the machine")
+	}
 	for format := 1; format <= state.ReleasedFormat; format = max(format+1, 7) { // Formats 2 to 6 were never released.
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
 			t.Parallel()
@@ -127,6 +131,7 @@ func loadArchivedState(t *testing.T, archive fs.FS) (s state.State, snapshotInde
 	check(err)
 	check(id.write(dir))
 
+	check(CheckDir(Options{Dir: dir, MachineID: id.Machine}))
 	store, _, err := openStore(&Options{Dir: dir, MachineID: id.Machine, Logger: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) }})
 	check(err)
 	defer store.Close()
@@ -150,7 +155,11 @@ func loadArchivedState(t *testing.T, archive fs.FS) (s state.State, snapshotInde
 		if check(store.GetLog(index, &entry)); entry.Type == raft.LogCommand {
 			e, err := state.Decode(entry.Data)
 			check(err)
-			s, _ = state.Apply(s, index, e)
+			next, _ := state.Apply(s, index, e)
+			if violations := append(state.CheckStep(s, next, e.Cmd), state.Check(next)...); len(violations) > 0 {
+				t.Errorf("a daemon would skip entry %d: %v", index, violations)
+			}
+			s = next
 		}
 	}
 	return s, snapshotIndex

@@ -40,7 +40,7 @@ type snapshotStore struct {
 
 var _ raft.SnapshotStore = (*snapshotStore)(nil)
 
-// openSnapshots opens the snapshot store in dir. It fails if a retained snapshot cannot be read.
+// openSnapshots opens the snapshot store in dir, and removes incomplete snapshots. It fails if a retained snapshot cannot be read.
 func openSnapshots(dir string, s *store, entries raft.LogStore, log hclog.Logger) (*snapshotStore, error) {
 	in, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots, log)
 	if err != nil {
@@ -57,7 +57,9 @@ func openSnapshots(dir string, s *store, entries raft.LogStore, log hclog.Logger
 	}
 	n := 0
 	for _, e := range files {
-		if e.IsDir() && !strings.HasSuffix(e.Name(), tmpSuffix) {
+		if strings.HasSuffix(e.Name(), tmpSuffix) {
+			_ = os.RemoveAll(filepath.Join(dir, snapDir, e.Name())) // It only wastes space.
+		} else if e.IsDir() {
 			n++
 		}
 	}

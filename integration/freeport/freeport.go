@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"testing"
 )
+
+// offered holds the ports that Find has tried, because a caller may not have bound its port yet.
+var offered sync.Map
 
 // Find returns a port that is free for both TCP and UDP on all local addresses. The port is below the kernel's
 // range for outgoing connections (ip_local_port_range starts at 32768; see ip(7)). Otherwise a connection of a
@@ -15,6 +19,9 @@ func Find(t testing.TB) uint16 {
 	t.Helper()
 	for range 100 {
 		p := 20_000 + rand.IntN(12_000)
+		if _, isTaken := offered.LoadOrStore(p, true); isTaken {
+			continue
+		}
 		l, err := net.Listen("tcp", fmt.Sprintf(":%d", p))
 		if err != nil {
 			continue

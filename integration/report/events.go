@@ -59,14 +59,14 @@ func (t *test) appendOutput(s string) {
 
 // A tier holds the contents of one event file.
 type tier struct {
-	name                 string
-	tests                map[string]*test
-	builds               map[string]*test // build output by import path
-	packagesWithoutTests []string
-	began, endedAt       time.Time
-	cpu                  float64
-	ended                bool
-	commandError         string // set if the command could not run, or failed although no test did
+	name                    string
+	tests                   map[string]*test
+	builds                  map[string]*test // build output by import path
+	packagesWithoutTests    []string
+	began, endedAt          time.Time
+	cpu                     float64
+	commands, endedCommands int    // the commands of a tier may overlap
+	commandError            string // set if the command could not run, or failed although no test did
 }
 
 func newTier(name string) *tier {
@@ -87,11 +87,12 @@ func (t *tier) getOrAddTest(pkg, name string) *test {
 func (t *tier) handleEvent(e event) *test {
 	switch e.Action {
 	case tierBegin:
-		t.name, t.ended, t.began = e.Tier, false, cmp.Or(t.began, e.Time)
+		t.name, t.began = e.Tier, cmp.Or(t.began, e.Time)
+		t.commands++
 		return nil
 	case tierEnd:
-		t.ended, t.commandError = true, cmp.Or(t.commandError, e.Output)
-		t.endedAt = e.Time
+		t.endedAt, t.commandError = e.Time, cmp.Or(t.commandError, e.Output)
+		t.endedCommands++
 		t.cpu += e.CPU
 		return nil
 	case "build-output", "build-fail":

@@ -192,6 +192,14 @@ func TestTotals(t *testing.T) {
 	if code != 1 || !strings.Contains(text, "was interrupted") {
 		t.Errorf("code %d:\n%s", code, text)
 	}
+	// Another command of the same tier that ends properly must not hide it.
+	killed, _ := os.ReadFile(cut)
+	if err := os.WriteFile(cut, append(killed, b...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if text, code := summarize(t, cut); code != 1 || !strings.Contains(text, "was interrupted") {
+		t.Errorf("code %d:\n%s", code, text)
+	}
 	if text, code := summarize(t, filepath.Join(t.TempDir(), "none")); code != exitError || strings.Contains(text, "passed") {
 		t.Errorf("summary of a tier without events: exit code %d, want an error and no pass reported:\n%s", code, text)
 	}

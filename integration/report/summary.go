@@ -109,7 +109,7 @@ func printSummary(w io.Writer, tiers []*tier) bool {
 		case t.commandError != "":
 			c.failed++
 			failed = append(failed, fmt.Sprintf("tier %s: %s", t.name, t.commandError))
-		case !t.ended:
+		case t.endedCommands < max(t.commands, 1):
 			c.failed++
 			failed = append(failed, fmt.Sprintf("tier %s was interrupted", t.name))
 		case c.passed+c.failed == 0:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -97,7 +98,7 @@ func ReexecTest(t *testing.T, flags uintptr) bool {
 	if os.Getenv(testEnv) == t.Name() {
 		return true
 	}
-	args := []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.count=1"}
+	args := []string{"-test.run=^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$", "-test.v", "-test.count=1"}
 	if end, ok := t.Deadline(); ok {
 		left := time.Until(end) // a hung child must time out early enough for the parent to show its output
 		args = append(args, fmt.Sprintf("-test.timeout=%v", (left-min(left/4, 10*time.Second)).Round(time.Second)))
@@ -123,9 +124,23 @@ func ReexecTest(t *testing.T, flags uintptr) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if bytes.Contains(output.Bytes(), []byte("--- SKIP: "+t.Name()+" ")) {
-		// the test summary shows only this message
-		t.Skipf("skipped in namespaces of its own: %s", bytes.TrimSpace(output.Bytes()))
-	}
+	repeatResult(t, output.String())
 	return false
+}
+
+// repeatResult gives t the skips in the verbose output of a child that has not failed, so that the summary of the tests counts them.
+func repeatResult(t *testing.T, output string) {
+	t.Helper()
+	if strings.Contains(output, "--- SKIP: "+t.Name()+" ") {
+		// the test summary shows only this message
+		t.Skipf("skipped in namespaces of its own: %s", strings.TrimSpace(output))
+	}
+	if !strings.Contains(output, "--- PASS: "+t.Name()+" ") {
+		t.Fatal("the test did not run in its namespaces")
+	}
+	for _, skipped := range regexp.MustCompile(`--- SKIP: `+regexp.QuoteMeta(t.Name())+`/(\S+)`).FindAllStringSubmatch(output, -1) {
+		_, log, _ := strings.Cut(output, "=== RUN   "+t.Name()+"/"+skipped[1]+"\n")
+		reason, _, _ := strings.Cut(log, "\n")
+		t.Run(skipped[1], func(t *testing.T) { t.Skip("skipped in namespaces of its own:", strings.TrimSpace(reason)) })
+	}
 }

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/atomicfile"
 	"time"
 )
 
@@ -89,10 +91,7 @@ func readModule(path string) ([]byte, error) {
 	if b, err = exec.Command("xz", "-dc", path+".xz").Output(); err != nil {
 		return nil, fmt.Errorf("unpack %s.xz: %w", path, err)
 	}
-	if err := os.WriteFile(path+".new", b, 0o644); err != nil {
-		return nil, err
-	}
-	return b, os.Rename(path+".new", path)
+	return b, atomicfile.Write(path, b, 0o644)
 }
 
 // isBuiltIn reports whether a module is part of the kernel's image.

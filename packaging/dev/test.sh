@@ -11,8 +11,10 @@ OUT=${OUT:-out/test}
 
 summary=sum
 if [ "${1:-}" = --release ]; then summary=release && shift; fi
-rm -rf "$OUT" && mkdir -p "$OUT" && go build -o "$OUT/report" ./integration/report || exit 2
+for tier; do rm -f "$OUT/$tier.json"; done
+mkdir -p "$OUT" && go build -o "$OUT/report" ./integration/report || exit 2
 tested="Tested $(git describe --always --dirty 2>/dev/null || echo "this source tree") with $(go env GOVERSION)."
+[ -z "${PICKET_BINARY:-}" ] || tested+=" The labs ran $PICKET_BINARY instead."
 
 # go_test TAGS PACKAGES FLAG... runs tests for the current tier. PACKAGES is a list of patterns, separated by white space.
 go_test() {
@@ -62,7 +64,14 @@ simulate() {
 	go_test slow ./consensus/model/... -timeout 4h
 }
 
-files=()
+# await_background waits for the jobs in $background. A plain wait would ignore their exit status.
+await_background() {
+	local pid
+	for pid in $background; do wait "$pid" || exit; done
+	background=
+}
+
+files=() background=
 for tier; do
 	case $tier in
 	checks)
@@ -78,6 +87,7 @@ for tier; do
 		first_seed=${FROM:-$((16#${commit:0:7} + 1))}
 		tested+=" The random worlds began with seed $first_seed."
 		simulate &
+		background+=" $!"
 		;;
 	# The programs that a test builds need no C compiler.
 	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0" -p 4 -parallel 5 -timeout 1h ;;
@@ -93,17 +103,18 @@ for tier; do
 		go_test integration,slow,soak "$repeating" -p 1 -parallel 3 -timeout 12h
 		;;
 	vm)
-		wait # An emulated machine needs a core of its own.
+		await_background # An emulated machine needs a core of its own.
 		go_test vm ./integration/vmlab -timeout 1h -run "^(${one_machine[0]})$" &
+		background=$!
 		go_test vm ./integration/vmlab -timeout 1h -run "^(${one_machine[1]})$"
-		wait
+		await_background
 		go_test vm ./integration/vmlab -timeout 4h -skip "^(${one_machine[0]}|${one_machine[1]}|$vm_measurements)$"
 		;;
 	*) echo "usage: test.sh [--release] checks|unit|integration|cluster|simulation|race|slow|labs|big-endian|soak|vm..." >&2; exit 2 ;;
 	esac
 	files+=("$OUT/$tier.json")
 done </dev/null
-wait
+await_background
 
 printf '\n%s\n' "$tested"
 "$OUT/report" "$summary" "${files[@]}"

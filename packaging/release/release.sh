@@ -74,7 +74,7 @@ done
 echo "$version" >packaging/VERSION
 sed -i "s/^## $version (unreleased)/## $version/" CHANGELOG.md
 git commit -qam "Release $version"
-env -u URL -u SITE -u KEY OUT="$repo/out/release-check" make release-check ||
+env -u URL -u SITE -u KEY -u PICKET_BINARY -u GOFLAGS OUT="$repo/out/release-check" make release-check ||
 	die "the tests did not pass; their results are in out/release-check"
 
 # The packages carry the plain release version. A build from the tag would append the commit ID.

@@ -128,9 +128,9 @@ func TestAdoptionWithDeletedPIDFile(t *testing.T) {
 	s.awaitAppd()
 	checkError(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, false), "")
 	checkError(t, "removal", os.Rename(s.dir+"/pid", s.dir+"/hidden"), "")
-	defer s.killProcess("hidden")
 	checkError(t, "stop", s.grace.RunWithShortGrace(t, time.Minute, sc.Stop), "")
 	if s.isProcessAlive("hidden") {
+		s.killProcess("hidden")
 		t.Error("the service has survived its stop")
 	}
 }

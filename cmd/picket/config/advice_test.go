@@ -163,7 +163,12 @@ func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 			continue
 		}
 		if len(d.Right) > 0 {
-			judge("pasting", improves(splice(lines, i, i+len(d.Right), d.Right...)))
+			pasted := splice(lines, i, i+len(d.Right), d.Right...)
+			if !improves(pasted) && isOnlyUnsafe(pasted) { // The file says what the user meant, and the next advice must make that safe.
+				failures = append(failures, j.check(s, pasted)...)
+				continue
+			}
+			judge("pasting", improves(pasted))
 			continue
 		}
 		if strings.HasPrefix(d.Fix, "move it to /etc/picket/node.yaml") {
@@ -190,6 +195,12 @@ func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 		}
 	}
 	return failures
+}
+
+// isOnlyUnsafe reports whether a cluster configuration is well formed, but refused for what it would do.
+func isOnlyUnsafe(lines []string) bool {
+	c, err := ParseStoredCluster("c.yaml", []byte(strings.Join(lines, "\n")+"\n"))
+	return err == nil && len(c.Unsafe) > 0
 }
 
 const countFollowed = "suggestions followed"

@@ -260,8 +260,11 @@ func (o *httpOptions) crossCheck(e *clusterfile.Entry, at map[string]clusterfile
 		e.Warn(at["expect"], "if you mean the HTTP status, rename the key to 'status'", "'expect' searches the body of the response for the text %s", o.Expect)
 	}
 	if sendsSecret && u.Scheme == "http" && !o.Insecure && !isLoopback(u.Hostname()) {
-		e.Unsafe(at["http"], "begin the URL with https://, probe a loopback address, or add 'insecure: true' to accept that",
-			"the check would send a secret to %s unencrypted, so others on the network could obtain it", u.Hostname())
+		fix := "begin the URL with https://, probe a loopback address, or add 'insecure: true' to accept that"
+		if o.CAFile != "" { // It excludes 'insecure'.
+			fix = "begin the URL with https://, or probe a loopback address"
+		}
+		e.Unsafe(at["http"], fix, "the check would send a secret to %s unencrypted, so others on the network could obtain it", u.Hostname())
 	}
 }
 

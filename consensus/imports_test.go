@@ -32,7 +32,7 @@ type importRule struct {
 // repository.
 var sharedPackages = []string{
 	"consensus/ids", "consensus/reason", "consensus/state", "consensus/vote",
-	"consensus/netif", "consensus/atomicfile", "consensus/backlog", "consensus/redact", "consensus/launcher",
+	"consensus/netif", "consensus/atomicfile", "consensus/backlog", "consensus/redact", "consensus/launcher", "consensus/lazyregexp",
 }
 
 var importRules = []importRule{
@@ -42,6 +42,7 @@ var importRules = []importRule{
 	{"consensus/atomicfile", []string{}, false, "it is a leaf utility that every package uses to replace files"},
 	{"consensus/backlog", []string{}, false, "it is a leaf utility that provides non-blocking logging to every package"},
 	{"consensus/redact", []string{}, false, "it is a leaf utility, so that all packages remove secrets in the same way"},
+	{"consensus/lazyregexp", []string{}, false, "it is a leaf utility that keeps every package from slowing down the start of the program"},
 	{"consensus/launcher", []string{}, false, "it is a leaf utility through which both resources and fencing start external programs"},
 	{"consensus/plan", []string{"fencing"}, true, "a decision must be a function of the state and the facts, so that it can be replayed"},
 	{"consensus/lease", []string{}, true, "it is critical for safety, and depends only on the times that it is given"},

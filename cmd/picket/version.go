@@ -1,9 +1,10 @@
 package main
 
 import (
-	"regexp"
 	"runtime/debug"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // commitLength is the number of digits of the commit ID in a version. The Makefile uses the same number, so that
@@ -11,7 +12,7 @@ import (
 const commitLength = 9
 
 // pseudoVersion matches the version that the go command assigns to a commit without a tag, and captures the commit.
-var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(\+.*)?$`)
+var pseudoVersion = lazyregexp.New(`[-.]\d{14}-([0-9a-f]{12})(\+.*)?$`)
 
 // versionFromBuild returns the version of a binary whose version was not set through the linker. source is the
 // version of the source tree, and info, which may be nil, is what the go command recorded in the binary.

@@ -3,10 +3,10 @@ package redact
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -19,12 +19,12 @@ type Names map[string]string
 
 var (
 	// idStartPattern matches an ID with arguments up to its first separator, or the beginning of a description.
-	idStartPattern = regexp.MustCompile(`(?:script|follow):/[^\s:]+::|(?:script|leader check) /[^\s:]+ `)
+	idStartPattern = lazyregexp.New(`(?:script|follow):/[^\s:]+::|(?:script|leader check) /[^\s:]+ `)
 	// describeOld turns an ID into the description that version 0.4 gave the resource, which stored events still contain.
 	describeOld = strings.NewReplacer("script:/", "script /", "follow:/", "leader check /", "::", " ").Replace
 	// recipientPattern matches the ID of an alert program with a recipient, and the rest of the line.
-	recipientPattern  = regexp.MustCompile(`(?:program|alert):/\S+ .*`)
-	jsonStringPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+	recipientPattern  = lazyregexp.New(`(?:program|alert):/\S+ .*`)
+	jsonStringPattern = lazyregexp.New(`"(?:[^"\\]|\\.)*"`)
 	// idPrefixes lists the beginnings of what those patterns match. Searching for them is much faster.
 	idPrefixes = []string{"script:/", "follow:/", "program:/", "alert:/", "script /", "leader check /"}
 )
@@ -120,7 +120,7 @@ func (n Names) Hide(text string) string {
 }
 
 // afterIDPattern matches what may follow a complete ID in a sentence.
-var afterIDPattern = regexp.MustCompile(`^[:,;.)\]'"]{0,2}(\s|$)`)
+var afterIDPattern = lazyregexp.New(`^[:,;.)\]'"]{0,2}(\s|$)`)
 
 func (n Names) longestIDAtStart(text string) (longest string) {
 	if n[text] != "" {

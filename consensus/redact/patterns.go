@@ -1,9 +1,9 @@
 package redact
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -41,59 +41,59 @@ const (
 )
 
 var (
-	secretNamePattern    = regexp.MustCompile(`(?i)` + secretNameExpr + `$`)
-	secretCommandPattern = regexp.MustCompile(`(?i)` + secretCommandExpr + `$`)
-	fileNamePattern      = regexp.MustCompile(`(?i)(file|path|script|dir|cred|credentials?|(private|ssh)[_-]?key)$`)
+	secretNamePattern    = lazyregexp.New(`(?i)` + secretNameExpr + `$`)
+	secretCommandPattern = lazyregexp.New(`(?i)` + secretCommandExpr + `$`)
+	fileNamePattern      = lazyregexp.New(`(?i)(file|path|script|dir|cred|credentials?|(private|ssh)[_-]?key)$`)
 	// nonSecretValuePattern matches values that are not secret despite their name: empty and boolean values, standard input,
 	// OpenSSL's other sources, relative paths, picket's {file: PATH} references, the IDs of Proxmox API tokens, the next option, and the expansions of a shell.
-	nonSecretValuePattern = regexp.MustCompile(`(?i)^(|-|stdin|file:/.*|env:\w+|fd:\d+|(~|\.\.?)/.*|true|false|yes|no|on|off|none|null|\{(["']?file\b.*)?|[^\s@=]+@[^\s!=]+![^\s=]+|` +
+	nonSecretValuePattern = lazyregexp.New(`(?i)^(|-|stdin|file:/.*|env:\w+|fd:\d+|(~|\.\.?)/.*|true|false|yes|no|on|off|none|null|\{(["']?file\b.*)?|[^\s@=]+@[^\s!=]+![^\s=]+|` +
 		`(?-i:--[a-z][a-z-]*(=.*)?|\$[A-Z_][A-Z0-9_]*)|"?\$\(.*|\$\{\w+\}?)$`)
 	// aboutSecretPattern matches the names of settings that only concern a secret, such as password_encryption.
-	aboutSecretPattern = regexp.MustCompile(`(?i)[_.-](encryption|command|cmd|ttl|timeout|length|lifetime|expiry|type|method|prompt|fd|stdin)$`)
+	aboutSecretPattern = lazyregexp.New(`(?i)[_.-](encryption|command|cmd|ttl|timeout|length|lifetime|expiry|type|method|prompt|fd|stdin)$`)
 
 	// settingPatterns capture a name in their first group and its value in the second.
-	settingPatterns = []*regexp.Regexp{
-		regexp.MustCompile(`(?i)(` + secretNameExpr + `)\\?["']?[ \t]*[=:][ \t]*(?:(?:Bearer|Basic|Token) )?` + valueExpr),
-		regexp.MustCompile(`(?i)(?:--[\w-]*?|(?:^|\s)-)(` + secretNameExpr + `)[ \t]+` + valueExpr),
-		regexp.MustCompile(`(?i)Environment=.*?"\w*?(` + secretNameExpr + `)=([^"\n]+)"`),
+	settingPatterns = []*lazyregexp.Regexp{
+		lazyregexp.New(`(?i)(` + secretNameExpr + `)\\?["']?[ \t]*[=:][ \t]*(?:(?:Bearer|Basic|Token) )?` + valueExpr),
+		lazyregexp.New(`(?i)(?:--[\w-]*?|(?:^|\s)-)(` + secretNameExpr + `)[ \t]+` + valueExpr),
+		lazyregexp.New(`(?i)Environment=.*?"\w*?(` + secretNameExpr + `)=([^"\n]+)"`),
 	}
 	// secretPatterns capture a secret in their first group.
 	secretPatterns = []struct {
 		what string
-		find *regexp.Regexp
+		find *lazyregexp.Regexp
 	}{
-		{JoinToken, regexp.MustCompile(`(?i)(picket\d\.[a-z0-9]{20,}(?:\.[a-z0-9]+)?)`)},
-		{WitnessCode, regexp.MustCompile(`(?i)picket:[^\s/]+/[^\s/]+/([a-z2-7]{20,})`)},
-		{WebLoginToken, regexp.MustCompile(`://\S*/#([\w.~-]{20,})`)},
-		{PrivateKey, regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z))`)},
-		{IPMIOption, regexp.MustCompile(`(?:^|[\s"'])-P[ \t]*` + valueExpr)},
-		{IPMIOption, regexp.MustCompile(`(?:ipmitool|lanplus).*?\s-k[ \t]*` + valueExpr)},
-		{IPMIOption, regexp.MustCompile(`(?:ipmitool|lanplus).*?\s-y[ \t]*` + valueExpr)},
-		{Credentials, regexp.MustCompile(`://[^\s/:@]*:([^\s/]+)@`)},
-		{NamedSecret, regexp.MustCompile(`(?i:` + secretCommandExpr + `)["']?[ \t]*[=:][^\n]*?` + printedExpr)},
-		{Credentials, regexp.MustCompile(`B(?:earer|asic) ([\w.~+/=-]{8,})`)},
+		{JoinToken, lazyregexp.New(`(?i)(picket\d\.[a-z0-9]{20,}(?:\.[a-z0-9]+)?)`)},
+		{WitnessCode, lazyregexp.New(`(?i)picket:[^\s/]+/[^\s/]+/([a-z2-7]{20,})`)},
+		{WebLoginToken, lazyregexp.New(`://\S*/#([\w.~-]{20,})`)},
+		{PrivateKey, lazyregexp.New(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z))`)},
+		{IPMIOption, lazyregexp.New(`(?:^|[\s"'])-P[ \t]*` + valueExpr)},
+		{IPMIOption, lazyregexp.New(`(?:ipmitool|lanplus).*?\s-k[ \t]*` + valueExpr)},
+		{IPMIOption, lazyregexp.New(`(?:ipmitool|lanplus).*?\s-y[ \t]*` + valueExpr)},
+		{Credentials, lazyregexp.New(`://[^\s/:@]*:([^\s/]+)@`)},
+		{NamedSecret, lazyregexp.New(`(?i:` + secretCommandExpr + `)["']?[ \t]*[=:][^\n]*?` + printedExpr)},
+		{Credentials, lazyregexp.New(`B(?:earer|asic) ([\w.~+/=-]{8,})`)},
 	}
 	// clientPasswordPatterns capture a password in their first group.
-	clientPasswordPatterns = []*regexp.Regexp{
-		regexp.MustCompile(`(?:redis|valkey|keydb)-cli` + argumentsExpr + `-a["']?[ \t,]+` + literalExpr),
-		regexp.MustCompile(`(?:mysql|mariadb)(?:-?(?:admin|show|dump|check))?` + argumentsExpr + `-p` + literalExpr),
-		regexp.MustCompile(`mongo(?:sh)?` + argumentsExpr + `-p["']?[ \t,]+` + literalExpr),
-		regexp.MustCompile(`ldap(?:search|whoami)` + argumentsExpr + `-w["']?[ \t,]+` + literalExpr),
-		regexp.MustCompile(`clustercheck["']?[ \t,]+["']?\w+["']?[ \t,]+` + literalExpr),
-		regexp.MustCompile(`(?:CLI_AUTH=|(?i:X-Auth): *)` + literalExpr),
-		regexp.MustCompile(`sshpass["', \t]+-p["', \t]*` + literalExpr),
-		regexp.MustCompile(`lftp` + argumentsExpr + `(?:-u|--user)["', \t]+[^\s,]+,` + literalExpr),
-		regexp.MustCompile(`smbclient` + argumentsExpr + `(?:-U|--user=?)["', \t]*[^\s%]+%` + literalExpr),
-		regexp.MustCompile(`openssl["', \t]+(?:enc|aes[\w-]+)` + argumentsExpr + `-[kK]["']?[ \t,]+` + literalExpr),
-		regexp.MustCompile(`\b7z[arz]?` + argumentsExpr + `-p` + literalExpr),
-		regexp.MustCompile(`\b(?:un)?zip` + argumentsExpr + `-P["']?[ \t,]+` + literalExpr),
-		regexp.MustCompile(printedExpr + `[ \t]*\|[^\n|;&]*(?:--passphrase-fd|--password-stdin|-pass(?:in)? stdin)`),
-		regexp.MustCompile(`(?:sqlplus|rman)` + argumentsExpr + `\w+/(\w[^\s@"'/]*)@`),
-		regexp.MustCompile(`curl` + argumentsExpr + `(?:-[fksSL]*u|--user["',\s=])["', \t]*[^\s:]*:` + literalExpr),
-		regexp.MustCompile(`(?i)(?:^|[\n"']|\\n)(?:auth|pass) (?:[\w-]+ )?(\S+?)(?:\r|\\r)`),
-		regexp.MustCompile(`(?:^|[\n"'])AUTH (?:[\w-]+ )?([^\s\\]+)(?:\n|\\n)`),
+	clientPasswordPatterns = []*lazyregexp.Regexp{
+		lazyregexp.New(`(?:redis|valkey|keydb)-cli` + argumentsExpr + `-a["']?[ \t,]+` + literalExpr),
+		lazyregexp.New(`(?:mysql|mariadb)(?:-?(?:admin|show|dump|check))?` + argumentsExpr + `-p` + literalExpr),
+		lazyregexp.New(`mongo(?:sh)?` + argumentsExpr + `-p["']?[ \t,]+` + literalExpr),
+		lazyregexp.New(`ldap(?:search|whoami)` + argumentsExpr + `-w["']?[ \t,]+` + literalExpr),
+		lazyregexp.New(`clustercheck["']?[ \t,]+["']?\w+["']?[ \t,]+` + literalExpr),
+		lazyregexp.New(`(?:CLI_AUTH=|(?i:X-Auth): *)` + literalExpr),
+		lazyregexp.New(`sshpass["', \t]+-p["', \t]*` + literalExpr),
+		lazyregexp.New(`lftp` + argumentsExpr + `(?:-u|--user)["', \t]+[^\s,]+,` + literalExpr),
+		lazyregexp.New(`smbclient` + argumentsExpr + `(?:-U|--user=?)["', \t]*[^\s%]+%` + literalExpr),
+		lazyregexp.New(`openssl["', \t]+(?:enc|aes[\w-]+)` + argumentsExpr + `-[kK]["']?[ \t,]+` + literalExpr),
+		lazyregexp.New(`\b7z[arz]?` + argumentsExpr + `-p` + literalExpr),
+		lazyregexp.New(`\b(?:un)?zip` + argumentsExpr + `-P["']?[ \t,]+` + literalExpr),
+		lazyregexp.New(printedExpr + `[ \t]*\|[^\n|;&]*(?:--passphrase-fd|--password-stdin|-pass(?:in)? stdin)`),
+		lazyregexp.New(`(?:sqlplus|rman)` + argumentsExpr + `\w+/(\w[^\s@"'/]*)@`),
+		lazyregexp.New(`curl` + argumentsExpr + `(?:-[fksSL]*u|--user["',\s=])["', \t]*[^\s:]*:` + literalExpr),
+		lazyregexp.New(`(?i)(?:^|[\n"']|\\n)(?:auth|pass) (?:[\w-]+ )?(\S+?)(?:\r|\\r)`),
+		lazyregexp.New(`(?:^|[\n"'])AUTH (?:[\w-]+ )?([^\s\\]+)(?:\n|\\n)`),
 	}
-	urlPattern = regexp.MustCompile(`https?://[^\s/?#"']+/?([^\s"'\\]*[^\s"'\\,.:;)\]}])`)
+	urlPattern = lazyregexp.New(`https?://[^\s/?#"']+/?([^\s"'\\]*[^\s"'\\,.:;)\]}])`)
 )
 
 // IsSecret reports whether the name of a setting indicates that its value is a secret.

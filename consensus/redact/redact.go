@@ -9,11 +9,12 @@ import (
 	"fmt"
 	"html"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 const (
@@ -112,7 +113,7 @@ func (s *Set) Find(text string) (out []Match) {
 
 // trailingEscape matches an escape sequence at the end of a text. The letters of such a sequence are not part
 // of the word that follows it.
-var trailingEscape = regexp.MustCompile(`(\\[a-z]|\\[xu][[:xdigit:]]{2,4}|%[[:xdigit:]]{2})$`)
+var trailingEscape = lazyregexp.New(`(\\[a-z]|\\[xu][[:xdigit:]]{2,4}|%[[:xdigit:]]{2})$`)
 
 // isWholeWord reports whether text[from:to] neither starts nor ends in the middle of a word.
 func isWholeWord(text string, from, to int) bool {

@@ -4,18 +4,18 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/agent/known"
 	"github.com/picket-ha/picket/fencing/device"
 )
 
 // agentNamePattern matches a valid agent name.
-var agentNamePattern = regexp.MustCompile(`^fence_[a-z0-9_-]{1,60}$`)
+var agentNamePattern = lazyregexp.New(`^fence_[a-z0-9_-]{1,60}$`)
 
 // readEntry parses an agent entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.InlineSecret {
@@ -137,7 +137,7 @@ func (r *entryReader) readParams(f clusterfile.Field) {
 }
 
 // paramNamePattern matches a valid parameter name.
-var paramNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+var paramNamePattern = lazyregexp.New(`^[A-Za-z0-9_-]{1,64}$`)
 
 // addParam validates one parameter and records it under its current name.
 func (r *entryReader) addParam(p clusterfile.Field, v string) {

@@ -5,24 +5,24 @@ import (
 	"fmt"
 	"html"
 	"net/url"
-	"regexp"
 	"strings"
 	"unicode"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/agent/known"
 	"github.com/picket-ha/picket/fencing/call"
 )
 
 var (
-	offPattern            = regexp.MustCompile(`(?i)\boff\b`)
-	statusOffPattern      = regexp.MustCompile(`(?i)\bstatus:\s*off\b`)
-	alreadyPattern        = regexp.MustCompile(`(?i)\balready\b`)
-	loginFailedPattern    = regexp.MustCompile(`(?i)unable to connect/login|login denied`)
-	connectionLostPattern = regexp.MustCompile(`(?i)connection (lost|timed out)`)
-	privilegePattern      = regexp.MustCompile(`(?i)correct privileges`)
-	usagePattern          = regexp.MustCompile(`(?i)you have to|for usage|unrecognised action`)
-	uuidPattern           = regexp.MustCompile(`(?i)\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b`)
+	offPattern            = lazyregexp.New(`(?i)\boff\b`)
+	statusOffPattern      = lazyregexp.New(`(?i)\bstatus:\s*off\b`)
+	alreadyPattern        = lazyregexp.New(`(?i)\balready\b`)
+	loginFailedPattern    = lazyregexp.New(`(?i)unable to connect/login|login denied`)
+	connectionLostPattern = lazyregexp.New(`(?i)connection (lost|timed out)`)
+	privilegePattern      = lazyregexp.New(`(?i)correct privileges`)
+	usagePattern          = lazyregexp.New(`(?i)you have to|for usage|unrecognised action`)
+	uuidPattern           = lazyregexp.New(`(?i)\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b`)
 )
 
 // parseStatus interprets the result of the 'status' action. ok is false if the result is inconclusive. Exit

@@ -5,12 +5,12 @@ import (
 	"net/netip"
 	"net/url"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // Address is the host and port of a server.
@@ -22,7 +22,7 @@ type Address struct {
 // String returns the address in the host:port form that URLs use.
 func (a Address) String() string { return net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port))) }
 
-var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9_])?$`)
+var hostNamePattern = lazyregexp.New(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,251}[A-Za-z0-9_])?$`)
 
 // ParseAddress parses https://HOST or https://HOST:PORT. The scheme is optional, and port is the default port.
 // Errors have type *clusterfile.ValueError and do not quote the input, because users sometimes put a password
@@ -133,7 +133,7 @@ func ReadTimeout(e *clusterfile.Entry, f clusterfile.Field) time.Duration {
 }
 
 // sha256HexPattern matches a SHA-256 sum in lowercase hex.
-var sha256HexPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var sha256HexPattern = lazyregexp.New(`^[0-9a-f]{64}$`)
 
 // ParseFingerprint parses a SHA-256 fingerprint in the format of picket, a browser or openssl, and returns it
 // as lowercase hex. Errors have type *clusterfile.ValueError.

@@ -2,12 +2,12 @@
 package proxmox
 
 import (
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
@@ -70,7 +70,7 @@ func decodeOptions(d state.FenceDevice) (o Options) {
 }
 
 // tokenIDPattern matches the ID of an API token, USER@REALM!NAME.
-var tokenIDPattern = regexp.MustCompile(`^[^\s:/!@=]+(@[^\s:/!@=]+)+![A-Za-z][A-Za-z0-9._-]+$`)
+var tokenIDPattern = lazyregexp.New(`^[^\s:/!@=]+(@[^\s:/!@=]+)+![A-Za-z][A-Za-z0-9._-]+$`)
 
 // readEntry parses a proxmox entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/fencing"
 )
 
@@ -48,8 +48,8 @@ type vmEntry struct {
 }
 
 var (
-	vmidPattern     = regexp.MustCompile(`^[1-9][0-9]{0,9}$`)
-	nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,62}$`)
+	vmidPattern     = lazyregexp.New(`^[1-9][0-9]{0,9}$`)
+	nodeNamePattern = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9.-]{0,62}$`)
 )
 
 // parseVMList returns the machines in the list whose power can be controlled. It omits containers, templates,
@@ -126,7 +126,7 @@ func (o taskResult) succeeded() bool { return o == "OK" || strings.HasPrefix(str
 // wasLockedOut reports whether the task has failed because another one holds the machine.
 func (o taskResult) wasLockedOut() bool { return strings.Contains(string(o), "got timeout") }
 
-var lockedPattern = regexp.MustCompile(`VM is locked \(([a-z-]{1,20})\)`)
+var lockedPattern = lazyregexp.New(`VM is locked \(([a-z-]{1,20})\)`)
 
 // failureReason explains why a task failed, and reports whether a retry is pointless. It does not quote the
 // server's message, which could echo the secret.

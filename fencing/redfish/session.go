@@ -9,11 +9,11 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
@@ -241,7 +241,7 @@ func (s *session) readSystem(ctx context.Context) error {
 }
 
 // printableIDPattern matches system IDs that are safe to show in a message.
-var printableIDPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
+var printableIDPattern = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
 
 // formatSystemIDs returns the IDs of the BMC's systems for an error message. It omits IDs that contain the
 // password, because a server can echo what it receives.

@@ -3,10 +3,11 @@ package drbd
 import (
 	"fmt"
 	"html"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // config is the configuration of a resource in DRBD's own files, including the "common" section.
@@ -19,9 +20,9 @@ type config struct {
 // The output of dump-xml is not always valid XML, because drbdadm leaves some values unescaped. It has one
 // element per line, so it is parsed with regular expressions.
 var (
-	hostLine      = regexp.MustCompile(`(?m)^\s*<host name="(.*)">$`)
-	optionLine    = regexp.MustCompile(`(?m)^\s*<option name="([^"]*)"(?: value="(.*)")?/>$`)
-	picketHandler = regexp.MustCompile(`^\S*picket\S*( +--socket[ =]\S+)? +drbd +fence-peer *$`)
+	hostLine      = lazyregexp.New(`(?m)^\s*<host name="(.*)">$`)
+	optionLine    = lazyregexp.New(`(?m)^\s*<option name="([^"]*)"(?: value="(.*)")?/>$`)
+	picketHandler = lazyregexp.New(`^\S*picket\S*( +--socket[ =]\S+)? +drbd +fence-peer *$`)
 )
 
 // parseConfig parses the output of "drbdadm --dry-run dump-xml".

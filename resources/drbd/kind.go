@@ -5,11 +5,11 @@ package drbd
 
 import (
 	"context"
-	"regexp"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/drbdtool"
@@ -48,8 +48,8 @@ func resourceID(name string) ids.Resource { return ids.Resource(drbdtool.IDPrefi
 // A valid resource name matches namePattern but not reservedNamePattern. drbdadm gives "all" and "minor-N"
 // special meanings.
 var (
-	namePattern         = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.+-]{0,63}$`)
-	reservedNamePattern = regexp.MustCompile(`^(all|minor-[0-9]+)$`)
+	namePattern         = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.+-]{0,63}$`)
+	reservedNamePattern = lazyregexp.New(`^(all|minor-[0-9]+)$`)
 )
 
 // parseConfigEntry implements kind.Kind.Read.

@@ -4,8 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // moduleVersion is what picket knows about one series of the kernel module.
@@ -32,7 +33,7 @@ func readModuleVersion() (moduleVersion, error) {
 }
 
 // A DRBD 9 that offers the old netlink interface calls itself 8.4, and appends its real version as "core:" (drbd_proc.c).
-var versionPattern = regexp.MustCompile(`^.*(?:version|core): (\d+\.\d+)`)
+var versionPattern = lazyregexp.New(`^.*(?:version|core): (\d+\.\d+)`)
 
 // parseModuleVersion parses /proc/drbd. An unknown series gets the stricter rules, which are those of DRBD 9.
 func parseModuleVersion(text string) moduleVersion {

@@ -3,12 +3,12 @@ package filesystem
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/blockdev"
 )
@@ -83,7 +83,7 @@ func sourcePath(source string) string {
 }
 
 // mapperVolume matches the name that LVM gives a volume in the device mapper. It doubles the hyphens within both parts.
-var mapperVolume = regexp.MustCompile(`^/dev/(?:mapper/|disk/by-id/dm-name-)((?:[^-]|--)+)-((?:[^-]|--)+)$`)
+var mapperVolume = lazyregexp.New(`^/dev/(?:mapper/|disk/by-id/dm-name-)((?:[^-]|--)+)-((?:[^-]|--)+)$`)
 
 // volumePath converts such a name to /dev/GROUP/VOLUME. It returns any other path unchanged.
 func volumePath(path string) string {

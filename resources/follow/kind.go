@@ -4,12 +4,12 @@ import (
 	"context"
 	"net/url"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
@@ -43,7 +43,7 @@ type options struct {
 }
 
 // secretPattern matches a URL query that contains a secret.
-var secretPattern = regexp.MustCompile(`(?i)(password|passwd|secret|token)=`)
+var secretPattern = lazyregexp.New(`(?i)(password|passwd|secret|token)=`)
 
 const (
 	targetExample = "a URL such as http://127.0.0.1:8008/primary, or a script such as /etc/picket/scripts/leads"

@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -135,7 +135,7 @@ func (row record) number(name string) int64 {
 // maxQueryOutput bounds the output of a query, in bytes.
 const maxQueryOutput = 64 << 10
 
-var clientErrorPattern = regexp.MustCompile(`ERROR \d{4}`)
+var clientErrorPattern = lazyregexp.New(`ERROR \d{4}`)
 
 // runClient runs a shell script in the agent's environment, and parses its output.
 func (r *replica) runClient(ctx context.Context, script string, args ...string) (record, error) {

@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -70,11 +70,11 @@ func (s *diskState) ownAccessRules(v resources.View) map[string][]string {
 }
 
 var (
-	ruleLine     = regexp.MustCompile(`^(?:[^"#]|"[^"]*")*`)
+	ruleLine     = lazyregexp.New(`^(?:[^"#]|"[^"]*")*`)
 	continuation = strings.NewReplacer("\\\r\n", "", "\\\n", "")
 	// fileReference matches a rule that refers to another file. Such a rule is not copied, because a server
 	// that lacks the file would not start.
-	fileReference = regexp.MustCompile(`^include|[ ,]@`)
+	fileReference = lazyregexp.New(`^include|[ ,]@`)
 )
 
 // parseRules returns the rules in the text of pg_hba.conf or pg_ident.conf, without comments. It omits picket's

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // walFile identifies a WAL segment or, if segment is historySegment, the history file of a timeline.
@@ -18,7 +18,7 @@ type walFile struct{ timeline, segment int64 }
 
 const historySegment = -1
 
-var walFileName = regexp.MustCompile(`^([0-9A-F]{8})(?:\.history|([0-9A-F]{8})([0-9A-F]{8}))$`)
+var walFileName = lazyregexp.New(`^([0-9A-F]{8})(?:\.history|([0-9A-F]{8})([0-9A-F]{8}))$`)
 
 func historyFileName(timeline int64) string { return fmt.Sprintf("%08X.history", timeline) }
 

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // Comparison is the configuration of all servers of a resource.
@@ -36,11 +36,11 @@ func (d Difference) String() string {
 }
 
 // nodeSpecific matches the parameters that depend on a server's role, its machine or its directory layout.
-var nodeSpecific = regexp.MustCompile(`_(file|dir|directory|directories)$|^(primary_|recovery_target|recovery_min_apply_delay$|transaction_(read_only|isolation|deferrable)$)|` +
+var nodeSpecific = lazyregexp.New(`_(file|dir|directory|directories)$|^(primary_|recovery_target|recovery_min_apply_delay$|transaction_(read_only|isolation|deferrable)$)|` +
 	`^(cluster_name|listen_addresses|hot_standby|synchronous_standby_names|synchronized_standby_slots|sync_replication_slots|restore_command|wal_recycle|max_stack_depth)$`)
 
 // sizedFromSharedBuffers matches the parameters whose default depends on shared_buffers.
-var sizedFromSharedBuffers = regexp.MustCompile(`^(wal|commit_timestamp|subtransaction|transaction)_buffers$|^io_max_concurrency$`)
+var sizedFromSharedBuffers = lazyregexp.New(`^(wal|commit_timestamp|subtransaction|transaction)_buffers$|^io_max_concurrency$`)
 
 // Compare evaluates the reports of all nodes of a group. A node that did not respond needs a report with an Error.
 func Compare(reports []ServerReport) Comparison {

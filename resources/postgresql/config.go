@@ -3,12 +3,12 @@ package postgresql
 import (
 	"fmt"
 	"hash/crc32"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -19,7 +19,7 @@ const (
 	remoteRole = "picket_replication"
 )
 
-var wildcardAddress = regexp.MustCompile(`[*]|(^|[ ,])(0[.]0[.]0[.]0|::)($|[ ,])`)
+var wildcardAddress = lazyregexp.New(`[*]|(^|[ ,])(0[.]0[.]0[.]0|::)($|[ ,])`)
 
 // inheritedSettings lists the parameters that a standby copies from its primary unless its own files set them.
 var inheritedSettings = []string{"port", "shared_preload_libraries", "track_commit_timestamp", "wal_level"}
@@ -99,7 +99,7 @@ func parseStandbyNames(setting string) (nodes []ids.Node) {
 	return nodes
 }
 
-var invalidSlotChars = regexp.MustCompile(`[^a-z0-9]`)
+var invalidSlotChars = lazyregexp.New(`[^a-z0-9]`)
 
 // slotName returns the name of a node's replication slot. Slot names allow fewer characters than node names, so
 // a name that must be altered gets a checksum to keep it unique.

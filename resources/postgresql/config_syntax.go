@@ -5,16 +5,17 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // settings maps the names of PostgreSQL configuration parameters, in lower case, to their values.
 type settings map[string]string
 
 var (
-	settingLine  = regexp.MustCompile(`^\s*([\w.]+)\s*=?\s*(?:'((?:[^'\\]|\\.|'')*)'|([^\s#]+))`)
+	settingLine  = lazyregexp.New(`^\s*([\w.]+)\s*=?\s*(?:'((?:[^'\\]|\\.|'')*)'|([^\s#]+))`)
 	quoteValue   = strings.NewReplacer(`\`, `\\`, "'", "''", "\n", `\n`)
 	unquoteValue = strings.NewReplacer(`\\`, `\`, "''", "'", `\'`, "'", `\n`, "\n")
 )

@@ -10,13 +10,13 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/process"
@@ -175,7 +175,7 @@ func (sb *standby) dropUnusableSettings(offered settings) {
 }
 
 // validationMessage matches a line in which the server rejects a parameter.
-var validationMessage = regexp.MustCompile(`(?m)(?:LOG|HINT|DETAIL):  (.*?)(?: in file ".*)?$`)
+var validationMessage = lazyregexp.New(`(?m)(?:LOG|HINT|DETAIL):  (.*?)(?: in file ".*)?$`)
 
 // validateParameters returns the reason why this node's server would not start with the given parameters, or "" if it
 // finds none. err is set if the check itself failed. It does not touch the server or its files.

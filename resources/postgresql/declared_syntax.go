@@ -3,12 +3,12 @@ package postgresql
 import (
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // This file checks the resource's keys as far as that is possible without a PostgreSQL installation.
@@ -17,8 +17,8 @@ import (
 const MaxDeclared = 500
 
 var (
-	parameterName = regexp.MustCompile(`^[a-z_]\w*(\.[a-z_]\w*)*$`)
-	directoryPath = regexp.MustCompile(`^(/[\w.+@-]+)+$`)
+	parameterName = lazyregexp.New(`^[a-z_]\w*(\.[a-z_]\w*)*$`)
+	directoryPath = lazyregexp.New(`^(/[\w.+@-]+)+$`)
 )
 
 // readDirectory reads data_dir, config_dir or bin_dir. The path ends up in connection strings and in advice, so it must
@@ -122,7 +122,7 @@ const hbaExample = "host all all 10.0.0.0/8 scram-sha-256"
 
 var (
 	// hbaField matches a field of a rule. A list continues after a comma, even across white space.
-	hbaField   = regexp.MustCompile(`(?:"[^"]*"|,\s*|[^\s",])+`)
+	hbaField   = lazyregexp.New(`(?:"[^"]*"|,\s*|[^\s",])+`)
 	hbaTypes   = []string{"local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"}
 	hbaMethods = []string{"trust", "reject", "scram-sha-256", "md5", "password", "gss", "ident", "peer", "ldap", "radius", "cert", "pam", "oauth"}
 )

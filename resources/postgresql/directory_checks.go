@@ -6,16 +6,17 @@ import (
 	"io/fs"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // The server checks its directories only when it starts, so a mistake would otherwise stay hidden until a restart.
 
 // debianSocketDir matches the socket directories that pg_ctlcluster creates.
-var debianSocketDir = regexp.MustCompile(`^(/var)?/run/postgresql(/[\w.-]*)?$`)
+var debianSocketDir = lazyregexp.New(`^(/var)?/run/postgresql(/[\w.-]*)?$`)
 
 // isOtherUser reports whether uid certainly does not belong to the user postgres.
 func isOtherUser(uid uint32) bool {

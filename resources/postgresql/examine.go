@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -80,7 +80,7 @@ func (p instanceConfig) missingProgramNotes() []string {
 		"postgresql-contrib (Red Hat) or postgresql%d-contrib (SUSE)", p.binDir, strings.Join(missing, ", "), p.Version)}
 }
 
-var programVersion = regexp.MustCompile(`\(PostgreSQL\) ([0-9]+)`)
+var programVersion = lazyregexp.New(`\(PostgreSQL\) ([0-9]+)`)
 
 // versionMismatch describes programs or data of another major version than the configured one, or returns "".
 func (d *Database) versionMismatch(ctx context.Context) string {

@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -24,7 +24,7 @@ const RequestAllowEmpty = "allow-empty"
 // formerSuffix marks the record of an earlier resource with the same name.
 const formerSuffix = ".former"
 
-var recordName = regexp.MustCompile(`^postgresql-([0-9]+)-(.+)\.json(?:\.former)?$`)
+var recordName = lazyregexp.New(`^postgresql-([0-9]+)-(.+)\.json(?:\.former)?$`)
 
 // clusterPatterns match the configuration files of the clusters in the distributions' layouts.
 var clusterPatterns = []string{"/etc/postgresql/*/*/postgresql.conf", "/var/lib/pgsql/*/postgresql.conf", "/var/lib/pgsql/*/*/postgresql.conf"}

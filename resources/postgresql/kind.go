@@ -5,13 +5,13 @@ package postgresql
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
@@ -54,8 +54,8 @@ var Kind = kind.Kind{
 }
 
 var (
-	clusterName = regexp.MustCompile(`^([1-9][0-9]{0,2})/(\w[\w.-]{0,39})$`)
-	byteCount   = regexp.MustCompile(`^([0-9]{1,9}) ?(?:([kKMG])i?)?B?$`)
+	clusterName = lazyregexp.New(`^([1-9][0-9]{0,2})/(\w[\w.-]{0,39})$`)
+	byteCount   = lazyregexp.New(`^([0-9]{1,9}) ?(?:([kKMG])i?)?B?$`)
 )
 
 // parseConfigEntry implements kind.Kind.Read.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -63,7 +63,7 @@ func ancestorsOf(timeline int64, ends map[int64]int64) map[int64]int64 {
 // lastRecordScript runs pg_waldump, which always ends with an error, and prints its last record.
 const lastRecordScript = `"$@" 2>/dev/null | grep -a '^rmgr: ' | tail -n 1`
 
-var recordPosition = regexp.MustCompile(` lsn: ([0-9A-F]+/[0-9A-F]+),`)
+var recordPosition = lazyregexp.New(` lsn: ([0-9A-F]+/[0-9A-F]+),`)
 
 // readLineage finds the end of the WAL, which pg_control does not show after a crash or on a standby.
 func (s *diskState) readLineage(ctx context.Context) lineage {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -155,7 +155,7 @@ type serverProcess struct {
 }
 
 // recoveryTitle matches the titles of the processes that take part in recovery, with or without a cluster_name.
-var recoveryTitle = regexp.MustCompile(`^postgres: (?:.*: )?(?:startup|checkpointer|io worker)\b`)
+var recoveryTitle = lazyregexp.New(`^postgres: (?:.*: )?(?:startup|checkpointer|io worker)\b`)
 
 // processes is like scanProcesses but ignores errors. Callers must draw no conclusion about safety from an
 // empty list.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
@@ -43,12 +43,12 @@ func (s *diskState) notRunningError() error {
 
 var (
 	// severeLine matches a message of the level FATAL (second group) or PANIC, in each language that the server has.
-	severeLine = regexp.MustCompile(`^(.*?)(?:(FATAL[ET]?|ВАЖНО|ФАТАЛЬНО|ფატალური|치명적오류|致命错误)|PANI(?:CO?|K)|ПАН[ИІ]КА|პანიკა|손상|比致命错误还过分的错误): +(.*)`)
+	severeLine = lazyregexp.New(`^(.*?)(?:(FATAL[ET]?|ВАЖНО|ФАТАЛЬНО|ფატალური|치명적오류|致命错误)|PANI(?:CO?|K)|ПАН[ИІ]КА|პანიკა|손상|比致命错误还过分的错误): +(.*)`)
 	// startLine matches the version that a starting server logs, which is not translated.
-	startLine    = regexp.MustCompile(`starting PostgreSQL|PostgreSQL [0-9].*, compiled by |LOG:  database system is ready`)
-	shutdownLine = regexp.MustCompile(`LOG:  (received \w+ shutdown request)`)
-	loggedPID    = regexp.MustCompile(`\[([0-9]+)\]`)
-	exitedPID    = regexp.MustCompile(`\(PID ([0-9]+)\)`)
+	startLine    = lazyregexp.New(`starting PostgreSQL|PostgreSQL [0-9].*, compiled by |LOG:  database system is ready`)
+	shutdownLine = lazyregexp.New(`LOG:  (received \w+ shutdown request)`)
+	loggedPID    = lazyregexp.New(`\[([0-9]+)\]`)
+	exitedPID    = lazyregexp.New(`\(PID ([0-9]+)\)`)
 )
 
 // parseExitCause returns the cause of the server's exit from the end of its log, or "" if it finds none. In any language,
@@ -116,5 +116,5 @@ func readServerLog(_ context.Context, c state.ResourceConfig, on kind.Node, sinc
 
 // statementLine matches the lines that quote SQL or rows, which can contain passwords and the data of users. The server
 // indents the continuation of a message with a tab.
-var statementLine = regexp.MustCompile(`(?im)^(\t|.*\b(statement|query|parameters|was running|(execute|parse|bind) \S+): |` +
+var statementLine = lazyregexp.New(`(?im)^(\t|.*\b(statement|query|parameters|was running|(execute|parse|bind) \S+): |` +
 	`.*(DETAIL:  (Key|Failing row)|CONTEXT:  (SQL|COPY)) |.*\bpassword\s+E?').*\n?`)

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -105,7 +105,7 @@ const (
 )
 
 // secretParameter matches the parameters whose values may contain a password.
-var secretParameter = regexp.MustCompile(`_command$|conninfo|[.].*(pass|secret|key|token|dsn|url|uri)`)
+var secretParameter = lazyregexp.New(`_command$|conninfo|[.].*(pass|secret|key|token|dsn|url|uri)`)
 
 // digest returns a short text that differs for different values and does not reveal them.
 func digest(value string) string { return fmt.Sprintf("#%.4x", sha256.Sum256([]byte(value))) }

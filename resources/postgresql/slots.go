@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -32,7 +32,7 @@ type userSlot struct {
 }
 
 // tableSyncSlot matches the slots that a subscription creates and drops by itself while it copies a table.
-var tableSyncSlot = regexp.MustCompile(`^pg_\d+_sync_\d+_\d+$`)
+var tableSyncSlot = lazyregexp.New(`^pg_\d+_sync_\d+_\d+$`)
 
 // conflictSlot is the slot that a primary keeps for its subscriptions with retain_dead_tuples. It creates the slot when it is missing.
 const conflictSlot = "pg_conflict_detection"

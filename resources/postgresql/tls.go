@@ -13,11 +13,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -30,7 +30,7 @@ const certificateFile = "picket-server.pem"
 const bindingRequired, bindingImpossible = "require", "disable"
 
 // offValue matches the spellings of a Boolean parameter that is off or not set.
-var offValue = regexp.MustCompile(`(?i)^(of|f|n|0|$)`)
+var offValue = lazyregexp.New(`(?i)^(of|f|n|0|$)`)
 
 // needsOwnCertificate reports whether picket enables TLS itself.
 func (s *diskState) needsOwnCertificate() bool {
@@ -171,7 +171,7 @@ func (o *primaryInfo) tlsOptions() []string {
 	return []string{"sslmode=require", "channel_binding=" + o.ChannelBinding, "gssencmode=disable", "sslrootcert=/dev/null/none", "sslcert=/dev/null/none"}
 }
 
-var bindingOption = regexp.MustCompile(`\bchannel_binding=(\w+)|$`)
+var bindingOption = lazyregexp.New(`\bchannel_binding=(\w+)|$`)
 
 // hasCurrentTLSOptions reports whether the standby's connection string matches what the primary offers, as far as that is known.
 func (sb *standby) hasCurrentTLSOptions() bool {

@@ -2,7 +2,8 @@ package postgresql
 
 import (
 	"fmt"
-	"regexp"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // This file has everything that picket decides by the major version. Before you raise newestVersion, read the release notes, and
@@ -39,7 +40,7 @@ const (
 const waitsForPin = "wait_event in ('BufferPin', 'BufferCleanup')"
 
 // refusedConnection matches the message of a client program that could not connect. Versions before 15 say "fatal", and 13 does not name the server.
-var refusedConnection = regexp.MustCompile(`pg_\w+: (error|fatal): (connection to server at |FATAL: )`)
+var refusedConnection = lazyregexp.New(`pg_\w+: (error|fatal): (connection to server at |FATAL: )`)
 
 func (o options) has(f feature) bool { return o.Version >= int(f) }
 

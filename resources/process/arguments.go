@@ -2,14 +2,14 @@ package process
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
 // optionValuePattern captures the value in an argument such as --password=VALUE or -pVALUE.
-var optionValuePattern = regexp.MustCompile(`^(?:-*[\w.-]+=|-[A-Za-z])(.{4,})$`)
+var optionValuePattern = lazyregexp.New(`^(?:-*[\w.-]+=|-[A-Za-z])(.{4,})$`)
 
 // ReadArguments replaces the paths at the indexes fileArgs of args with the contents of those files. It also returns
 // the secrets to hide in the program's output.

@@ -1,11 +1,11 @@
 package process
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
@@ -68,23 +68,23 @@ func secretVariants(secrets []string) []string {
 // causePatterns match the output line that states the cause of a failure, with the strongest indication first.
 // That line is often not the last one, because programs follow it with a stack trace or a pointer to more
 // information.
-var causePatterns = []*regexp.Regexp{
-	regexp.MustCompile(`(?i)\b(fatal|panic|emerg|critical|crit|caused by)\b.*\w{3}`),
-	regexp.MustCompile(`(?i)(error|exception)\b.*\w{3}`),
-	regexp.MustCompile(`(?i)\b(cannot|can't|could not|unable|denied|refused|no such|not found|invalid|missing|in use|timed out|` +
+var causePatterns = []*lazyregexp.Regexp{
+	lazyregexp.New(`(?i)\b(fatal|panic|emerg|critical|crit|caused by)\b.*\w{3}`),
+	lazyregexp.New(`(?i)(error|exception)\b.*\w{3}`),
+	lazyregexp.New(`(?i)\b(cannot|can't|could not|unable|denied|refused|no such|not found|invalid|missing|in use|timed out|` +
 		`failed to|does not|syntax|unknown (keyword|directive|option))\b|\[alert\]`),
-	regexp.MustCompile(`^(.*\w{3}.*\s.*\w)`), // several words, unlike "[FAILED]"
-	regexp.MustCompile(``),
+	lazyregexp.New(`^(.*\w{3}.*\s.*\w)`), // several words, unlike "[FAILED]"
+	lazyregexp.New(``),
 }
 
 // firstGenericPattern is the index of the first entry in causePatterns that does not indicate a cause.
 const firstGenericPattern = 3
 
 // hintPattern matches a line that only says where to find more information.
-var hintPattern = regexp.MustCompile(`(?i)^\W*(see|try|run|check|hint|for (more|details)|more information)\b|for (more )?(details|information)\W*$`)
+var hintPattern = lazyregexp.New(`(?i)^\W*(see|try|run|check|hint|for (more|details)|more information)\b|for (more )?(details|information)\W*$`)
 
 // closingPattern matches a line with which a program gives up because of the errors that it has printed before.
-var closingPattern = regexp.MustCompile(`(?i)\berror(s|\(s\)) found in\b|\bfailed to [^:]*[.!] (exiting|aborting)\W*$`)
+var closingPattern = lazyregexp.New(`(?i)\berror(s|\(s\)) found in\b|\bfailed to [^:]*[.!] (exiting|aborting)\W*$`)
 
 // Summary returns the output line that best explains a failure, sanitized by [MaskSecrets] and [SanitizeLine].
 // Among equally good lines it prefers Stderr to Stdout, and later lines to earlier ones.
@@ -95,7 +95,7 @@ func (o Outcome) Summary() string {
 			if l = SanitizeLine(l); l == "" {
 				continue
 			}
-			rank := slices.IndexFunc(causePatterns, func(r *regexp.Regexp) bool { return r.MatchString(l) })
+			rank := slices.IndexFunc(causePatterns, func(r *lazyregexp.Regexp) bool { return r.MatchString(l) })
 			if hintPattern.MatchString(l) {
 				rank = len(causePatterns) - 1
 			} else if closingPattern.MatchString(l) {
@@ -115,7 +115,7 @@ func (o Outcome) Summary() string {
 // interpreterErrorPattern matches the messages with which interpreters abort a script. dash ("foo: 3: Syntax
 // error: ...") and bash ("foo: line 3: syntax error ...") then exit with 2, except that bash exits with 1 for
 // an unset variable. Python exits with 1.
-var interpreterErrorPattern = regexp.MustCompile(`(?im)^[^:\n]+: (line )?\d+: (.*: )?(syntax error|bad substitution|cannot open |` +
+var interpreterErrorPattern = lazyregexp.New(`(?im)^[^:\n]+: (line )?\d+: (.*: )?(syntax error|bad substitution|cannot open |` +
 	`illegal number|.*numeric argument required|.*parameter not set|.*unbound variable)|^(Traceback |SyntaxError: )`)
 
 // IsInterpreterFailure reports whether the shell could not run the program or an interpreter aborted it. The

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 const (
@@ -236,11 +237,11 @@ func (t Trace) CauseSuffix() string {
 }
 
 var (
-	procDirPattern = regexp.MustCompile(`/proc/(\d+)`)
+	procDirPattern = lazyregexp.New(`/proc/(\d+)`)
 	// pidQueryPattern matches traced commands that query a process by its PID.
-	pidQueryPattern = regexp.MustCompile(`^\++ '?(/\S*/)?(kill|ps) `)
+	pidQueryPattern = lazyregexp.New(`^\++ '?(/\S*/)?(kill|ps) `)
 	// pidFileQueryPattern matches traced commands that query a process through a pid file.
-	pidFileQueryPattern = regexp.MustCompile(`^\++ '?(/\S*/)?(start-stop-daemon|pidofproc|status_of_proc|checkproc|pgrep|status) `)
+	pidFileQueryPattern = lazyregexp.New(`^\++ '?(/\S*/)?(start-stop-daemon|pidofproc|status_of_proc|checkproc|pgrep|status) `)
 )
 
 // queriedPIDs returns the processes that the status action queried, directly or through pid files, and all pid

@@ -2,12 +2,12 @@ package process
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"unicode"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -88,7 +88,7 @@ func transcribe(ctx context.Context, j Job, out Outcome, err error) {
 }
 
 // terminalEscape matches the control sequences that set colors, move the cursor or set a window's title.
-var terminalEscape = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b\n]*(\a|\x1b\\))`)
+var terminalEscape = lazyregexp.New(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b\n]*(\a|\x1b\\))`)
 
 // LastScreen returns the last [ScreenLines] lines of untrusted text that are not empty, without control characters and
 // truncated like those of [SanitizeLine]. It masks the secrets among params, and anything else that looks like a secret.

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // This file deals with the identity under which a disk knows this machine.
@@ -77,7 +78,7 @@ func readNVMeHostID(fd int) string {
 	return ""
 }
 
-var sessionPattern = regexp.MustCompile(`/(session\d+)/`)
+var sessionPattern = lazyregexp.New(`/(session\d+)/`)
 
 // readInitiatorName returns the initiator name with which the iSCSI session of a disk logged in, or "" for any
 // other kind of disk. root is a prefix for the sysfs paths, and is empty except in tests.

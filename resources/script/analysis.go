@@ -3,12 +3,12 @@ package script
 import (
 	"bytes"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -37,14 +37,14 @@ func analyzeFile(path string) scriptAnalysis {
 }
 
 var (
-	otherLanguageShebang = regexp.MustCompile(`^#!.*\b(perl|python|ruby)`)
-	commentLinePattern   = regexp.MustCompile(`(?m)^\s*#.*$`)
+	otherLanguageShebang = lazyregexp.New(`^#!.*\b(perl|python|ruby)`)
+	commentLinePattern   = lazyregexp.New(`(?m)^\s*#.*$`)
 	// readsArgsPattern matches the ways in which Perl, Python and Ruby scripts read their arguments.
-	readsArgsPattern = regexp.MustCompile(`(?i)argv|\bshift\b|opt|argparse|@_|\bimport\s+(fire|click|typer)|require_relative|\$\*`)
+	readsArgsPattern = lazyregexp.New(`(?i)argv|\bshift\b|opt|argparse|@_|\bimport\s+(fire|click|typer)|require_relative|\$\*`)
 	// usageMessagePattern matches words that suggest that a script rejects unknown actions.
-	usageMessagePattern = regexp.MustCompile(`(?i)usage|unknown|unrecogni[sz]ed|invalid|unsupported|undefined`)
+	usageMessagePattern = lazyregexp.New(`(?i)usage|unknown|unrecogni[sz]ed|invalid|unsupported|undefined`)
 	// sideEffectPattern matches a line in which such a script runs a program or sends a signal.
-	sideEffectPattern = regexp.MustCompile("(?m)^.*(`|\\b(system|exec\\w*|kill|Popen|subprocess|spawn\\w*)\\b).*$")
+	sideEffectPattern = lazyregexp.New("(?m)^.*(`|\\b(system|exec\\w*|kill|Popen|subprocess|spawn\\w*)\\b).*$")
 )
 
 // analyzeSource analyzes a script's source. It parses shell scripts, and applies regular expressions to Perl,

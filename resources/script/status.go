@@ -3,9 +3,9 @@ package script
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -56,10 +56,10 @@ func (s *Script) runStatusWithRecheck(ctx context.Context) (statusResult, error)
 }
 
 // notRunningPattern matches lower-case phrases such as "not running" and "not currently running".
-var notRunningPattern = regexp.MustCompile(`\bnot\s+(\w+\s+)?running\b`)
+var notRunningPattern = lazyregexp.New(`\bnot\s+(\w+\s+)?running\b`)
 
 // stoppedPattern matches the phrases with which scripts report a stopped service.
-var stoppedPattern = regexp.MustCompile(`(?i)\bstopped\b|\bnot\s+(\w+\s+)?running\b`)
+var stoppedPattern = lazyregexp.New(`(?i)\bstopped\b|\bnot\s+(\w+\s+)?running\b`)
 
 // parseLSBStatus interprets a status action by the exit codes of LSB 5.0, section 22.2. It also recognizes 5
 // and 6, which scripts that first check for their program return for status too.
@@ -125,11 +125,11 @@ func parseHeartbeatStatus(out process.Outcome) statusResult {
 // heartbeatNotRunningPattern corresponds to the first pattern of we_own_resource in Heartbeat's
 // ResourceManager, *[Nn][Oo][Tt]\ *[Rr]unning*, but ignores case and accepts any white space. Like the
 // original, it matches across lines.
-var heartbeatNotRunningPattern = regexp.MustCompile(`(?is)not\s.*running`)
+var heartbeatNotRunningPattern = lazyregexp.New(`(?is)not\s.*running`)
 
 // uncertainPattern matches output that gives no definite answer, such as drbddisk's "cannot determine status,
 // may be running". Heartbeat treated that as stopped.
-var uncertainPattern = regexp.MustCompile(`(?i)(cannot|may)\s.*running`)
+var uncertainPattern = lazyregexp.New(`(?i)(cannot|may)\s.*running`)
 
 // outputReportsRunning reports whether the standard output of a status action says that the service is running.
 // It corresponds to the second pattern of we_own_resource, *[Rr]unning*|*OK*.

@@ -7,12 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
@@ -103,7 +103,7 @@ func legacyNodeStatuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node
 
 // resourceStartPattern matches Heartbeat's stock status script, which starts the resources listed in
 // haresources.
-var resourceStartPattern = regexp.MustCompile(`\bmach_down\b|\bResourceManager\b`)
+var resourceStartPattern = lazyregexp.New(`\bmach_down\b|\bResourceManager\b`)
 
 // checkStatusScript returns an error if the status script in dir cannot or must not be run.
 func checkStatusScript(dir string) error {

@@ -3,15 +3,15 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // postgreSQLName matches the names of PostgreSQL's units, and VERSION/NAME. It captures the version and the name, if there are any.
-var postgreSQLName = regexp.MustCompile(`^(?:postgres(?:ql)?(?:[@-](\d+)(?:-(.+?))?)?(?:\.service)?|(\d+)/(.+))$`)
+var postgreSQLName = lazyregexp.New(`^(?:postgres(?:ql)?(?:[@-](\d+)(?:-(.+?))?)?(?:\.service)?|(\d+)/(.+))$`)
 
 // chooseDatabase returns the one local cluster to which service refers.
 func chooseDatabase(service string, found []string) (string, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -137,7 +137,7 @@ var timeLayouts = []string{time.RFC3339, "2006-01-02 15:04:05 MST", "2006-01-02T
 
 // relativeTimePattern matches a duration that may include weeks and days, which time.ParseDuration does not
 // support.
-var relativeTimePattern = regexp.MustCompile(`^(?:(\d{1,3})w)?(?:(\d{1,4})d)?((?:\d{1,6}(?:h|m|s|min))*)$`)
+var relativeTimePattern = lazyregexp.New(`^(?:(\d{1,3})w)?(?:(\d{1,4})d)?((?:\d{1,6}(?:h|m|s|min))*)$`)
 
 // parseTime parses a time in the past, such as "yesterday", "2h", "3d", "03:00", "2026-12-20", "2026-12-20
 // 03:00", or an RFC 3339 timestamp copied from an event.

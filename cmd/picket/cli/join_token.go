@@ -6,16 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // tokenFlagPattern matches the --token flag of a "picket join" command line and captures the token.
-var tokenFlagPattern = regexp.MustCompile(` --token[ =](\S+)`)
+var tokenFlagPattern = lazyregexp.New(` --token[ =](\S+)`)
 
 // tokenInCommand returns the token in a "picket join" command line, or "".
 func tokenInCommand(command string) string {
@@ -32,7 +32,7 @@ func withTokenFromStdin(command string) string {
 
 // optionalJoinFlags matches the flags that "picket join" does not need at a terminal, because it prompts for
 // their values or detects them.
-var optionalJoinFlags = regexp.MustCompile(` --(token|name|link) \S+`)
+var optionalJoinFlags = lazyregexp.New(` --(token|name|link) \S+`)
 
 // renderJoinInstructions explains how to join the next node. It shows a command to paste, and the token on a
 // separate line. Use it only for terminals, because scripts extract the token from the original command or run

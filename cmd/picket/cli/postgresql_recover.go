@@ -3,13 +3,13 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
@@ -23,7 +23,7 @@ var recoveryTargetFlags = map[string]string{
 	"target-xid":  "recover up to the transaction with this `ID`",
 }
 
-var targetTimeline = regexp.MustCompile(`^(|latest|current|[1-9][0-9]*)$`)
+var targetTimeline = lazyregexp.New(`^(|latest|current|[1-9][0-9]*)$`)
 
 func (r *runner) postgresqlRecoverCommand() *cobra.Command {
 	x := replicaOrder{runner: r}

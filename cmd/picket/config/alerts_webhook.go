@@ -2,10 +2,10 @@ package config
 
 import (
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -19,13 +19,13 @@ var webhookKeys = keySet{known: []string{"url", "url_file", "header_file", "form
 
 // alertSecretPattern matches the secrets in alert settings that secretParamPattern cannot recognize by name:
 // PagerDuty's routing key, and a login token in the fragment of the web UI link.
-var alertSecretPattern = regexp.MustCompile(`(?i)((?:routing|integration)_key["']?\s*:\s*).*|(link["']?\s*:\s*\S+#).*`)
+var alertSecretPattern = lazyregexp.New(`(?i)((?:routing|integration)_key["']?\s*:\s*).*|(link["']?\s*:\s*\S+#).*`)
 
 var (
 	// webhookURLPattern captures the host of a URL and the path or query after it. It does not require a
 	// scheme, which may have been mistyped.
-	webhookURLPattern = regexp.MustCompile(`([\w-]+(?:\.[\w-]+)+(?::\d+)?/?)([/?][^\s"',}\]]+)`)
-	chatFormatPattern = regexp.MustCompile(`(?i)format\W+(slack|teams|ntfy)`)
+	webhookURLPattern = lazyregexp.New(`([\w-]+(?:\.[\w-]+)+(?::\d+)?/?)([/?][^\s"',}\]]+)`)
+	chatFormatPattern = lazyregexp.New(`(?i)format\W+(slack|teams|ntfy)`)
 )
 
 // redactSecretURLs replaces the path and query of each secret URL in line with asterisks. The length is

@@ -3,12 +3,12 @@ package config
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // decode converts the bytes of a file to text for the YAML parser and stores the lines in d.lines. It replaces
@@ -76,7 +76,7 @@ func (d *document) hasInvalidBytesOnlyInComments() bool {
 
 // commentStartPattern matches the start of a YAML comment. It ignores quoting, so it also matches " #" inside a
 // quoted value.
-var commentStartPattern = regexp.MustCompile(`(^|\s)#`)
+var commentStartPattern = lazyregexp.New(`(^|\s)#`)
 
 // splitComment splits a line into its content and its trailing comment, which is "" if there is none.
 func splitComment(l string) (text, rest string) {
@@ -123,18 +123,18 @@ const (
 )
 
 var (
-	passthroughKeyPattern = regexp.MustCompile(`(^|[\s{,])(params|args)["']?\s*[:\x{ff1a}]`)
-	wideColonKeyPattern   = regexp.MustCompile(`^[\w\-]+\x{ff1a}`)
+	passthroughKeyPattern = lazyregexp.New(`(^|[\s{,])(params|args)["']?\s*[:\x{ff1a}]`)
+	wideColonKeyPattern   = lazyregexp.New(`^[\w\-]+\x{ff1a}`)
 	// ambiguousPunctuationPattern matches characters in "params" and "args" that may have been meant as YAML
 	// punctuation: a typographic quote at the start of a value, or a full-width comma or colon inside brackets.
-	ambiguousPunctuationPattern = regexp.MustCompile(`(?:^|[:,[{\-]\s+|[[{,])[` + typographicQuotes + `]|[[{].*[\x{ff0c}\x{ff1a}\x{3001}]`)
+	ambiguousPunctuationPattern = lazyregexp.New(`(?:^|[:,[{\-]\s+|[[{,])[` + typographicQuotes + `]|[[{].*[\x{ff0c}\x{ff1a}\x{3001}]`)
 	// ipmiPasswordPattern matches an ipmitool option string up to the end of its inline password.
-	ipmiPasswordPattern     = regexp.MustCompile(`ipmitool.*[^\w` + dashCharacters + `][` + dashCharacters + `]P\s*(?:"[^"]*"|'[^']*'|\S*)`)
-	trailingPasswordPattern = regexp.MustCompile(`P\s*(?:"[^"]*"|'[^']*'|\S*)$`)
+	ipmiPasswordPattern     = lazyregexp.New(`ipmitool.*[^\w` + dashCharacters + `][` + dashCharacters + `]P\s*(?:"[^"]*"|'[^']*'|\S*)`)
+	trailingPasswordPattern = lazyregexp.New(`P\s*(?:"[^"]*"|'[^']*'|\S*)$`)
 	// wideColonPattern matches a key followed by a full-width colon and no space. That colon needs no space
 	// after it, but its ASCII replacement does.
-	wideColonPattern         = regexp.MustCompile(`(^(?:- )?|[{,]\s*)([\w\-]+)\x{ff1a}(\S)`)
-	typographicBulletPattern = regexp.MustCompile(`^(\s*)[\x{2010}-\x{2014}\x{2212}](\s)`)
+	wideColonPattern         = lazyregexp.New(`(^(?:- )?|[{,]\s*)([\w\-]+)\x{ff1a}(\S)`)
+	typographicBulletPattern = lazyregexp.New(`^(\s*)[\x{2010}-\x{2014}\x{2212}](\s)`)
 )
 
 // normalizeLine returns line l with its typographic characters replaced. It must be called for every line in

@@ -1,10 +1,10 @@
 package config
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // FileType identifies one of picket's configuration files.
@@ -22,7 +22,7 @@ var FileTypes = []FileType{ClusterFile, NodeFile, BootstrapFile}
 
 // distinctiveKeyPattern matches a key that only one type of file has. It does not depend on the indentation,
 // because the file may be invalid, or written as JSON.
-var distinctiveKeyPattern = regexp.MustCompile(`(?m)^(?:[^#\n]*?[\s{,])??["']?(nodes|groups|cluster_id|seeds|secret_file)["']?\s*:`)
+var distinctiveKeyPattern = lazyregexp.New(`(?m)^(?:[^#\n]*?[\s{,])??["']?(nodes|groups|cluster_id|seeds|secret_file)["']?\s*:`)
 
 // DetectFileType returns the type of a configuration file, judging by its keys. The default is [ClusterFile].
 func DetectFileType(data []byte) FileType {

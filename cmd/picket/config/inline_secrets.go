@@ -2,13 +2,13 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
@@ -94,7 +94,7 @@ func secretAdvice(v SecretValue) string {
 }
 
 // examplePasswordPattern matches what stands for a secret in an example.
-var examplePasswordPattern = regexp.MustCompile(`^([.xX]+|:?\*\*\*.*|<.*|[A-Z_]+|/.*)$`)
+var examplePasswordPattern = lazyregexp.New(`^([.xX]+|:?\*\*\*.*|<.*|[A-Z_]+|/.*)$`)
 
 // refuseSecretsInComments refuses comments that contain a secret, such as a setting that was commented out.
 func (d *document) refuseSecretsInComments() {
@@ -128,7 +128,7 @@ func isSecretInComment(comment string, m redact.Match) bool {
 }
 
 // wordBeforeHashPattern matches an unquoted word that is followed by a comment without the usual space after '#'.
-var wordBeforeHashPattern = regexp.MustCompile(`(\S+)\s+#\S`)
+var wordBeforeHashPattern = lazyregexp.New(`(\S+)\s+#\S`)
 
 // refuseCutPasswords refuses the password of a fence device such as "Sommer #2024". YAML keeps only the first word, so the
 // rest would stay in the file.

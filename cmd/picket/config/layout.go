@@ -3,9 +3,10 @@ package config
 import (
 	"cmp"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // This file infers the intended structure of a rejected file. A YAML parser fails where a mistake has
@@ -50,8 +51,8 @@ func (r *layoutRow) isWellFormedKey() bool {
 }
 
 var (
-	rowMarginPattern = regexp.MustCompile(`^([ \t]*)(-[ \t]*)?`)
-	rowKeyPattern    = regexp.MustCompile(`^(["']?\w[\w.-]*["']?)([ \t]*[:=;][ \t]*|[ \t]+|$)(.*)$`)
+	rowMarginPattern = lazyregexp.New(`^([ \t]*)(-[ \t]*)?`)
+	rowKeyPattern    = lazyregexp.New(`^(["']?\w[\w.-]*["']?)([ \t]*[:=;][ \t]*|[ \t]+|$)(.*)$`)
 )
 
 // scanRows parses the lines that have content into rows, skipping lines that continue a bracketed value. It
@@ -97,7 +98,7 @@ func scanRows(lines []string) (rows []*layoutRow) {
 	return rows
 }
 
-var quotedTextPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'`)
+var quotedTextPattern = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'`)
 
 // countOpenBrackets returns the number of opening brackets and braces in s minus the number of closing ones,
 // ignoring quoted text.

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // MaxNodeFile is the maximum size of a node configuration file, in bytes.
@@ -70,15 +70,15 @@ const (
 var logLevels = []string{"debug", "info", "warn", "error"}
 
 // unixGroupPattern matches the group names that groupadd(8) accepts by default.
-var unixGroupPattern = regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,31}$`)
+var unixGroupPattern = lazyregexp.New(`^[a-z_][a-z0-9_-]{0,31}$`)
 
 // watchdogPathPattern matches the path of a watchdog device under /dev, or of a symbolic link that a udev rule
 // created for one.
-var watchdogPathPattern = regexp.MustCompile(`^/dev/[A-Za-z0-9][A-Za-z0-9_./-]{0,63}$`)
+var watchdogPathPattern = lazyregexp.New(`^/dev/[A-Za-z0-9][A-Za-z0-9_./-]{0,63}$`)
 
 // watchdogNamePattern matches the kernel's name for a watchdog device when it is not written as an absolute
 // path.
-var watchdogNamePattern = regexp.MustCompile(`^(dev/)?watchdog[0-9]*$`)
+var watchdogNamePattern = lazyregexp.New(`^(dev/)?watchdog[0-9]*$`)
 
 var nodeFileKeys = keySet{
 	known: []string{"cluster", "cluster_id", "name", "role", "links", "port", "group", "operators", "log_level",

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // PasswordFile describes a file that must be created to hold a password that [ExternalizePasswords] removed from a
@@ -109,9 +110,9 @@ var (
 	errUnsupportedQuoting = errors.New("it is quoted or folded in an unsupported way")
 	// inlinePasswordPattern matches ipmitool's -P option and its value, which may be separated by a space,
 	// attached or quoted.
-	inlinePasswordPattern = regexp.MustCompile(`(^|\s)-P\s*("[^"]*"|'[^']*'|\S+)`)
+	inlinePasswordPattern = lazyregexp.New(`(^|\s)-P\s*("[^"]*"|'[^']*'|\S+)`)
 	// quotedScalarPattern matches a quoted YAML scalar at the start of a string.
-	quotedScalarPattern = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|'(?:[^']|'')*')`)
+	quotedScalarPattern = lazyregexp.New(`^("(?:[^"\\]|\\.)*"|'(?:[^']|'')*')`)
 )
 
 // replaceInlinePassword edits lines in place to replace the password s with a reference to f. The caller must

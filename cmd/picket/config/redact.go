@@ -1,34 +1,34 @@
 package config
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
 // passwordOptionPattern matches the -P option of ipmitool and the rest of the line. All of it is redacted,
 // because a quoted password may contain spaces.
-var passwordOptionPattern = regexp.MustCompile(`(^|[^A-Za-z0-9])[` + dashCharacters + `]P.*`)
+var passwordOptionPattern = lazyregexp.New(`(^|[^A-Za-z0-9])[` + dashCharacters + `]P.*`)
 
 // mistypedPasswordPattern matches the -P option of ipmitool when its hyphen, or the space before it, was
 // mistyped.
-var mistypedPasswordPattern = regexp.MustCompile(`(ipmitool.*?\s\S*)P["'\s].*`)
+var mistypedPasswordPattern = lazyregexp.New(`(ipmitool.*?\s\S*)P["'\s].*`)
 
 // urlPasswordPattern matches the password in a URL, up to the last @ on the line.
-var urlPasswordPattern = regexp.MustCompile(`(://[^\s/:@]*:).*@`)
+var urlPasswordPattern = lazyregexp.New(`(://[^\s/:@]*:).*@`)
 
 // userPasswordPattern matches a user that is written as NAME:PASSWORD.
-var userPasswordPattern = regexp.MustCompile(`(\buser: +["']?[\w.@-]+:)\S.*`)
+var userPasswordPattern = lazyregexp.New(`(\buser: +["']?[\w.@-]+:)\S.*`)
 
 // vrrpPasswordPattern matches keepalived's password setting, which has no colon after its name.
-var vrrpPasswordPattern = regexp.MustCompile(`(?i)(auth[_-]pass\W+).*`)
+var vrrpPasswordPattern = lazyregexp.New(`(?i)(auth[_-]pass\W+).*`)
 
 // witnessServerPattern matches the address of a witness server, which is a secret until a cluster has used it.
-var witnessServerPattern = regexp.MustCompile(`(?i)(witness\W+picket:).*`)
+var witnessServerPattern = lazyregexp.New(`(?i)(witness\W+picket:).*`)
 
 // danglingPasswordOptionPattern matches a line that ends in -P, in which case the password is on the next line.
-var danglingPasswordOptionPattern = regexp.MustCompile(`[` + dashCharacters + `]P[\s\p{Zs}]*$`)
+var danglingPasswordOptionPattern = lazyregexp.New(`[` + dashCharacters + `]P[\s\p{Zs}]*$`)
 
 // redactLine removes everything that may be a secret from a source line. prev is the preceding line, which is
 // needed because a folded scalar may break between -P and its value.
@@ -82,4 +82,4 @@ func redactAndClip(s string) string {
 
 // secretParamPattern matches a parameter whose name suggests a secret, together with its value and the rest of
 // the line. It does not match a value in braces, so the path in {file: ...} remains visible.
-var secretParamPattern = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|(?:api|auth|access)[_-]?key|cookie|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)
+var secretParamPattern = lazyregexp.New(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|(?:api|auth|access)[_-]?key|cookie|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)

@@ -1,12 +1,12 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	maxLagPattern = regexp.MustCompile(maxLagSyntax)
+	maxLagPattern = lazyregexp.New(maxLagSyntax)
 	replicaOfKeys = keySet{known: []string{"group", "max_lag", "fallback", "spread"}}
 )
 

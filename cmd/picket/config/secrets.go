@@ -1,11 +1,11 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 
 	"github.com/goccy/go-yaml/ast"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/devices"
@@ -35,7 +35,7 @@ type SecretValue struct {
 }
 
 // ipmiPasswordFilePattern matches ipmitool's -f option and captures the path of the password file.
-var ipmiPasswordFilePattern = regexp.MustCompile(`(?:^|\s)-f\s*(?:["'](/[^"']+)|(/\S+))`)
+var ipmiPasswordFilePattern = lazyregexp.New(`(?:^|\s)-f\s*(?:["'](/[^"']+)|(/\S+))`)
 
 // FindSecrets returns the secrets in the text of a cluster or node configuration. It recognizes them by key names
 // and patterns, so it also works on a file that this version or this machine would reject, and on unknown kinds

@@ -2,10 +2,11 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // misplacedKeyAdvice maps keys of the cluster configuration to advice on where they belong. It also serves as
@@ -50,15 +51,15 @@ func (d *document) adviceForMisplacedKey(key string) string {
 }
 
 var (
-	noSpaceAfterColonPattern = regexp.MustCompile(`^(?:\s*(?:- +)*|.*[{,]\s*)([a-z_]+):([^\s:/].*)$`)
-	quotedPairPattern        = regexp.MustCompile(`^\s*(?:- +)*["']([a-z_]+): (.*?)["']$`)
-	missingColonPattern      = regexp.MustCompile(`^\s*(?:- +)*([a-z_]+)(?:\s*=\s*|\s+)([^\s:=].*)$`)
-	noSpaceAfterDashPattern  = regexp.MustCompile(`^\s*-([a-z_]+:(?:\s.*)?)$`)
-	bracketedIPv6Pattern     = regexp.MustCompile(`:\s+\[([0-9A-Fa-f.]*:[0-9A-Fa-f:.]*)\](/[0-9]+)?`)
-	leadingPortPattern       = regexp.MustCompile(`^:[0-9]+`)
-	keyLinePattern           = regexp.MustCompile(`^(\s*(?:- +)*)(["']?[\w.-]+["']?):(?:\s+(.*))?$`)
-	secondKeyPattern         = regexp.MustCompile(`^(.*?)[,;]?\s+([a-z_]+):\s+(\S.*)$`)
-	partlyQuotedPattern      = regexp.MustCompile(`^("[^"]*"|'[^']*')(\s*[^\s#].*)$`)
+	noSpaceAfterColonPattern = lazyregexp.New(`^(?:\s*(?:- +)*|.*[{,]\s*)([a-z_]+):([^\s:/].*)$`)
+	quotedPairPattern        = lazyregexp.New(`^\s*(?:- +)*["']([a-z_]+): (.*?)["']$`)
+	missingColonPattern      = lazyregexp.New(`^\s*(?:- +)*([a-z_]+)(?:\s*=\s*|\s+)([^\s:=].*)$`)
+	noSpaceAfterDashPattern  = lazyregexp.New(`^\s*-([a-z_]+:(?:\s.*)?)$`)
+	bracketedIPv6Pattern     = lazyregexp.New(`:\s+\[([0-9A-Fa-f.]*:[0-9A-Fa-f:.]*)\](/[0-9]+)?`)
+	leadingPortPattern       = lazyregexp.New(`^:[0-9]+`)
+	keyLinePattern           = lazyregexp.New(`^(\s*(?:- +)*)(["']?[\w.-]+["']?):(?:\s+(.*))?$`)
+	secondKeyPattern         = lazyregexp.New(`^(.*?)[,;]?\s+([a-z_]+):\s+(\S.*)$`)
+	partlyQuotedPattern      = lazyregexp.New(`^("[^"]*"|'[^']*')(\s*[^\s#].*)$`)
 )
 
 // adviceToWrite returns advice to write "key: value". The advice omits the value if it is long or may be a
@@ -126,7 +127,7 @@ func (d *document) diagnoseLine(number int) syntaxHint {
 		return found(m[2]-1, "a space is missing after the dash", "write '- ' before it")
 	}
 	for _, x := range []struct {
-		form *regexp.Regexp
+		form *lazyregexp.Regexp
 		what string
 		with func(string) string
 	}{

@@ -2,15 +2,16 @@ package config
 
 import (
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // marginPattern matches the margin of a line: its indentation and any list dashes.
-var marginPattern = regexp.MustCompile(`^[ \t]*(?:-[ \t]+)*`)
+var marginPattern = lazyregexp.New(`^[ \t]*(?:-[ \t]+)*`)
 
 // expandIndentTabs replaces tabs in the margin, which YAML forbids, with the spaces that an editor would
 // display. It tries tab widths of 2, 4 and 8, and uses validate to parse each result.

@@ -2,10 +2,10 @@ package config
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // checkFinished rejects a file that a merge or a template left unfinished. It records at most one error, because
@@ -44,7 +44,7 @@ func (d *document) checkFinished() {
 
 // quotedScalarOrComment matches a quoted YAML scalar together with the punctuation before it, or the start of a
 // comment.
-var quotedScalarOrComment = regexp.MustCompile(`(^|[:,\[{-])\s*("([^"\\]|\\.)*"|'([^']|'')*')|` + commentStartPattern.String())
+var quotedScalarOrComment = lazyregexp.New(`(^|[:,\[{-])\s*("([^"\\]|\\.)*"|'([^']|'')*')|` + commentStartPattern.String())
 
 // stripUnquotedComment returns a line without its comment. Unlike splitComment, it knows that " #" in a quoted
 // scalar does not start one.

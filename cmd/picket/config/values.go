@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // field is one key-value pair of a mapping.
@@ -291,7 +291,7 @@ func (d *document) readDuration(f field, subject string, def, lo, hi time.Durati
 }
 
 var (
-	quantityPattern = regexp.MustCompile(`^([0-9]+(?:[.,][0-9]+)?)\s*([a-z]*)$`)
+	quantityPattern = lazyregexp.New(`^([0-9]+(?:[.,][0-9]+)?)\s*([a-z]*)$`)
 	durationUnits   = map[string]time.Duration{"ms": time.Millisecond, "msec": time.Millisecond, "millisecond": time.Millisecond,
 		"s": time.Second, "sec": time.Second, "second": time.Second, "m": time.Minute, "min": time.Minute,
 		"minute": time.Minute, "h": time.Hour, "hr": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour}
@@ -453,7 +453,7 @@ func (d *document) checkName(n ast.Node, prefix, subject, s string) bool {
 	return false
 }
 
-var invalidNameCharsPattern = regexp.MustCompile(`[^a-z0-9]+`)
+var invalidNameCharsPattern = lazyregexp.New(`[^a-z0-9]+`)
 
 // closestValidName returns the valid name that is closest to s, or "" if there is none.
 func closestValidName(subject, s string) string {

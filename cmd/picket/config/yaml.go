@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -13,6 +12,7 @@ import (
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
@@ -190,7 +190,7 @@ func (d *document) checkLines() bool {
 }
 
 // foreignCommentPattern matches a comment in the style of other languages, starting with "//" or ";".
-var foreignCommentPattern = regexp.MustCompile(`^\s*(?://|;)(?:\s|$)`)
+var foreignCommentPattern = lazyregexp.New(`^\s*(?://|;)(?:\s|$)`)
 
 // isControlChar reports whether r is an invisible character other than a tab.
 func isControlChar(r rune) bool {

@@ -5,12 +5,13 @@ import (
 	"io"
 	"net"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // invokersFromContext returns invokersOf for the connection of the request with the given context.
@@ -87,7 +88,7 @@ func isPeerAlive(socket int) bool {
 }
 
 // plainUserName matches the names that can neither be mistaken for another part of an audit record nor make it too long.
-var plainUserName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.@$\\-]*$`)
+var plainUserName = lazyregexp.New(`^[\pL\pN_][\pL\pN_.@$\\-]*$`)
 
 const maxUserName = 48
 

@@ -2,16 +2,16 @@ package convert
 
 import (
 	"path"
-	"regexp"
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
 // drbdDevice matches the device names that DRBD and its udev rules create, such as /dev/drbd0, /dev/drbd_r0 and
 // /dev/drbd/by-res/r0.
-var drbdDevice = regexp.MustCompile(`^/dev/drbd(\d+$|_[^/]+$|/)`)
+var drbdDevice = lazyregexp.New(`^/dev/drbd(\d+$|_[^/]+$|/)`)
 
 // IsDRBDDevice reports whether device is the path of a DRBD device.
 func IsDRBDDevice(device string) bool { return drbdDevice.MatchString(path.Clean(device)) }
@@ -49,7 +49,7 @@ func (l *Log) NoteUnmanagedDRBD(file string, line int, device string) {
 }
 
 // deviceUser matches the agents, units and scripts that use block devices in ways that picket cannot verify.
-var deviceUser = regexp.MustCompile(`(?i)(^|[:/])(filesystem|lvm|zfs|drbd|mdraid|raid|iscsi|scst|tgt|virtualdomain|libvirt|qemu|vdo|xen|sfex)[^:/]*$`)
+var deviceUser = lazyregexp.New(`(?i)(^|[:/])(filesystem|lvm|zfs|drbd|mdraid|raid|iscsi|scst|tgt|virtualdomain|libvirt|qemu|vdo|xen|sfex)[^:/]*$`)
 
 // DRBDCanProtect reports whether a group with the given resources keeps its data in file systems directly on DRBD, so that it can
 // have 'proof: replication'.

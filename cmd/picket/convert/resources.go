@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -110,10 +110,10 @@ var knownFSTypes = []string{
 }
 
 // unstableDiskName matches the disk names that the kernel assigns in order of discovery.
-var unstableDiskName = regexp.MustCompile(`^/dev/((sd|hd|vd|xvd)[a-z]+\d*|nvme\d+n\d+(p\d+)?|dm-\d+)$`)
+var unstableDiskName = lazyregexp.New(`^/dev/((sd|hd|vd|xvd)[a-z]+\d*|nvme\d+n\d+(p\d+)?|dm-\d+)$`)
 
 // nfsExport matches the beginning of SERVER:/PATH.
-var nfsExport = regexp.MustCompile(`^([\w.-]+|\[[\w:.%]+\]):/`)
+var nfsExport = lazyregexp.New(`^([\w.-]+|\[[\w:.%]+\]):/`)
 
 // unjournaledType is the only file system type that picket can check and that the Filesystem agent passes to
 // 'fsck -p' before every mount (is_fsck_needed in resource-agents 4.12).

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
@@ -32,15 +32,15 @@ const commentLabel = "a comment"
 var (
 	// yamlCommentPattern captures the text of a YAML comment. It also matches a '#' that follows a space inside
 	// a quoted string.
-	yamlCommentPattern = regexp.MustCompile(`(?m)(?:^|[\s\p{Zs}\x{feff}"'\]},])#(.*\S)`)
+	yamlCommentPattern = lazyregexp.New(`(?m)(?:^|[\s\p{Zs}\x{feff}"'\]},])#(.*\S)`)
 	// unitCommentPattern captures the text of a comment in a unit file, except for the file name headers that
 	// "systemctl cat" adds.
-	unitCommentPattern = regexp.MustCompile(`(?m)^[ \t]*(?:# /\S+$|[#;](.*\S))`)
+	unitCommentPattern = lazyregexp.New(`(?m)^[ \t]*(?:# /\S+$|[#;](.*\S))`)
 	// quotedCommentPattern captures the comment on a source line that a configuration error quotes.
-	quotedCommentPattern = regexp.MustCompile(`\d \| [^#\n]*#(.*\S)`)
+	quotedCommentPattern = lazyregexp.New(`\d \| [^#\n]*#(.*\S)`)
 
-	jsonStringPattern    = regexp.MustCompile(jsonLiteralExpr + `:?`)
-	jsonFieldNamePattern = regexp.MustCompile(`^"[a-zA-Z_]+":$`)
+	jsonStringPattern    = lazyregexp.New(jsonLiteralExpr + `:?`)
+	jsonFieldNamePattern = lazyregexp.New(`^"[a-zA-Z_]+":$`)
 )
 
 // redactor removes secrets from the members of a bundle and counts them. It first learns the known secrets from
@@ -80,7 +80,7 @@ func (r *redactor) redactMember(m bundleMember) string {
 	return r.redactText(m.text, quotedCommentPattern)
 }
 
-func (r *redactor) redactText(text string, comments *regexp.Regexp) string {
+func (r *redactor) redactText(text string, comments *lazyregexp.Regexp) string {
 	found := r.findSecrets(text, comments)
 	r.countHits(found)
 	return redact.Replace(text, found, redactionMarker)
@@ -109,7 +109,7 @@ func (r *redactor) redactJSONString(quoted string) string {
 
 // findSecrets returns the matches in text of known secrets, of patterns that look like secrets, and of
 // comments.
-func (r *redactor) findSecrets(text string, comments *regexp.Regexp) []redact.Match {
+func (r *redactor) findSecrets(text string, comments *lazyregexp.Regexp) []redact.Match {
 	found := r.known.Find(text)
 	byPattern, _ := redact.FindByPattern(text)
 	for _, m := range byPattern {

@@ -10,12 +10,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"unicode/utf8"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
@@ -29,15 +29,15 @@ const (
 
 var (
 	// ordinaryWordPattern matches text that could equally be an ordinary word or number.
-	ordinaryWordPattern = regexp.MustCompile(`^([a-z]{1,11}|[0-9]{1,5})$`)
+	ordinaryWordPattern = lazyregexp.New(`^([a-z]{1,11}|[0-9]{1,5})$`)
 	// lastFieldPattern matches the last field of a line, which is the secret in an HTTP header, a setting or a
 	// .pgpass entry.
-	lastFieldPattern = regexp.MustCompile(`[^\s:=]+=*$`)
+	lastFieldPattern = lazyregexp.New(`[^\s:=]+=*$`)
 	// nextOptionPattern matches the start of the next option in a list of NAME=VALUE options.
-	nextOptionPattern = regexp.MustCompile(`[,;&][A-Za-z_-]+=`)
-	base64Pattern     = regexp.MustCompile(`[A-Za-z0-9+/]{12,}`)
+	nextOptionPattern = lazyregexp.New(`[,;&][A-Za-z_-]+=`)
+	base64Pattern     = lazyregexp.New(`[A-Za-z0-9+/]{12,}`)
 	// unitSecretFilePattern captures the paths from which a systemd unit loads its environment and credentials.
-	unitSecretFilePattern = regexp.MustCompile(`(?m)^\s*(?:EnvironmentFile\s*=\s*-?|LoadCredential\s*=\s*[^:\n]+:)(/.*\S)`)
+	unitSecretFilePattern = lazyregexp.New(`(?m)^\s*(?:EnvironmentFile\s*=\s*-?|LoadCredential\s*=\s*[^:\n]+:)(/.*\S)`)
 )
 
 // newRedactor returns a redactor that has learned every secret available on this machine. The sources are the

@@ -3,9 +3,9 @@ package doctor
 import (
 	"encoding/json"
 	"net/url"
-	"regexp"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
@@ -13,10 +13,10 @@ const jsonLiteralExpr = `"(?:[^"\\\n]|\\.)*"`
 
 var (
 	// witnessAddressPattern captures the address of a witness store in the status or in a saved decision.
-	witnessAddressPattern = regexp.MustCompile(`"(?:witness|address)":\s*("(?:picket|s3|smb):(?:[^"\\\n]|\\.)*")`)
+	witnessAddressPattern = lazyregexp.New(`"(?:witness|address)":\s*("(?:picket|s3|smb):(?:[^"\\\n]|\\.)*")`)
 	// namedValuePattern matches a state.Param or a state.Attribute in JSON. redact.FindByPattern does not
 	// recognize these as settings, because the name and the value are separate JSON strings.
-	namedValuePattern = regexp.MustCompile(`"name":\s*(` + jsonLiteralExpr + `),\s*(?:"boot":\s*` + jsonLiteralExpr + `,\s*)?"(value|file)":\s*(` + jsonLiteralExpr + `)`)
+	namedValuePattern = lazyregexp.New(`"name":\s*(` + jsonLiteralExpr + `),\s*(?:"boot":\s*` + jsonLiteralExpr + `,\s*)?"(value|file)":\s*(` + jsonLiteralExpr + `)`)
 )
 
 // learnState learns the secrets in a JSON member that shows the replicated state. The cluster configurations do not

@@ -1,16 +1,17 @@
 package plaintext
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
 	// conflictMarker matches the lines that begin a merge conflict, begin the common ancestor in the diff3 style,
 	// and end the conflict. Git writes more than seven characters for nested conflicts, or if it is configured to.
-	conflictMarker = regexp.MustCompile(`^(<{7,}|\|{7,}|>{7,})(\s|$)`)
+	conflictMarker = lazyregexp.New(`^(<{7,}|\|{7,}|>{7,})(\s|$)`)
 	// bannerEnd matches the end of a decorative line such as "<<<<<<<< cut here >>>>>>>>".
-	bannerEnd = regexp.MustCompile(`\s[<|>]{3,}$`)
+	bannerEnd = lazyregexp.New(`\s[<|>]{3,}$`)
 )
 
 // conflictSeparator is the line between the two sides of a merge conflict.

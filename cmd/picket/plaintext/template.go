@@ -2,16 +2,17 @@ package plaintext
 
 import (
 	"iter"
-	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // LiteralComment at the end of a line declares that the line is meant exactly as written, although it looks like
 // part of a template.
 const LiteralComment = "# picket: literal"
 
-var literalComment = regexp.MustCompile(`\s+#\s*picket:\s*literal\s*$`)
+var literalComment = lazyregexp.New(`\s+#\s*picket:\s*literal\s*$`)
 
 // CutLiteralComment returns line without a trailing [LiteralComment], and reports whether it had one.
 func CutLiteralComment(line string) (rest string, found bool) {
@@ -25,7 +26,7 @@ func CutLiteralComment(line string) (rest string, found bool) {
 
 // templateExpression matches the syntax of the common template languages. An opening delimiter alone is not
 // enough, because it can occur in a random password.
-var templateExpression = regexp.MustCompile(strings.Join([]string{
+var templateExpression = lazyregexp.New(strings.Join([]string{
 	`\{\{.*?\}\}`, `\{\{-?(\s|$)`, // Jinja, Go and Mustache
 	`\{%[-+]?\s*[a-z]+\b.*?%\}`, `\{%[-+]?\s+[a-z]+\s`, // Jinja statements
 	`<%[-=#\s].*?%>`, `<%[-=]?(\s|$)`, // ERB and EPP
@@ -34,13 +35,13 @@ var templateExpression = regexp.MustCompile(strings.Join([]string{
 }, "|"))
 
 var (
-	shellVariable = regexp.MustCompile(`^\$\{([A-Za-z_]\w*)([-:+=?#%/^,@].*|\[[@*]\])?\}$`)
-	valueStart    = regexp.MustCompile(`(:\s|[\[,]|^\s*-\s|\w=)\s*["']?$`)
-	valueEnd      = regexp.MustCompile(`^(["']|\s*([,\]}\\]|$)|\s+\w+=)`)
+	shellVariable = lazyregexp.New(`^\$\{([A-Za-z_]\w*)([-:+=?#%/^,@].*|\[[@*]\])?\}$`)
+	valueStart    = lazyregexp.New(`(:\s|[\[,]|^\s*-\s|\w=)\s*["']?$`)
+	valueEnd      = lazyregexp.New(`^(["']|\s*([,\]}\\]|$)|\s+\w+=)`)
 	// containerCommand and goTemplateAction together match an output format, as in
 	// docker inspect -f '{{.State.Running}}'.
-	containerCommand = regexp.MustCompile(`\b(docker|podman|nerdctl|kubectl)\s|--format\b`)
-	goTemplateAction = regexp.MustCompile(`^\{\{-?\s*((\w+\s+)*\(?[.$]|(end|else)\b)`)
+	containerCommand = lazyregexp.New(`\b(docker|podman|nerdctl|kubectl)\s|--format\b`)
+	goTemplateAction = lazyregexp.New(`^\{\{-?\s*((\w+\s+)*\(?[.$]|(end|else)\b)`)
 )
 
 // Expression is text that looks like a placeholder or a statement of a template.

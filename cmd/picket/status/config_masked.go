@@ -2,18 +2,18 @@ package status
 
 import (
 	"context"
-	"regexp"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
 const secretMask = "***"
 
 // commentPattern captures the text of a YAML comment. It errs toward masking, as for a '#' inside a quoted string.
-var commentPattern = regexp.MustCompile(`(?m)(?:^|[\s\p{Zs}\x{feff}"'\]},])#(.*\S)`)
+var commentPattern = lazyregexp.New(`(?m)(?:^|[\s\p{Zs}\x{feff}"'\]},])#(.*\S)`)
 
 // MaskedConfig is like Config, but masks comments and secrets, and adds the list of revisions. It is meant for the web UI, whose
 // users need not have an account on any node.
@@ -81,7 +81,7 @@ func maskSecrets(source, mark string) (string, bool) {
 }
 
 // urlOriginPattern matches what precedes the path and the query of a URL.
-var urlOriginPattern = regexp.MustCompile(`^\w+://[^/?#]*/?`)
+var urlOriginPattern = lazyregexp.New(`^\w+://[^/?#]*/?`)
 
 func findAll(source, text string) (found []redact.Match) {
 	for end := 0; text != "" && strings.Contains(source[end:], text); {

@@ -3,10 +3,10 @@ package unitfiles
 import (
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/packaging"
 )
 
@@ -47,7 +47,7 @@ func isUnedited(text string) bool {
 	return strings.ReplaceAll(original, packaging.Program, program) == text && slices.Contains(legacyDigests, digest(original))
 }
 
-var execStartPattern = regexp.MustCompile(`(?m)^ExecStart=[-+!]*(/\S+) daemon\b`)
+var execStartPattern = lazyregexp.New(`(?m)^ExecStart=[-+!]*(/\S+) daemon\b`)
 
 // execStartPath returns the path of the binary that a picket.service starts, or "" if it finds none.
 func execStartPath(unit string) string {

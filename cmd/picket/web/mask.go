@@ -2,12 +2,13 @@ package web
 
 import (
 	"net/http"
-	"regexp"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // webhookTargetPattern matches the ID of a webhook target in a JSON string, and captures what precedes its path and query.
 // It skips the paths that are masked already, and the punctuation of a surrounding sentence.
-var webhookTargetPattern = regexp.MustCompile(`(webhook:(?i:https?)://[^\s"\\/?#]+)[/?#](?:[^\s"\\*]|\\.)(?:[:,;)]*(?:[^\s"\\:,;)]|\\.))*`)
+var webhookTargetPattern = lazyregexp.New(`(webhook:(?i:https?)://[^\s"\\/?#]+)[/?#](?:[^\s"\\*]|\\.)(?:[:,;)]*(?:[^\s"\\:,;)]|\\.))*`)
 
 // MaskWebhooks wraps the control API so that no response shows the path or query of a webhook, in which a short token cannot
 // be recognized. Targets appear in alerts, conditions and events. The API must write each JSON value in one call.

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
@@ -60,7 +60,7 @@ const reregisterHint = "run picket witness remove and picket witness add on the 
 // exist, so that callers cannot discover which names do.
 var errUnknownCaller = errors.New("the witness server does not know this node under that cluster name: a node that has just joined is registered by its peer within seconds; if that is not possible, or if another cluster has used this address, " + reregisterHint)
 
-var hexID = regexp.MustCompile(`^[0-9a-f]{1,64}$`)
+var hexID = lazyregexp.New(`^[0-9a-f]{1,64}$`)
 
 // isAuthorized reports whether peer may send req. The first request must carry the token. Later requests must
 // come from a known key and carry the cluster's ID.

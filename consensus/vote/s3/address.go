@@ -7,10 +7,10 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
 
@@ -25,11 +25,11 @@ type Address struct {
 var (
 	// plainPathPattern matches the paths that need no escaping, so that every server signs them exactly as
 	// written.
-	plainPathPattern = regexp.MustCompile(`^[\w./-]*$`)
+	plainPathPattern = lazyregexp.New(`^[\w./-]*$`)
 	// awsHostPattern extracts the bucket, if any, and the region from an AWS host name.
-	awsHostPattern   = regexp.MustCompile(`^(.+\.)?s3[.-](?:dualstack\.)?([a-z]+(?:-[a-z]+)+-\d+)\.amazonaws\.com(?:\.cn)?$`)
-	regionPattern    = regexp.MustCompile(`^[\w-]*$`)
-	authorityPattern = regexp.MustCompile(`^([\w.-]+|\[[[:xdigit:]:.]+\])(:\d+)?$`)
+	awsHostPattern   = lazyregexp.New(`^(.+\.)?s3[.-](?:dualstack\.)?([a-z]+(?:-[a-z]+)+-\d+)\.amazonaws\.com(?:\.cn)?$`)
+	regionPattern    = lazyregexp.New(`^[\w-]*$`)
+	authorityPattern = lazyregexp.New(`^([\w.-]+|\[[[:xdigit:]:.]+\])(:\d+)?$`)
 )
 
 // Parse parses an address of the form s3:https://host[:port]/bucket[/prefix] or, for AWS,

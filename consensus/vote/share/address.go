@@ -6,11 +6,11 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
 
@@ -26,7 +26,7 @@ type Address struct {
 // nfsVersions lists the NFS versions to try, in order. Version 4.2 adds nothing that the store needs.
 var nfsVersions = []string{"4.1", "3", "4.0"}
 
-var remotePattern = regexp.MustCompile(`^(\[[^]]+\]|[\w.-]+)(?::(\d*))?(/.*)?$`)
+var remotePattern = lazyregexp.New(`^(\[[^]]+\]|[\w.-]+)(?::(\d*))?(/.*)?$`)
 
 // Parse parses an address of the form nfs:filer:/export/dir or smb://filer/share/dir, or nfs:/mnt/dir for a
 // share that is already mounted.

@@ -11,12 +11,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // DefaultPort is the default TCP port of a witness server.
@@ -51,7 +51,7 @@ const checksumLen = 4
 
 var (
 	codeEncoding    = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
-	hostNamePattern = regexp.MustCompile(`^([a-z0-9_-]{1,63}\.)*[0-9_-]*[a-z][a-z0-9_-]*\.?$`)
+	hostNamePattern = lazyregexp.New(`^([a-z0-9_-]{1,63}\.)*[0-9_-]*[a-z][a-z0-9_-]*\.?$`)
 )
 
 // Parse parses an address of the form picket:HOST[:PORT]/NAME/CODE. It ignores surrounding quotes, letter case,

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
@@ -35,9 +35,9 @@ type commandOptions struct {
 }
 
 var (
-	userPattern = regexp.MustCompile(`^\w[\w.@$-]{0,63}(:\w[\w.@$-]{0,63})?$`)
+	userPattern = lazyregexp.New(`^\w[\w.@$-]{0,63}(:\w[\w.@$-]{0,63})?$`)
 	// plainWordPattern matches a word that a shell takes literally.
-	plainWordPattern = regexp.MustCompile(`^[\w/.+@-]{1,200}$`)
+	plainWordPattern = lazyregexp.New(`^[\w/.+@-]{1,200}$`)
 )
 
 func (o *commandOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {

@@ -4,12 +4,12 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
@@ -58,10 +58,10 @@ type header struct {
 
 var (
 	// tokenPattern matches a method or the name of a header (RFC 9110, section 5.6.2).
-	tokenPattern  = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]{1,64}$")
-	statusPattern = regexp.MustCompile(`^(?:([1-5]\d\d)(?: ?- ?([1-5]\d\d))?|([1-5])[xX]{2})$`)
+	tokenPattern  = lazyregexp.New("^[A-Za-z0-9!#$%&'*+.^_`|~-]{1,64}$")
+	statusPattern = lazyregexp.New(`^(?:([1-5]\d\d)(?: ?- ?([1-5]\d\d))?|([1-5])[xX]{2})$`)
 	// secretHeaderPattern matches the names of the headers that carry credentials.
-	secretHeaderPattern = regexp.MustCompile(`(?i)authorization|cookie|token|secret|password|api-?key`)
+	secretHeaderPattern = lazyregexp.New(`(?i)authorization|cookie|token|secret|password|api-?key`)
 )
 
 func (o *httpOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {

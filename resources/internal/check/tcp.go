@@ -7,13 +7,13 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -48,7 +48,7 @@ func (o *tcpOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
 	o.Address = s
 }
 
-var hostNamePattern = regexp.MustCompile(`^[\w.-]{1,253}$`)
+var hostNamePattern = lazyregexp.New(`^[\w.-]{1,253}$`)
 
 // isHost reports whether s is an IP address or a host name. A mistyped IPv4 address is neither.
 func isHost(s string) bool {

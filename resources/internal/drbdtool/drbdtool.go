@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // IDPrefix precedes the name of a DRBD resource in its resource ID.
@@ -59,7 +59,7 @@ func Run(ctx context.Context, args ...string) (string, error) {
 	return out.String(), err
 }
 
-var deviceLine = regexp.MustCompile(`(?m)^exists device name:(\S+) .*\bminor:(\d+)`)
+var deviceLine = lazyregexp.New(`(?m)^exists device name:(\S+) .*\bminor:(\d+)`)
 
 // Devices returns the paths of the devices that the named resource has in the kernel. It fails if there are none.
 func Devices(ctx context.Context, name string) (paths []string, err error) {

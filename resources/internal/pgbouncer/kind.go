@@ -7,13 +7,13 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
@@ -52,8 +52,8 @@ type options struct {
 }
 
 var (
-	plainName = regexp.MustCompile(`^\w[\w.@$-]{0,62}$`)
-	hostName  = regexp.MustCompile(`^([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*$`)
+	plainName = lazyregexp.New(`^\w[\w.@$-]{0,62}$`)
+	hostName  = lazyregexp.New(`^([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*$`)
 )
 
 // parseConfigEntry implements kind.Kind.Read.

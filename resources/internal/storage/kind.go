@@ -4,12 +4,12 @@ package storage
 
 import (
 	"context"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/internal/blockdev"
@@ -59,7 +59,7 @@ type volumeGroupOptions struct {
 }
 
 // namePattern matches the name of a volume group or a system ID (lvm(8), "Valid names").
-var namePattern = regexp.MustCompile(`^[A-Za-z0-9_+][A-Za-z0-9_+.-]{0,127}$`)
+var namePattern = lazyregexp.New(`^[A-Za-z0-9_+][A-Za-z0-9_+.-]{0,127}$`)
 
 func parseVolumeGroup(e *clusterfile.Entry, res *state.ResourceConfig) {
 	for f := range e.Own {

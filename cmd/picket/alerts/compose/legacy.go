@@ -1,12 +1,12 @@
 package compose
 
 import (
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -62,7 +62,7 @@ func legacyResolutionText(i state.AlertItem, now string, lasted time.Duration) s
 
 // elapsedSuffixPattern matches the time for which a problem had lasted when it was reported, which is not its
 // final duration.
-var elapsedSuffixPattern = regexp.MustCompile(` for (\d+[hms])+$`)
+var elapsedSuffixPattern = lazyregexp.New(` for (\d+[hms])+$`)
 
 var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " has ", " had ", " have ", " had ",
 	" does not ", " did not ", " do not ", " did not ", " cannot ", " could not ", " keeps ", " kept ",

@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -22,7 +22,7 @@ const maxTitleLen = 120
 const minLateInTitle = 15 * time.Second
 
 // directoryPattern matches the directories of a long path, which do not fit in a title.
-var directoryPattern = regexp.MustCompile(`(^|[ :])/(?:[\w.-]+/){2,}`)
+var directoryPattern = lazyregexp.New(`(^|[ :])/(?:[\w.-]+/){2,}`)
 
 // Title summarizes the notification in one short line: whether an operator must act, the cause and the affected
 // groups.

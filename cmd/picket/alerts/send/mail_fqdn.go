@@ -4,10 +4,10 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -21,7 +21,7 @@ const noFQDNWarning = "this machine has no fully qualified domain name, and many
 	"set a sender in your own domain, as in 'mail: {to: ..., from: picket@example.org}'"
 
 // fqdnPattern matches a name with at least two labels that is not an IPv4 address.
-var fqdnPattern = regexp.MustCompile(`^([A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?\.)+[A-Za-z]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
+var fqdnPattern = lazyregexp.New(`^([A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?\.)+[A-Za-z]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
 
 // lookupFQDN returns the machine's fully qualified domain name, or "" if it has none. It may wait up to
 // fqdnLookupTimeout for a name server.

@@ -13,13 +13,13 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/call"
@@ -193,7 +193,7 @@ func isConnectError(err error) bool {
 }
 
 // htmlMarkupPattern matches the parts of an HTML page, such as a proxy's error page, that are not visible text.
-var htmlMarkupPattern = regexp.MustCompile(`(?is)<head\b.*?</head>|<[^>]*>`)
+var htmlMarkupPattern = lazyregexp.New(`(?is)<head\b.*?</head>|<[^>]*>`)
 
 // checkResponse returns nil if the response shows that the receiver accepted the alert, and otherwise the
 // failure.

@@ -3,11 +3,12 @@ package captured
 import (
 	"encoding/base64"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
@@ -20,13 +21,13 @@ var (
 	// logPrefix matches the prefix that Ansible writes before the first line of each entry in its log_path
 	// file.
 	logPrefix      = compileHinted(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d+ p=\d+ u=\S+ +(n=\S+ )?([A-Z]+)?\| +`, " p=")
-	ansibleWarning = regexp.MustCompile(`^\[(DEPRECATION )?WARNING\]: `)
+	ansibleWarning = lazyregexp.New(`^\[(DEPRECATION )?WARNING\]: `)
 	// jsonKey and yamlKey match the keys that hold command output or file contents, as Ansible's JSON and YAML
 	// callbacks write them.
-	jsonKey      = regexp.MustCompile(`"(?:[\w.]*\.)?(stdout_lines|stdout|msg|content)": ?`)
-	yamlKey      = regexp.MustCompile(`^( *)(?:[\w.]*\.)?(stdout_lines|stdout|msg|content):(?: +|$)`)
+	jsonKey      = lazyregexp.New(`"(?:[\w.]*\.)?(stdout_lines|stdout|msg|content)": ?`)
+	yamlKey      = lazyregexp.New(`^( *)(?:[\w.]*\.)?(stdout_lines|stdout|msg|content):(?: +|$)`)
 	stdoutKey    = compileHinted(`"(?:[\w.]*\.)?stdout(?:_lines)?": ?["\[]|^ *(?:[\w.]*\.)?stdout(?:_lines)?:( |$)`, "stdout")
-	failedResult = regexp.MustCompile(`^(fatal|failed): \[|^\S+ \| (FAILED|UNREACHABLE)`)
+	failedResult = lazyregexp.New(`^(fatal|failed): \[|^\S+ \| (FAILED|UNREACHABLE)`)
 )
 
 // extractAnsibleOutput reduces an Ansible log to the output of its task.
@@ -209,6 +210,6 @@ func (r *reader) yamlScalar(value []Line) []Line {
 
 // quotedScalar matches exactly one quoted scalar. Such input has no nesting that could make the YAML parser
 // recurse.
-var quotedScalar = regexp.MustCompile(`(?s)^("([^"\\]|\\.)*"|'([^']|'')*')\s*$`)
+var quotedScalar = lazyregexp.New(`(?s)^("([^"\\]|\\.)*"|'([^']|'')*')\s*$`)
 
 func indentWidth(s string) int { return len(s) - len(strings.TrimLeft(s, " ")) }

@@ -8,11 +8,11 @@ package captured
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // Line is a line of the configuration. Number is the 1-based number of the line of the captured text on which
@@ -136,7 +136,7 @@ func splitLines(number int, text string) []Line {
 
 // configStatement matches lines that occur in a Pacemaker, keepalived or Heartbeat configuration but not in
 // prose about one. The line may still have a file name and a line number as its prefix.
-var configStatement = regexp.MustCompile(`^[\s>]*([\w./-]+:)?\s*(\d+[\t :-])?\s*(` + strings.Join([]string{
+var configStatement = lazyregexp.New(`^[\s>]*([\w./-]+:)?\s*(\d+[\t :-])?\s*(` + strings.Join([]string{
 	`<[a-z_]+( [\w-]+=".*)?/?>`,
 	`primitive \S+ \S*[:A-Z]\S*`,
 	`(location|colocation|order) \S+ .*(inf|INFINITY|\d|Mandatory|Optional): `,

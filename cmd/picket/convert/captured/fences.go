@@ -1,9 +1,10 @@
 package captured
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // codeFence matches a line that begins or ends a code block in Markdown, a forum, Jira or a wiki.
@@ -11,7 +12,7 @@ var codeFence = compileHinted("^\\s*(```+ ?[\\w-]*|~~~[\\w ]*|(?i:\\[/?code(=\\w
 	"```", "~~~", "]", "}", "re>", "RE>", "rE>", "Re>")
 
 // inlineFence matches a line of text that starts or ends with a Markdown fence, or both.
-var inlineFence = regexp.MustCompile("^(\\s*```+)?([^`]+)(```+\\s*)?$")
+var inlineFence = lazyregexp.New("^(\\s*```+)?([^`]+)(```+\\s*)?$")
 
 // splitInlineFences moves the fences matched by inlineFence onto their own lines.
 func splitInlineFences(lines []Line) (out []Line) {
@@ -39,7 +40,7 @@ func splitInlineFences(lines []Line) (out []Line) {
 // styleTag matches the forum tags that set colors and fonts. styleEndTag matches the closing tags that only a
 // forum would produce.
 var (
-	styleTag    = regexp.MustCompile(`(?i)\[(color|font|size)=[^\]]*\]|\[/(color|font|size)\]|\[/?([biu]|left|indent)\]`)
+	styleTag    = lazyregexp.New(`(?i)\[(color|font|size)=[^\]]*\]|\[/(color|font|size)\]|\[/?([biu]|left|indent)\]`)
 	styleEndTag = compileHinted(`(?i)\[/(color|font|size)\]`, "[/")
 )
 

@@ -5,17 +5,18 @@ import (
 	"io"
 	"maps"
 	"mime/quotedprintable"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
-	firstHeader = regexp.MustCompile(`^(From \S+ .*\d{4}$|(?i:From|To|Subject|Date|Received|Return-Path|Delivered-To|` +
+	firstHeader = lazyregexp.New(`^(From \S+ .*\d{4}$|(?i:From|To|Subject|Date|Received|Return-Path|Delivered-To|` +
 		`Message-ID|MIME-Version|Content-Type|Content-Transfer-Encoding): )`)
-	headerLine          = regexp.MustCompile(`^([\w-]+:( |$)|[ \t]+\S)`)
-	unsupportedEncoding = regexp.MustCompile(`content-transfer-encoding: base64|content-type: (multipart|text/html)`)
+	headerLine          = lazyregexp.New(`^([\w-]+:( |$)|[ \t]+\S)`)
+	unsupportedEncoding = lazyregexp.New(`content-transfer-encoding: base64|content-type: (multipart|text/html)`)
 )
 
 // stripMailHeaders removes the headers and the signature of an email, and undoes the encodings that the headers
@@ -48,11 +49,11 @@ func (r *reader) stripMailHeaders() bool {
 }
 
 var (
-	signatureSeparator = regexp.MustCompile(`^(-- ?|_{20,})$`)
+	signatureSeparator = lazyregexp.New(`^(-- ?|_{20,})$`)
 	// qpEvidence matches sequences that occur only in quoted-printable text; something like 'timeout=20' would
 	// be ambiguous. qpViolation matches sequences that never occur in quoted-printable text.
 	qpEvidence  = compileHinted(`=3D|=C2=A0|^(=09|=20)|=0D$`, "=3D", "=C2", "=09", "=20", "=0D")
-	qpViolation = regexp.MustCompile(`=([^0-9A-F]|.[^0-9A-F]|.$)`)
+	qpViolation = lazyregexp.New(`=([^0-9A-F]|.[^0-9A-F]|.$)`)
 )
 
 // decodeUndeclaredQuotedPrintable decodes quoted-printable text (RFC 2045) that no header declares.
@@ -129,7 +130,7 @@ func splitFlowedLine(s string) (marks, text string) {
 var quotePrefix = compileHinted(`^ ?>(?: {0,2}>)* ?`, ">")
 
 // openTag matches a line of XML whose tag continues on the next line.
-var openTag = regexp.MustCompile(`^\s*(<\w[^>]*|[\w-]+="[^>]*")$`)
+var openTag = lazyregexp.New(`^\s*(<\w[^>]*|[\w-]+="[^>]*")$`)
 
 // minFoldWidth is the smallest width at which mail programs fold lines.
 const minFoldWidth = 65
@@ -202,11 +203,11 @@ func (r *reader) stripMailQuoting() bool {
 
 var (
 	// paramContinuation matches text that cannot begin a statement: a parameter or a lone backslash.
-	paramContinuation = regexp.MustCompile(`^([\w.-]+=\S|\\$)`)
+	paramContinuation = lazyregexp.New(`^([\w.-]+=\S|\\$)`)
 	// mailContinuation matches a Heartbeat resource or the ID of a pcs operation. These cannot begin a
 	// statement either, but they may do so by mistake in a hand-written file, so they count as continuations
 	// only in emails.
-	mailContinuation = regexp.MustCompile(`^(\w+::[\w/]|\(\S+\)$)`)
+	mailContinuation = lazyregexp.New(`^(\w+::[\w/]|\(\S+\)$)`)
 )
 
 // rejoinFoldedLines rejoins lines that a mail program or a list archive has folded, provided that the continuation cannot

@@ -1,8 +1,9 @@
 package captured
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // matcher is a regular expression, with or without hints.
@@ -11,12 +12,12 @@ type matcher interface{ MatchString(string) bool }
 // hintedPattern is a regular expression that is tried on every line of the input. Each of its matches contains one
 // of the hints, and searching for those is many times faster than running the expression.
 type hintedPattern struct {
-	*regexp.Regexp
+	*lazyregexp.Regexp
 	hints []string
 }
 
 func compileHinted(expr string, hints ...string) hintedPattern {
-	return hintedPattern{regexp.MustCompile(expr), hints}
+	return hintedPattern{lazyregexp.New(expr), hints}
 }
 
 // MatchString reports whether s contains a match.

@@ -3,21 +3,22 @@ package captured
 import (
 	"iter"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
 	// lineNumberPrefix matches the line numbers added by 'cat -n', nl, 'grep -n' and editors.
-	lineNumberPrefix = regexp.MustCompile(`^ *(\d+)(?:[\t :-]|$)`)
+	lineNumberPrefix = lazyregexp.New(`^ *(\d+)(?:[\t :-]|$)`)
 	// filePrefix matches the file name added by 'grep -H', and hostPrefix matches the host name added by pdsh
 	// and clush.
-	filePrefix = regexp.MustCompile(`^((?:[\w.~-]*/)+[\w.-]+|[\w.-]+\.(?:cf|conf|xml|txt)|haresources|authkeys):`)
-	hostPrefix = regexp.MustCompile(`^([a-z][\w.-]*):(?: |$)`)
+	filePrefix = lazyregexp.New(`^((?:[\w.~-]*/)+[\w.-]+|[\w.-]+\.(?:cf|conf|xml|txt)|haresources|authkeys):`)
+	hostPrefix = lazyregexp.New(`^([a-z][\w.-]*):(?: |$)`)
 	// fileTitle matches the title that head and tail print above each file.
-	fileTitle = regexp.MustCompile(`^==> (\S+) <==$`)
+	fileTitle = lazyregexp.New(`^==> (\S+) <==$`)
 )
 
 // stripPrefixes removes text that a program added before every line or above every file.
@@ -64,7 +65,7 @@ func (r *reader) stripLineNumbers() bool {
 
 // stripSourcePrefixes removes file or host names that match prefix, provided that every line has one and that
 // each name precedes at least minLines lines.
-func (r *reader) stripSourcePrefixes(prefix *regexp.Regexp, minLines int) bool {
+func (r *reader) stripSourcePrefixes(prefix *lazyregexp.Regexp, minLines int) bool {
 	var names []string
 	bySource := map[string][]Line{}
 	for l := range r.contentLines() {

@@ -2,9 +2,10 @@ package captured
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
@@ -18,13 +19,13 @@ var (
 		"login: ", "password", "onnection to ", "Warning: ", "Pseudo-")
 	// configCommand matches the crm and pcs commands that are themselves part of a configuration. They are kept
 	// for the Pacemaker importer.
-	configCommand = regexp.MustCompile(`^(sudo )?((crm (-F )?)?configure (primitive|group|clone|ms|master|location|colocation|order|` +
+	configCommand = lazyregexp.New(`^(sudo )?((crm (-F )?)?configure (primitive|group|clone|ms|master|location|colocation|order|` +
 		`property|rsc_defaults|op_defaults|node|fencing_topology)\b|pcs .*\b(create|add|set|prefers|avoids)\b)`)
 	// unrelatedCommand matches commands that never print a configuration.
-	unrelatedCommand = regexp.MustCompile(`^(sudo )?(cd|ls|ll|pwd|id|date|uname|hostname|uptime|ip|ifconfig|ping|ps|df|mount|exit|logout|` +
+	unrelatedCommand = lazyregexp.New(`^(sudo )?(cd|ls|ll|pwd|id|date|uname|hostname|uptime|ip|ifconfig|ping|ps|df|mount|exit|logout|` +
 		`clear|su|rpm|dpkg|yum|dnf|apt|apt-get|systemctl|service|journalctl|chmod|chown|cp|scp|drbdadm|crm_mon|cl_status|` +
 		`(crm|pcs) status|cat /proc/\S+)( [^;&|]*)?$`)
-	hereDocument = regexp.MustCompile(`<<-?\s*['"\\]?(\w+)`)
+	hereDocument = lazyregexp.New(`<<-?\s*['"\\]?(\w+)`)
 )
 
 // command is a line that was typed at a prompt, together with its output.

@@ -1,23 +1,24 @@
 package captured
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
 	// escapeSequence matches an ECMA-48 sequence at the start of a string: a control sequence (capturing its
 	// parameters and final byte), a control string such as a window title, or a short escape.
-	escapeSequence = regexp.MustCompile(`^\x1b(?:\[([0-?]*)[ -/]*([@-~])|[\]Pk_^][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])`)
+	escapeSequence = lazyregexp.New(`^\x1b(?:\[([0-?]*)[ -/]*([@-~])|[\]Pk_^][^\x07\x1b]*(?:\x07|\x1b\\)?|[ -/]*[0-~])`)
 	// visibleEscape matches color codes whose escape character was made visible by 'cat -v', less, syslog or a
 	// Windows console.
 	visibleEscape = compileHinted(`(?:\^\[|ESC|#033|[←␛\x{fffd}])(\[[\d;?]*[mKhl])`, "[")
 	// bareColorCode matches color codes whose escape character was lost, and bareResetCode matches the code
 	// that resets the color. A code that follows a literal \033 or \e is part of a command and must be kept.
-	bareColorCode = regexp.MustCompile(`(\\033|\\e|\\x1[bB])?\[(?:\d{1,3}(?:;\d{1,3})*)?m`)
-	bareResetCode = regexp.MustCompile(`(?:^|[^3ebB]|[^\\31][3ebB])\[0?0m`)
+	bareColorCode = lazyregexp.New(`(\\033|\\e|\\x1[bB])?\[(?:\d{1,3}(?:;\d{1,3})*)?m`)
+	bareResetCode = lazyregexp.New(`(?:^|[^3ebB]|[^\\31][3ebB])\[0?0m`)
 	// recorderBanner matches the lines that script(1) and PuTTY write around a recorded session.
 	recorderBanner = compileHinted(`^(Script (started|done) on |(=~){5,}= PuTTY log )`, "Script ", "PuTTY")
 )

@@ -3,7 +3,6 @@ package heartbeat
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -83,7 +83,7 @@ func (im *importer) convertResource(line int, w string) resource {
 }
 
 // leadingZeros matches the leading zeros of a number.
-var leadingZeros = regexp.MustCompile(`\b0+(\d)`)
+var leadingZeros = lazyregexp.New(`\b0+(\d)`)
 
 // convertAddress converts addr[/masklen[/iface[:label]][/broadcast]] into a virtual IP resource.
 func (im *importer) convertAddress(line int, spec string) resource {

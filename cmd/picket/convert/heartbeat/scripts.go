@@ -1,11 +1,11 @@
 package heartbeat
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -140,14 +140,14 @@ const (
 )
 
 var (
-	shellComment   = regexp.MustCompile(`(?m)(^|\s)#.*$`)
-	readsArguments = regexp.MustCompile(`\$[1-9@*#]|\$\{[1-9@*#]|(?i:argv)|\bshift\b|\bgetopts?\b`)
-	delegates      = regexp.MustCompile(`(?m)^\s*(\.|source|exec)\s|\$[@*]|["'=\s]\$\{?[1-9]\}?["']?\s*([;&|]|$)`)
+	shellComment   = lazyregexp.New(`(?m)(^|\s)#.*$`)
+	readsArguments = lazyregexp.New(`\$[1-9@*#]|\$\{[1-9@*#]|(?i:argv)|\bshift\b|\bgetopts?\b`)
+	delegates      = lazyregexp.New(`(?m)^\s*(\.|source|exec)\s|\$[@*]|["'=\s]\$\{?[1-9]\}?["']?\s*([;&|]|$)`)
 	// sourcing Heartbeat's library does not handle any action
-	shellFuncs     = regexp.MustCompile(`(?m)^\s*(\.|source)\s+\S*shellfuncs\b`)
-	mentionsStart  = regexp.MustCompile(`\bstart\b`)
-	mentionsStatus = regexp.MustCompile(`(?i)status|monitor`)
-	emptyStatus    = regexp.MustCompile(`(?s)\bstatus["']?\)\s*(exit\s+\d+|true|:|return\s+\d+)?\s*;;`)
+	shellFuncs     = lazyregexp.New(`(?m)^\s*(\.|source)\s+\S*shellfuncs\b`)
+	mentionsStart  = lazyregexp.New(`\bstart\b`)
+	mentionsStatus = lazyregexp.New(`(?i)status|monitor`)
+	emptyStatus    = lazyregexp.New(`(?s)\bstatus["']?\)\s*(exit\s+\d+|true|:|return\s+\d+)?\s*;;`)
 )
 
 // classifyScript examines the text of a shell script. It returns scriptUsable unless the text clearly shows a

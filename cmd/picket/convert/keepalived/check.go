@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // check is the definition of a vrrp_script, vrrp_track_process, track_file or bfd_instance.
@@ -182,7 +183,7 @@ func (c *check) analyzeCommand(s Source) {
 }
 
 // exitSuffix matches a suffix of a command that only passes on the exit status, such as '&& exit 0 || exit 1'.
-var exitSuffix = regexp.MustCompile(`\s*(&&\s*exit 0\s*)?(\|\|\s*exit [1-9]\d*\s*)?["']?$`)
+var exitSuffix = lazyregexp.New(`\s*(&&\s*exit 0\s*)?(\|\|\s*exit [1-9]\d*\s*)?["']?$`)
 
 // recordTarget records the unit, process or hosts that the simple command x tests.
 func (c *check) recordTarget(x shellCommand) {

@@ -3,11 +3,11 @@ package keepalived
 import (
 	"fmt"
 	"iter"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // expander preprocesses the files of a node as keepalived does (lib/parser.c), and passes the resulting lines
@@ -35,7 +35,7 @@ type configFile struct {
 type definition []string
 
 // assignment matches a line that defines a parameter, as in $NAME=VALUE.
-var assignment = regexp.MustCompile(`^\$([A-Za-z_][A-Za-z0-9_]*)=[ \t]*(.*)$`)
+var assignment = lazyregexp.New(`^\$([A-Za-z_][A-Za-z0-9_]*)=[ \t]*(.*)$`)
 
 // expandFile expands all lines of f. depth is the current nesting depth, which maxDepth limits.
 func (r *expander) expandFile(f configFile, depth int) {
@@ -148,7 +148,7 @@ func isInclude(w string) bool {
 }
 
 // definitionRef matches $NAME and ${NAME}.
-var definitionRef = regexp.MustCompile(`\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za-z0-9_]*)([ \t,)]|$))`)
+var definitionRef = lazyregexp.New(`\$(?:\{([A-Za-z_][A-Za-z0-9_]*)\}|([A-Za-z_][A-Za-z0-9_]*)([ \t,)]|$))`)
 
 // substitute replaces the parameter references in s in a single pass. References within the substituted values
 // are replaced when the caller expands the result. A multi-line definition ends the line, and any text after

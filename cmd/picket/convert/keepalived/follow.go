@@ -1,19 +1,19 @@
 package keepalived
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
 	// patroniLeaderURL matches the URLs at which Patroni answers with status 200 only on the leader (see
 	// docs/rest_api.rst in Patroni).
-	patroniLeaderURL = regexp.MustCompile(`^(http://)?((localhost|127\.0\.0\.1|\[::1\]):8008(/|/primary|/master|/leader|/read-write)?)$`)
+	patroniLeaderURL = lazyregexp.New(`^(http://)?((localhost|127\.0\.0\.1|\[::1\]):8008(/|/primary|/master|/leader|/read-write)?)$`)
 	// leaderCheckHint matches text that suggests that a check tests for a leader in some other way.
-	leaderCheckHint = regexp.MustCompile(
+	leaderCheckHint = lazyregexp.New(
 		`(?i):8008/(primary|master|leader|read-write)|patronictl|pg_is_in_recovery|role:master|@@(global\.)?read_only|wsrep_local_index|is(master|WritablePrimary)\b`)
 )
 

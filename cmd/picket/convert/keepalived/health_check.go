@@ -3,13 +3,13 @@ package keepalived
 import (
 	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -137,19 +137,19 @@ func (g *group) markCheckSettingUsed(c *check, keyword string, words ...string) 
 
 var (
 	// bashSyntax matches what many checks use although only bash supports it.
-	bashSyntax = regexp.MustCompile(`/dev/(tcp|udp)/|\[\[|&>|<\(|<<<`)
+	bashSyntax = lazyregexp.New(`/dev/(tcp|udp)/|\[\[|&>|<\(|<<<`)
 	// discardedOutput matches redirections of the output that do not affect the result of a command.
-	discardedOutput = regexp.MustCompile(`\s*([12&]?> ?/dev/null|2>&1)`)
+	discardedOutput = lazyregexp.New(`\s*([12&]?> ?/dev/null|2>&1)`)
 	// plainCurl matches a request whose options, which are the first submatch, affect only the output and the verification
 	// of the certificate.
-	plainCurl = regexp.MustCompile(`^(?:/usr/bin/|/bin/)?curl((?: -[fksS]+| --fail| --silent| --show-error| --insecure| -o /dev/null)+) ` +
+	plainCurl = lazyregexp.New(`^(?:/usr/bin/|/bin/)?curl((?: -[fksS]+| --fail| --silent| --show-error| --insecure| -o /dev/null)+) ` +
 		`((https?)://([\w.-]+|\[[0-9a-f:]+\])(?::(\d+))?(?:/[\w/.~-]{0,200})?)$`)
-	curlFails    = regexp.MustCompile(` -[ksS]*f| --fail`)
-	curlInsecure = regexp.MustCompile(` -[fsS]*k| --insecure`)
+	curlFails    = lazyregexp.New(` -[ksS]*f| --fail`)
+	curlInsecure = lazyregexp.New(` -[fsS]*k| --insecure`)
 	// plainConnect matches the commands that only open a TCP connection.
-	plainConnect = regexp.MustCompile(`^(?:(?:/usr/bin/|/bin/)?nc -z ([\w.:-]+) (\d+)|(?:: )?< ?/dev/tcp/([\w.:-]+)/(\d+))$`)
-	hostName     = regexp.MustCompile(`^[A-Za-z][\w.-]{0,200}$`)
-	userName     = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
+	plainConnect = lazyregexp.New(`^(?:(?:/usr/bin/|/bin/)?nc -z ([\w.:-]+) (\d+)|(?:: )?< ?/dev/tcp/([\w.:-]+)/(\d+))$`)
+	hostName     = lazyregexp.New(`^[A-Za-z][\w.-]{0,200}$`)
+	userName     = lazyregexp.New(`^\w[\w.-]{0,63}$`)
 )
 
 // probeKeys returns the keys that select what c tests. n is the node that defines c. A command that does nothing but an

@@ -3,12 +3,12 @@ package keepalived
 import (
 	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // The checkers of LVS decide which real servers receive traffic, not which node has the virtual IP, so they are
@@ -69,8 +69,8 @@ func (im *importer) addLVSCheck(vip string, keys []convert.Pair) bool {
 }
 
 var (
-	urlPath     = regexp.MustCompile(`^/[\w/.~-]{0,200}$`)
-	statusCodes = regexp.MustCompile(`^[1-5]\d\d(-[1-5]\d\d)?$`)
+	urlPath     = lazyregexp.New(`^/[\w/.~-]{0,200}$`)
+	statusCodes = lazyregexp.New(`^[1-5]\d\d(-[1-5]\d\d)?$`)
 )
 
 // convertLVSChecker returns the keys of a precondition that tests the service of a real server on the local machine.

@@ -5,11 +5,11 @@ import (
 	"iter"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // node is a machine together with its keepalived configuration.
@@ -123,7 +123,7 @@ func (s Source) findScript(p string) ([]byte, bool) {
 	return nil, false
 }
 
-var includeDirective = regexp.MustCompile(`(?m)^[ \t]*include[rmwba]?[ \t]+"?([^\s"#!]+)`)
+var includeDirective = lazyregexp.New(`(?m)^[ \t]*include[rmwba]?[ \t]+"?([^\s"#!]+)`)
 
 // absolutePaths returns the distinct absolute paths in a configuration or a script. A path must begin a token.
 func absolutePaths(text string) iter.Seq[string] {
@@ -140,7 +140,7 @@ func absolutePaths(text string) iter.Seq[string] {
 }
 
 // findInLines returns the submatches of re in the lines of text. To save time, it skips the lines that lack hint.
-func findInLines(re *regexp.Regexp, text, hint string) (out [][]string) {
+func findInLines(re *lazyregexp.Regexp, text, hint string) (out [][]string) {
 	if !strings.Contains(text, hint) {
 		return nil
 	}
@@ -171,10 +171,10 @@ func ReferencedFiles(b []byte) []string {
 // commonWords matches the parts of a path that do not distinguish nodes. roleWord matches role names, which are
 // unsuitable as node names because roles change.
 var (
-	commonWords = regexp.MustCompile(
+	commonWords = lazyregexp.New(
 		`(?i)keepalived?|ke*palived|\.(conf|cfg|txt|orig|bak|old|sample)\b|\b(etc|conf|configs?|files|templates|src)\b`,
 	)
-	roleWord = regexp.MustCompile(`(?i)^(master|main|primary|active|backup|slave|secondary|standby|passive)$`)
+	roleWord = lazyregexp.New(`(?i)^(master|main|primary|active|backup|slave|secondary|standby|passive)$`)
 )
 
 // nodeNames returns a node name for each source. It uses the name that the administrator specified, or else the

@@ -2,9 +2,10 @@ package keepalived
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // This file judges the programs that keepalived ran for a group. Each node has its own copy of a script, and the one on
@@ -90,7 +91,7 @@ func (im *importer) auditPrograms(g *group) {
 }
 
 // clientPathPattern matches the path of a compiled program that was installed by hand.
-var clientPathPattern = regexp.MustCompile(`/bin/[^/.]+$`)
+var clientPathPattern = lazyregexp.New(`/bin/[^/.]+$`)
 
 // isDataStoreClient reports whether path appears to be the client of a database, which is judged by its arguments.
 func isDataStoreClient(path string) bool {
@@ -99,13 +100,13 @@ func isDataStoreClient(path string) bool {
 
 var (
 	// roleStatementPattern matches the statements that change the role of a database, which a script may pipe into a client.
-	roleStatementPattern = regexp.MustCompile(`(?i)\b(pg_promote|(slave|replica)of|(stop|start|reset) (slave|replica|master)|` +
+	roleStatementPattern = lazyregexp.New(`(?i)\b(pg_promote|(slave|replica)of|(stop|start|reset) (slave|replica|master)|` +
 		`change (master|replication)|set\b.*(global|persist)\W+(super_)?read_only|alter system|rs\.(stepDown|reconfig))\b`)
 	// roleCommandPattern matches the arguments with which the tools of a data store change its role.
-	roleCommandPattern = regexp.MustCompile(`(?i)\b(promote|demote|failover|switchover|takeover|pg_rewind|pg_basebackup)\b|` +
+	roleCommandPattern = lazyregexp.New(`(?i)\b(promote|demote|failover|switchover|takeover|pg_rewind|pg_basebackup)\b|` +
 		`drbd(adm|setup)\b.* (primary|secondary)\b|^(\S*/)?(u?mount|exportfs) .*/|^(\S*/)?(u?mount|exportfs) -\w*[aru]`)
 	// triggerFilePattern matches the creation of the file that promotes an older PostgreSQL standby.
-	triggerFilePattern = regexp.MustCompile(`(?i)^(\S*/)?touch .*(trigger|promote)`)
+	triggerFilePattern = lazyregexp.New(`(?i)^(\S*/)?touch .*(trigger|promote)`)
 )
 
 // switchedStore returns the name of the data store that the commands appear to switch over, or "". A notify program has no

@@ -3,24 +3,24 @@ package keepalived
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // shellCommand is a simple shell command: a program followed by its arguments. It is never empty.
 type shellCommand []string
 
 var (
-	shellComment    = regexp.MustCompile(`(?m)(^|\s)#.*$`)
-	redirection     = regexp.MustCompile(`(\d|&)?>>?&?\s*[^\s;|&)]+`)
-	shellAssignment = regexp.MustCompile(`(?m)^\s*(?:export |local |readonly )?(\w+)=(?:"([^"$` + "`" + `]*)"|([\w./-]+)\s*$)`)
-	shellReference  = regexp.MustCompile(`\$(\w+|\{\w+\})`)
+	shellComment    = lazyregexp.New(`(?m)(^|\s)#.*$`)
+	redirection     = lazyregexp.New(`(\d|&)?>>?&?\s*[^\s;|&)]+`)
+	shellAssignment = lazyregexp.New(`(?m)^\s*(?:export |local |readonly )?(\w+)=(?:"([^"$` + "`" + `]*)"|([\w./-]+)\s*$)`)
+	shellReference  = lazyregexp.New(`\$(\w+|\{\w+\})`)
 	// commandPrefix matches the words that may precede a program, such as shell keywords, assignments and
 	// wrappers like sudo.
-	commandPrefix = regexp.MustCompile(`^(if|then|elif|else|while|until|do|!|\{|\w+=.*|-.*|\d+s?|` +
+	commandPrefix = lazyregexp.New(`^(if|then|elif|else|while|until|do|!|\{|\w+=.*|-.*|\d+s?|` +
 		`(/(usr/)?bin/)?(sudo|exec|nohup|env|timeout|bash|sh|python\d?|perl))$`)
 )
 
@@ -43,7 +43,7 @@ func parseShell(text string) []shellCommand {
 }
 
 // plainWord matches a word that a shell takes literally.
-var plainWord = regexp.MustCompile(`^[\w/.:@+-]+$`)
+var plainWord = lazyregexp.New(`^[\w/.:@+-]+$`)
 
 // shellQuote returns s as one word of a shell command.
 func shellQuote(s string) string {
@@ -162,7 +162,7 @@ func (s Source) expandScripts(command string) (all []shellCommand, unread []stri
 }
 
 // dataStorePattern matches the names of programs and services that manage data that only one node may write.
-var dataStorePattern = regexp.MustCompile(
+var dataStorePattern = lazyregexp.New(
 	`(?i)(?:^|[^a-z])(mysql|mariadb|postgres|pgsql|psql|pg_|repmgr|redis|mongo|drbd|u?mount$|nfs|exportfs|rabbit|oracle|s?ldap|slapd)`)
 
 // dataStore returns the name of the data store that the command runs or controls, or "". It considers only

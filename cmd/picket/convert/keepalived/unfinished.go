@@ -2,18 +2,18 @@ package keepalived
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
 	// parameterDeclaration matches a definition, and the arguments of a sequence or a list.
-	parameterDeclaration = regexp.MustCompile(`\$\w+=|~(SEQ|LST)[^)\n]*`)
-	parameterName        = regexp.MustCompile(`\w+`)
+	parameterDeclaration = lazyregexp.New(`\$\w+=|~(SEQ|LST)[^)\n]*`)
+	parameterName        = lazyregexp.New(`\w+`)
 )
 
 // syntax returns the syntax of the source's files. A reference such as ${NAME} is keepalived's own if one of the

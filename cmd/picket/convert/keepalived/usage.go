@@ -1,11 +1,11 @@
 package keepalived
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // This file guarantees that nothing in the source is ignored silently. Every word of every entry starts out unused, and
@@ -19,9 +19,9 @@ func (e *entry) markReported() { e.discarded = true }
 
 var (
 	// programKeyword matches keywords whose arguments are a command line, which may contain a password.
-	programKeyword = regexp.MustCompile(`^notify|script$`)
+	programKeyword = lazyregexp.New(`^notify|script$`)
 	// secretKeyword matches keywords whose arguments or blocks may be secrets.
-	secretKeyword = regexp.MustCompile(`^auth`)
+	secretKeyword = lazyregexp.New(`^auth`)
 )
 
 // String returns an entry as the report shows it, without the arguments of programs and without secrets.

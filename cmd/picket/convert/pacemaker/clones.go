@@ -3,11 +3,11 @@ package pacemaker
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // inPromotableClone reports whether r is, or is part of, a promotable clone.
@@ -22,11 +22,11 @@ func (r *resource) isReplicated() bool {
 
 // agentStateAttr matches the attributes in which agents record replication state. Their values are only a
 // snapshot.
-var agentStateAttr = regexp.MustCompile(`^(master-|hana[_-]|lpa_)|(-data-status|[_-]REPL[_-]INFO|_mysql_master_IP)$`)
+var agentStateAttr = lazyregexp.New(`^(master-|hana[_-]|lpa_)|(-data-status|[_-]REPL[_-]INFO|_mysql_master_IP)$`)
 
 // debianDataDir matches the data directory that pg_createcluster creates for PostgreSQL 13 or later, and
 // captures VERSION/NAME.
-var debianDataDir = regexp.MustCompile(`^/var/lib/postgresql/((?:1[3-9]|[2-9]\d)/\w[\w.-]*)$`)
+var debianDataDir = lazyregexp.New(`^/var/lib/postgresql/((?:1[3-9]|[2-9]\d)/\w[\w.-]*)$`)
 
 // convertPostgreSQL converts a replicated PostgreSQL into picket's built-in resource. It returns false if the
 // database must keep its resource agent.

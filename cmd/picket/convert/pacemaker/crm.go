@@ -1,17 +1,17 @@
 package pacemaker
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // crmPrompt matches the shell prompt, crm prompt or 'crm configure' prefix of a line that was typed or copied
 // from a terminal.
-var crmPrompt = regexp.MustCompile(
+var crmPrompt = lazyregexp.New(
 	`^\s*(\S*[#$]\s+)?(sudo\s+)?(crm\s*\(live[^)]*\)\s*\S*[#>]\s*)?(crm\s+(-F\s+)?configure\s+)?(configure\s+)?`,
 )
 
@@ -24,7 +24,7 @@ func findCRMPrompt(line string) string {
 }
 
 // rootPromptCommand matches a crm command after root's '#' prompt, which would otherwise look like a comment.
-var rootPromptCommand = regexp.MustCompile(`^\s*#\s+crm\s+configure\s`)
+var rootPromptCommand = lazyregexp.New(`^\s*#\s+crm\s+configure\s`)
 
 // crmKeywords lists the words that can begin a statement in the output of 'crm configure show'.
 var crmKeywords = []string{

@@ -1,14 +1,15 @@
 package pacemaker
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // flattenedText matches text whose newlines a web page has replaced with spaces, so that a backslash or a
 // second statement appears in the middle of a line.
-var flattenedText = regexp.MustCompile(`\s\\\s|\s(primitive \S+ \S+|(location|colocation|order) \S+ (\S+ )?[\w+-]+:) `)
+var flattenedText = lazyregexp.New(`\s\\\s|\s(primitive \S+ \S+|(location|colocation|order) \S+ (\S+ )?[\w+-]+:) `)
 
 // splitStatements returns the words of each statement in text. There is more than one statement only if the
 // text matches flattenedText.
@@ -71,14 +72,14 @@ func joinStatement(lines []string, first int) (text string, last int, broken boo
 
 // nonDelimitingQuote matches text in which a double quote neither opens nor closes a string: an escaped
 // character, or a value in single quotes.
-var nonDelimitingQuote = regexp.MustCompile(`\\.|='[^']*'`)
+var nonDelimitingQuote = lazyregexp.New(`\\.|='[^']*'`)
 
 func hasOddQuotes(line string) bool {
 	return strings.Contains(line, `"`) && strings.Count(nonDelimitingQuote.ReplaceAllString(line, ""), `"`)%2 == 1
 }
 
 // builtinAttr matches Pacemaker's built-in node attributes, such as #uname, which look like comments.
-var builtinAttr = regexp.MustCompile(`^#(uname|id|kind|is_dc|cluster-name|site-name|role|ra-version|health\S*)(\s|$)`)
+var builtinAttr = lazyregexp.New(`^#(uname|id|kind|is_dc|cluster-name|site-name|role|ra-version|health\S*)(\s|$)`)
 
 func isComment(s string) bool { return strings.HasPrefix(s, "#") && !builtinAttr.MatchString(s) }
 

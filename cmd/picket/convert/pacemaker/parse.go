@@ -1,12 +1,12 @@
 package pacemaker
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // parse detects the format of the input and parses it into an element tree. unknown lists the numbers of the
@@ -56,10 +56,10 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 
 // haCFDirective matches lines that identify Heartbeat's ha.cf, whose 'node' lines could be mistaken for crm
 // syntax.
-var haCFDirective = regexp.MustCompile(`^\s*((crm|pacemaker)\s+(on|yes|true|respawn)\b|([bum]cast|deadtime|auto_failback)\s)`)
+var haCFDirective = lazyregexp.New(`^\s*((crm|pacemaker)\s+(on|yes|true|respawn)\b|([bum]cast|deadtime|auto_failback)\s)`)
 
 // showCommand matches a command that prints the configuration, including its prompt.
-var showCommand = regexp.MustCompile(
+var showCommand = lazyregexp.New(
 	`^([^=]*[#$>])?\s*(sudo )?(pcs|crm|cd|configure)( +(config|configure|resource|constraint|stonith|property|show|--\w+))*\s*$`)
 
 // looksLikeConfig reports whether a line contains a setting, an agent, or the name of a resource or node, or

@@ -1,9 +1,10 @@
 package pacemaker
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // pcsParser parses all or part of the output of 'pcs config', and builds the equivalent CIB elements under
@@ -244,7 +245,7 @@ func (p *pcsParser) parseLevels(r *row) {
 	}
 }
 
-var trailingID = regexp.MustCompile(` \(id: ?[^()]*\)$`)
+var trailingID = lazyregexp.New(` \(id: ?[^()]*\)$`)
 
 // parseNamedValues returns the 'NAME: VALUE' and 'NAME=VALUE' rows below r, including those inside blocks of
 // meta attributes.

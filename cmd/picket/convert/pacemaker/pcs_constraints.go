@@ -1,14 +1,15 @@
 package pacemaker
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // parenthesized matches an option that follows a constraint, such as '(score:INFINITY)', '(id: order-1)' or
 // '(non-symmetrical)'.
-var parenthesized = regexp.MustCompile(`\(([^()]*)\)`)
+var parenthesized = lazyregexp.New(`\(([^()]*)\)`)
 
 // parseRowOptions returns the options of a row, which appear in parentheses or in the rows below it. text is
 // the row without those options.

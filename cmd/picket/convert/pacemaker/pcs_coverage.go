@@ -1,9 +1,10 @@
 package pacemaker
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 var (
@@ -14,10 +15,10 @@ var (
 		recipient recipients resource resources rule rules score secret set setoptions sets stonith tags target then ticket
 		utilization with`)
 	// pcsIDs matches the ids of blocks, operations and constraints, which the parser does not always keep.
-	pcsIDs = regexp.MustCompile(`\(id: ?[^()]*\)|\([\w.-]+\)|` +
+	pcsIDs = lazyregexp.New(`\(id: ?[^()]*\)|\([\w.-]+\)|` +
 		`^(?i:(meta )?attr(ibute)?s|utilization|cluster properties): [\w.-]+( |$)|: [\w.]+-[\w.-]+$`)
 	// pcsCovered matches rows that are documentation, or that a finding covers as a whole.
-	pcsCovered = regexp.MustCompile(`^(?i:description:|bundle:|device:|expression: .*\bdate\b|date spec|duration)`)
+	pcsCovered = lazyregexp.New(`^(?i:description:|bundle:|device:|expression: .*\bdate\b|date spec|duration)`)
 )
 
 // partlyParsedLines returns the lines with a word that did not reach the tree. pcs output has no grammar that

@@ -1,9 +1,10 @@
 package pacemaker
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // row is a line of pcs output, together with the lines that are indented below it.
@@ -42,15 +43,15 @@ func parseOutline(lines []string) *row {
 var (
 	// openAgent matches a resource line that ends inside its parentheses, and restOfAgent matches a line that
 	// may continue it.
-	openAgent   = regexp.MustCompile(`^Resource: \S+ \([^)]*$`)
-	restOfAgent = regexp.MustCompile(`^[^(]*\)$`)
+	openAgent   = lazyregexp.New(`^Resource: \S+ \([^)]*$`)
+	restOfAgent = lazyregexp.New(`^[^(]*\)$`)
 	// openValue matches a line that ends with a hyphen inside a value, and restOfValue matches a line that does
 	// not begin with NAME=.
-	openValue   = regexp.MustCompile(`=\S*\w-$`)
-	restOfValue = regexp.MustCompile(`^\w[^\s=]*(\s|$)`)
+	openValue   = lazyregexp.New(`=\S*\w-$`)
+	restOfValue = lazyregexp.New(`^\w[^\s=]*(\s|$)`)
 	// restOfOpenValue matches a line that continues a value and leaves it open.
-	restOfOpenValue = regexp.MustCompile(`^\S*\w-$`)
-	labelled        = regexp.MustCompile(`^[\w -]+:(\s|$)`)
+	restOfOpenValue = lazyregexp.New(`^\S*\w-$`)
+	labelled        = lazyregexp.New(`^[\w -]+:(\s|$)`)
 )
 
 // joinWrapped appends next to the row if it is the wrapped remainder of the row, and reports whether it did.

@@ -2,11 +2,11 @@ package pacemaker
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // This file replaces fencing through a shared disk with 'disk' resources and, unless the nodes have watchdogs, 'proof: expiry'.
@@ -99,8 +99,8 @@ func (im *importer) reserveUnitDisks(u *unit, source *resource, listed []string)
 
 var (
 	// stableDiskName matches the names that udev and multipath give to a disk, and partitionName those of its partitions.
-	stableDiskName = regexp.MustCompile(`^/dev/(disk/by-id/(wwn|scsi|nvme|dm-uuid-mpath)-[^/]+|mapper/(mpath[a-z]+|3[0-9a-f]{32}))$`)
-	partitionName  = regexp.MustCompile(`-part\d+$`)
+	stableDiskName = lazyregexp.New(`^/dev/(disk/by-id/(wwn|scsi|nvme|dm-uuid-mpath)-[^/]+|mapper/(mpath[a-z]+|3[0-9a-f]{32}))$`)
+	partitionName  = lazyregexp.New(`-part\d+$`)
 )
 
 // wholeDisks returns the disks of the unit's file systems and iSCSI LUNs, or nil if the names do not reveal all of its disks.

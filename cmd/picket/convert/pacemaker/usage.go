@@ -3,12 +3,12 @@ package pacemaker
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // This file guarantees that nothing in the source is ignored silently. Every attribute and every nvpair starts out
@@ -26,7 +26,7 @@ type usage struct {
 
 // sensitiveName matches the names of settings whose values stay out of the report. It is broader than
 // known.Secret, because withholding a harmless value costs little here.
-var sensitiveName = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|community|credential|script|_kg$`)
+var sensitiveName = lazyregexp.New(`(?i)pass|pwd|secret|token|key|community|credential|script|_kg$`)
 
 // String returns NAME=VALUE, or only the name if the value may be a secret.
 func (u *usage) String() string {

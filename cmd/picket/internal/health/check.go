@@ -7,11 +7,11 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // role is a set of parts that a node can play for a group. A check succeeds if the node plays one of them.
@@ -87,7 +87,7 @@ func parseCheck(method string, u *url.URL) (check, *refusal) {
 // byteUnits lists PostgreSQL's units of memory. Each is 1024 times its predecessor.
 var byteUnits = []string{"B", "kB", "MB", "GB", "TB"}
 
-var bytesPattern = regexp.MustCompile(`^ *([0-9]+(?:\.[0-9]+)?) *([A-Za-z]*) *$`)
+var bytesPattern = lazyregexp.New(`^ *([0-9]+(?:\.[0-9]+)?) *([A-Za-z]*) *$`)
 
 // parseBytes parses an amount such as 1048576, 16MB or 1.5 GB.
 func parseBytes(text string) (n int64, ok bool) {

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // ReadSettings returns the settings of the machine whose files are below root. It returns nil if they cannot be read, for
@@ -41,8 +41,8 @@ func ReadSettings(ctx context.Context, root string) *Settings {
 }
 
 var (
-	startCommand = regexp.MustCompile(`(?m)^\s*ExecStart\s*=.*`)
-	scopeSetting = regexp.MustCompile(`(?:unshare .*hostname|--scope|nfsd.* -S)[ =]+["']?([^\s"';&]+)`)
+	startCommand = lazyregexp.New(`(?m)^\s*ExecStart\s*=.*`)
+	scopeSetting = lazyregexp.New(`(?:unshare .*hostname|--scope|nfsd.* -S)[ =]+["']?([^\s"';&]+)`)
 )
 
 // readUnitScope returns the scope with which a local unit file or drop-in starts the server, or "".

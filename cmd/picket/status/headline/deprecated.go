@@ -1,12 +1,12 @@
 package headline
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -111,7 +111,7 @@ func SplitHarmlessAndRisky(action string) (harmless, risky string) {
 type SeenClauses map[string]bool
 
 // seenClausePattern is like clausePattern, but also ends a clause inside parentheses.
-var seenClausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
+var seenClausePattern = lazyregexp.New(`.*?(?:: |; |$)`)
 
 // DropSeen returns text without the clauses that were seen before, and adds its clauses to the set. The first
 // clause is always kept, because it names the subject of the sentence. hasNewClause reports whether any other

@@ -2,11 +2,11 @@ package headline
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -112,7 +112,7 @@ func Advice(remedy reason.Remedy) string {
 }
 
 // clausePattern matches one clause of a sentence, including its separator. A clause does not end inside parentheses.
-var clausePattern = regexp.MustCompile(`(?:\([^()]*\)|.)*?(?:: |; |$)`)
+var clausePattern = lazyregexp.New(`(?:\([^()]*\)|.)*?(?:: |; |$)`)
 
 // MaskNumbersAndNames replaces the numbers in text, and any of the given names, with placeholders, so that texts that
 // differ only in those compare equal.

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/picket-ha/picket/integration/history"
@@ -16,28 +16,34 @@ import (
 
 const currentVersion, releasedVersion = "9.0.0", "8.0.0"
 
-// built holds the packages that the tests share. Each version is built once, into a directory with its name.
-var built struct {
-	sync.Mutex
-	dir string
-}
+// builtEnv names the directory with the packages that the tests share, including those that run in a process of their own. Each version
+// is built once, into a directory with its name.
+const builtEnv = "PICKET_TEST_PACKAGES"
 
 func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "picket-packages-")
-	if err != nil {
-		log.Fatal(err)
+	if os.Getenv(builtEnv) == "" {
+		dir, err := os.MkdirTemp("", "picket-packages-")
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer os.RemoveAll(dir)
+		os.Setenv(builtEnv, dir)
 	}
-	defer os.RemoveAll(dir)
-	built.dir = dir
 	m.Run()
 }
 
 // sharedPackages returns the paths of a deb and an rpm, which it builds from the directory that source returns.
 func sharedPackages(t testing.TB, version string, source func() string) (deb, rpm string) {
 	t.Helper()
-	built.Lock()
-	defer built.Unlock()
-	dir := filepath.Join(built.dir, version)
+	dir := filepath.Join(os.Getenv(builtEnv), version)
+	lock, err := os.Create(dir + ".lock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
 	if files, _ := filepath.Glob(dir + "/picket*"); len(files) == 0 {
 		cmd := exec.CommandContext(t.Context(), "make", "-C", source(), "packages", "OUT="+dir, "VERSION="+version)
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -20,10 +20,7 @@ scripts:
   postinstall: installed
   preremove: removing
   postremove: removed
-deb:
-  compression: xz
 rpm:
-  compression: xz
   summary: High-availability cluster manager with built-in fencing
   group: System/Daemons
   buildhost: reproducible # otherwise nfpm records the build machine's name

@@ -48,6 +48,8 @@ labs="./integration/e2e ./integration/packages ./integration/year ./integration/
 # These packages turn numbers into bytes for the network, a disk or the kernel.
 encodings="./heartbeat/wire ./consensus/state ./consensus/raftnode ./consensus/raftnode/mesh ./consensus/vote/disk ./consensus/vote/sel
 	./fencing/ipmi ./resources/reservation ./cmd/picket/internal/addrfilter"
+# These of their tests take long under emulation, and encode nothing that the others do not.
+independent_of_byte_order="ApplyRandomCommands|CommandIDAppliesOnce|Overruled|LeaderlessTime|UnresponsivePeers|Silent|WitnessRequestKeepsWaiting"
 # These tests of the VM tier have one machine each. The two lists run side by side.
 one_machine=("TestStores|TestNFSServer|TestServiceSandbox|TestLoginSessions|TestAddressFilter|TestNFS"
 	"TestSystemd|TestAddressDeadlineUnderSystemd|TestServiceDeadline|TestStorageKernel|TestReservationTargets|TestEventLog")
@@ -89,14 +91,14 @@ for tier; do
 		simulate &
 		background+=" $!"
 		;;
-	# The programs that a test builds need no C compiler.
-	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0" -p 4 -parallel 5 -timeout 1h ;;
+	# The programs that a test builds need no C compiler, and those that it starts would sleep for a second before they exit.
+	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0" -p 2 -parallel 3 -timeout 2h ;;
 	slow) go_test integration,slow "$(except integration,slow ./... "$concurrent $simulation $labs")" -p 3 -parallel 4 -timeout 1h ;;
 	# The tests start as many labs as the processors can bear.
 	labs) go_test integration,slow "$labs" -p 2 -parallel 16 -timeout 4h ;;
 	big-endian)
 		qemu=$(packaging/dev/install-qemu.sh "${PICKET_TOOLS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/picket-tools}") || qemu=qemu-s390x
-		GOARCH=s390x go_test "" "$encodings" -exec "$qemu" -timeout 1h
+		GOARCH=s390x go_test "" "$encodings" -exec "$qemu" -timeout 1h -skip "$independent_of_byte_order"
 		;;
 	soak)
 		repeating=$(grep -rlE --include='*_test.go' 'tier\.(Soak|Rounds)' . | xargs dirname | sort -u)

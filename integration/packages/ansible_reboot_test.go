@@ -13,7 +13,6 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/tier"
 	"github.com/picket-ha/picket/integration/wait"
 )
@@ -65,7 +64,6 @@ func (r *rebootRun) daemonResponds(name string) bool {
 // interrupted once by a machine that fails to boot.
 func TestAnsibleReboot(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	r := newRebootRun(t)
 	inTurn, atOnce := "reboot.yml", r.withPlayKeyword("reboot.yml", "strategy: free")
 	reported := 0
@@ -97,7 +95,6 @@ func TestAnsibleReboot(t *testing.T) {
 // TestAnsiblePatching tests check mode, picket_reboot_only_if_required and picket_drained_tasks.
 func TestAnsiblePatching(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	r := newRebootRun(t)
 	r.check(allNodes, "reboot.yml")
 

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -17,7 +16,6 @@ const allNodes = "node1 node2 node3"
 // configuration, and reinstalls one of them.
 func TestAnsibleThreeNodes(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	deb, _ := currentPackages(t)
 	c := newController(t, nodeNames...)
 	c.vars["picket_package"] = deb
@@ -116,7 +114,6 @@ func (c *controller) testReinstallation() {
 // and then adds a node. The witness uses dnf.
 func TestAnsibleWitnessNode(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	c := newController(t, "node1", "node2", "node3", "node4")
 	c.useFencing("node1", "node2")
 	c.vars["picket_repository_url"], c.vars["picket_repository_key"] = repositoryURL, c.publishRepository()
@@ -149,7 +146,6 @@ func TestAnsibleWitnessNode(t *testing.T) {
 // TestAnsibleWitnessServer builds a two-node cluster with a witness server. Its first run covers only one node.
 func TestAnsibleWitnessServer(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	deb, _ := currentPackages(t)
 	c := newController(t, nodeNames...)
 	c.useFencing("node1", "node2")

@@ -8,13 +8,11 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/history"
-	"github.com/picket-ha/picket/integration/stall"
 )
 
 // TestAnsibleUpgrade upgrades a cluster from the last release while a client uses it.
 func TestAnsibleUpgrade(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	released, _ := packagesOfCommit(t, history.Last(), releasedVersion)
 	current, _ := currentPackages(t)
 	c := newController(t, nodeNames...)

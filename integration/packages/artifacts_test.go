@@ -3,10 +3,13 @@
 package packages
 
 import (
+	"flag"
 	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,6 +24,11 @@ const currentVersion, releasedVersion = "9.0.0", "8.0.0"
 const builtEnv = "PICKET_TEST_PACKAGES"
 
 func TestMain(m *testing.M) {
+	// Ansible and the package managers keep a processor busy for most of a test, with pauses that make the machine look idle.
+	flag.Parse()
+	if err := flag.Set("test.parallel", strconv.Itoa(runtime.NumCPU())); err != nil {
+		log.Fatal(err)
+	}
 	if os.Getenv(builtEnv) == "" {
 		dir, err := os.MkdirTemp("", "picket-packages-")
 		if err != nil {

@@ -5,15 +5,12 @@ package packages
 import (
 	"strings"
 	"testing"
-
-	"github.com/picket-ha/picket/integration/stall"
 )
 
 // TestBootstrapUnit checks picket-bootstrap.service under a real systemd: the package starts it, it does not delay a
 // boot while it waits, it starts the daemon, and it never runs again once it has succeeded.
 func TestBootstrapUnit(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	s := newTestLab(t, nodeNames[:1])
 	if s == nil {
 		return

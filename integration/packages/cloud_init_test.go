@@ -12,14 +12,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
 // TestCloudInit boots three clean machines together with the example user data, and waits until the virtual IP answers.
 func TestCloudInit(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	const seedDir = "/var/lib/cloud/seed/nocloud/"
 	f := newFleet(t, nodeNames...)
 	example, secret := readFile(t, "../../packaging/cloud-init/user-data.yaml"), newSecret()

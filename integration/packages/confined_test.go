@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/history"
-	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -122,7 +121,6 @@ func (m serviceHost) assertFenceAgentRuns(attributes string) {
 // TestConfined checks that the daemon is confined and its services are not, whatever happens to the launcher.
 func TestConfined(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
 	if err := errors.Join(os.CopyFS(dir, os.DirFS("testdata")), os.WriteFile(dir+"/cluster.yaml", []byte(privilegedServiceConfig), 0o644)); err != nil {

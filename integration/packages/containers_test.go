@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
 )
@@ -32,7 +31,6 @@ printf '[containers]\npids_limit = 0\n' >/etc/containers/containers.conf`
 // release's crun fails on a host that lacks CAP_SYS_RESOURCE.
 func TestContainerRecipe(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	s := newContainerCluster(t, "bookworm", "runc", "Install the unit")
 	if s == nil {
 		return
@@ -45,7 +43,6 @@ func TestContainerRecipe(t *testing.T) {
 // TestQuadletRecipe follows docs/how-to/containers.md with the Quadlet file on Debian 13.
 func TestQuadletRecipe(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	if s := newContainerCluster(t, "trixie", "crun", "Use Quadlet"); s != nil {
 		s.testContainerFailover()
 	}

@@ -5,15 +5,12 @@ package packages
 import (
 	"strings"
 	"testing"
-
-	"github.com/picket-ha/picket/integration/stall"
 )
 
 // TestGeneratedDatabase applies the unedited output of picket config new to three machines without fence devices. The database is on
 // the node that the file lists last, and its rows must survive a power cut.
 func TestGeneratedDatabase(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	s := newTestLab(t, nodeNames)
 	if s == nil {
 		return

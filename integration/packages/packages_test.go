@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/picket-ha/picket/integration/stall"
 )
 
 const clusterFile = `cluster: demo
@@ -31,7 +29,6 @@ groups:
 // purge. The upgrade must not disturb the running service.
 func TestInstall(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	dir := t.TempDir()
 	deb, rpm := buildPackages(t, dir, "9.0.0")
 	next, _ := buildPackages(t, dir, "9.0.1")

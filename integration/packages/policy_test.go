@@ -11,8 +11,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/picket-ha/picket/integration/stall"
 )
 
 func runBash(t *testing.T, script string, args ...string) string {
@@ -35,7 +33,6 @@ func requireProgram(t *testing.T, program string) {
 // and reproducible builds.
 func TestPolicy(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	requireProgram(t, "dpkg-deb")
 	dir, root := t.TempDir(), t.TempDir()
 	deb, rpm := buildPackages(t, dir, "9.0.0")

@@ -11,7 +11,6 @@ import (
 
 	"github.com/picket-ha/picket/integration/internal/overlap"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
-	"github.com/picket-ha/picket/integration/stall"
 )
 
 const coveredConfig = `cluster: demo
@@ -49,7 +48,6 @@ systemd-run /packages/overlap-server %d`, unitPort, containerPort, unmanagedPort
 // script, and that routine systemctl commands neither break a connection nor remove the deadline.
 func TestServiceDeadline(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	s := newPodmanLab(t, "trixie", "crun")
 	if s == nil {
 		return

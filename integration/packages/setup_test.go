@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/testns"
 )
 
@@ -104,7 +103,6 @@ func mountDisk(t *testing.T) string {
 // the examples to the resulting cluster.
 func TestQuickStartAndExamples(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	s := newTestLab(t, nodeNames)
 	if s == nil {
 		return
@@ -240,7 +238,6 @@ func (s *lab) testSharedDiskDatabase() {
 // never starts a server as a primary.
 func TestReplicatedDatabase(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	s := newTestLab(t, nodeNames)
 	if s == nil {
 		return

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -26,7 +25,6 @@ type databaseCluster struct {
 // acknowledged row, and that the machine with the older data never serves.
 func TestTwoMachines(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	s := newTestLab(t, nodeNames[:2])
 	if s == nil {
 		return

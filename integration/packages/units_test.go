@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/picket-ha/picket/integration/stall"
 )
 
 const (
@@ -102,7 +100,6 @@ func (s runningNode) runRemedy(message, after string) {
 // obtained its previous unit.
 func TestUnitsAfterUpgrade(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
 	old, next := "/packages/"+buildOldPackage(t, dir), "/packages/"+deb

@@ -14,7 +14,6 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/consensus/vote/witness"
-	"github.com/picket-ha/picket/integration/stall"
 	"github.com/picket-ha/picket/integration/wait"
 )
 
@@ -22,7 +21,6 @@ import (
 // SIGKILL and a package upgrade, but must be discarded when its file is restored from a backup.
 func TestWitness(t *testing.T) {
 	t.Parallel()
-	stall.AwaitSpareCPU(t)
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
 	m := bootMachine(t, minimalDebian(t), dir, 1)

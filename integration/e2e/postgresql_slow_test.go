@@ -3,9 +3,7 @@
 package e2e
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 func newReplicatedDBCluster(t *testing.T) *dbCluster {
@@ -210,15 +209,12 @@ func TestPostgreSQLLoss(t *testing.T) {
 	})
 }
 
-// TestPostgreSQLCrashes cuts the primary's power 50 times while a client writes numbered rows, with a
-// switchover after every fifth crash. It checks that no acknowledged row is lost. PICKET_CRASHES overrides the
-// number of crashes.
+// TestPostgreSQLCrashes cuts the primary's power repeatedly while a client writes numbered rows, with a
+// switchover after every fifth crash. It checks that no acknowledged row is lost.
 func TestPostgreSQLCrashes(t *testing.T) {
 	db := newReplicatedDBCluster(t)
-	times, _ := strconv.Atoi(os.Getenv("PICKET_CRASHES"))
-	times = cmp.Or(times, 50)
 	var crashes, moves []time.Duration
-	for i := range times {
+	for i := range tier.Rounds(4, 50) {
 		db.runDBScenario(fmt.Sprint("crash-", i+1), func(s *dbScenario) {
 			crashes = append(crashes, s.measureOutage(s.crashPrimary))
 			if i%5 == 0 {

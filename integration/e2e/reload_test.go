@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
 )
 
 // nodeConfigPath returns the path of a node's node.yaml on the host.
@@ -80,7 +81,7 @@ func TestReload(t *testing.T) {
 	})
 	// The regular tier already covers three reloads, two of them on one node.
 	tc.runSlowScenario("again-and-again", func(s *scenario) {
-		for i := range 10 {
+		for i := range tier.Rounds(4, 10) {
 			n := s.Nodes[i%len(s.Nodes)]
 			s.checkReload(n, func() { s.runPicket(n, "reload") })
 		}

@@ -41,7 +41,7 @@ func (w *World) addPolicies(c *state.Config) {
 	}
 	for i := range c.Nodes {
 		if w.opt.Policies == chainedPolicies {
-			c.Nodes[i].MaxGroups = 2
+			c.Nodes[i].MaxGroups = 2 + w.opt.Many
 		}
 	}
 }

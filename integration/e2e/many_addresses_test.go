@@ -261,13 +261,7 @@ func playAddressScenario(t *testing.T, groups []addressGroup, play func(*address
 func (s *addressScenario) keepDaemonsRealtime() {
 	s.Helper()
 	s.must(harness.MakeDaemonsRealtime())
-	go func() {
-		for ; s.ctx.Err() == nil; s.sleep(500 * time.Millisecond) {
-			if all, realtime := harness.CountRealtimeThreads(); realtime < all {
-				_ = harness.MakeDaemonsRealtime() // The first call has shown that this is permitted.
-			}
-		}
-	}()
+	go harness.KeepDaemonsRealtime(s.ctx) // The first call has shown that this is permitted.
 }
 
 // createInterfaces creates the groups' interfaces on every node, as macvlans on the public link.

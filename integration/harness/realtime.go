@@ -1,11 +1,13 @@
 package harness
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -54,6 +56,23 @@ func findDescendants(cmdline string) []int {
 // lacks the privilege in the lab's user namespace. New threads inherit the policy. The daemons' memory stays
 // unlocked, because another process cannot lock it.
 func MakeDaemonsRealtime() error { return setRealtimePriority("picket daemon", 1) }
+
+// KeepDaemonsRealtime calls MakeDaemonsRealtime until ctx is done, so that restarted daemons get their scheduling too. It gives
+// up at the first error.
+func KeepDaemonsRealtime(ctx context.Context) error {
+	for {
+		if all, realtime := CountRealtimeThreads(); realtime < all {
+			if err := MakeDaemonsRealtime(); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(500 * time.Millisecond):
+		}
+	}
+}
 
 // MakePeerRealtime gives another product's daemon the scheduling that picket's daemons have.
 // program is a part of its command line.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/harness"
 	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/stall"
@@ -41,7 +42,10 @@ func newTestEnv(ctx context.Context, dir, picket, timing string, scenarios []sce
 	if env.host, err = stall.StartWatcher(dir, check.Now); err != nil {
 		return nil, nil, err
 	}
-	return env, env.host.Close, nil
+	// The daemons' own timeouts assume the scheduling that they have outside the lab. Without root, they compete with everything else.
+	ctx, stop := context.WithCancel(ctx)
+	go harness.KeepDaemonsRealtime(ctx)
+	return env, func() { stop(); env.host.Close() }, nil
 }
 
 // A weekResult is the outcome of one week.

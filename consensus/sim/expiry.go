@@ -154,7 +154,7 @@ func (m *machine) extendAddress(r ids.Resource, run *runningResource, until time
 	expire = func() {
 		switch {
 		case m.boot != boot || m.addrs.generation[r] != generation || m.running[r] != run:
-		case m.power == hibernated: // The kernel's timers stand still.
+		case m.power == hibernated: // The kernel does not count the time in hibernation against the lifetime.
 			run.overslept = true
 			rest := w.now - m.frozenAt
 			m.deferredEvents = append(m.deferredEvents, func() { w.after(rest, expire) })

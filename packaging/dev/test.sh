@@ -38,11 +38,14 @@ with_goroutines() {
 # except TAGS PACKAGES EXCLUDED lists the packages that match the first list of patterns but not the second.
 except() { go list -e -tags "$1" $2 | grep -vxFf <([ -z "$3" ] || go list -e -tags "$1" $3); }
 
+module=$(go list -m)
 product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
 # go test starts packages in the order given, so each tier begins with those that take longest.
 integration=$(with_integration_tests ./cmd/picket/node ./packaging/release ./resources/{script,ocf,process} $product ./packaging/...)
 cluster=$(with_integration_tests ./integration/e2e ./integration/... ./cmd/picket-lab)
 concurrent=$(with_goroutines ./resources/postgresql ./cmd/picket/{node,web} ./resources/{ocf,script,process} $product)
+# These tests spend their time in database servers, and in helpers that the race detector would slow down tenfold.
+with_databases=$(grep -lE '^//go:build .*slow' resources/{postgresql,ocf}/*_test.go | xargs grep -ohP '^func \KTest\w+(?=\(t )' | paste -sd '|')
 simulation="./consensus/sim ./consensus/model/..."
 labs="./integration/e2e ./integration/packages ./integration/year ./integration/... ./cmd/picket-lab"
 # These packages turn numbers into bytes for the network, a disk or the kernel.
@@ -92,8 +95,13 @@ for tier; do
 		background+=" $!"
 		;;
 	# The programs that a test builds need no C compiler, and those that it starts would sleep for a second before they exit.
-	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0" -p 2 -parallel 3 -timeout 2h ;;
-	slow) go_test integration,slow "$(except integration,slow ./... "$concurrent $simulation $labs")" -p 3 -parallel 4 -timeout 1h ;;
+	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0" -p 2 -parallel 3 -timeout 2h -skip "^($with_databases)$" ;;
+	slow)
+		go_test integration,slow "$(except integration,slow ./... "$concurrent $simulation $labs")" -p 3 -parallel 4 -timeout 1h
+		# A test of another package may have the same name, and the race tier has skipped it too.
+		skipped=$(for package in $concurrent; do ! grep -qsE "^func ($with_databases)\(" "./${package#"$module"/}"/*_test.go || echo "$package"; done)
+		go_test integration,slow "$skipped" -p 2 -parallel 3 -timeout 1h -run "^($with_databases)$"
+		;;
 	# The tests start as many labs as the processors can bear.
 	labs) go_test integration,slow "$labs" -p 2 -parallel 16 -timeout 4h ;;
 	big-endian)

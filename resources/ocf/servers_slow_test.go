@@ -172,6 +172,7 @@ func newServerCluster(t *testing.T, agent string) *serverCluster {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, because the agents call runuser")
 	}
+	t.Parallel()
 	if !runInNamespaces(t) {
 		return nil
 	}

@@ -27,7 +27,7 @@ func TestAddressDeadlineInterference(t *testing.T) {
 		{"running-group-gains-addresses", (*addressScenario).extendRunningGroup},
 		{"standby-already-has-address", (*addressScenario).configureDuplicatedAddress},
 	} {
-		t.Run(c.name, func(t *testing.T) { playAddressScenario(t, dualStackGroups("node1")[:1], c.play) })
+		t.Run(c.name, func(t *testing.T) { playAddressScenario(t, newCluster, dualStackGroups("node1")[:1], c.play) })
 	}
 }
 

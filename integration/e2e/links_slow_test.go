@@ -70,7 +70,7 @@ func TestOneProtocolBlocked(t *testing.T) {
 }
 
 // TestFlappingLink, TestLossyLinks and TestJitteryLinks check links that flap, or that lose, duplicate or reorder frames.
-// They are separate tests because each takes minutes, and an interrupted run repeats whole tests.
+// Each takes minutes, so they have separate clusters.
 func TestFlappingLink(t *testing.T) { newCluster(t).testFlappingLink() }
 func TestLossyLinks(t *testing.T)   { newCluster(t).testLossAndDuplicates() }
 func TestJitteryLinks(t *testing.T) { newCluster(t).testJitterOnAllLinks() }

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/integration/harness"
 	"github.com/picket-ha/picket/integration/harness/lbtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
@@ -86,6 +88,7 @@ func buildAndRun(m *testing.M, repeat int) int {
 			return 1
 		}
 	}
+	go harness.KeepDaemonsRealtime(context.Background())
 	return m.Run()
 }
 

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/integration/harness"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
@@ -80,9 +79,11 @@ func groupsOnManyInterfaces() []addressGroup {
 // TestManyAddresses injects faults into clusters that have up to a thousand virtual IPs and no fence devices. After each
 // scenario, every address must be on the node that the status names and on no other, and must answer the client.
 //
-// Like TestManyGroups, it does not check the observers.
+// Like TestManyGroups, it does not check the observers. The clusters run one at a time, because a change of an address holds
+// a lock that all network namespaces share (RTNL), and a machine that waits for that lock seems idle.
 func TestManyAddresses(t *testing.T) {
 	t.Parallel()
+	awaitTurn(t)
 	onOneNode, onAllNodes := dualStackGroups("node1"), dualStackGroups("node1", "node2", "node3")
 	for _, c := range []struct {
 		name   string
@@ -211,7 +212,7 @@ func TestManyAddresses(t *testing.T) {
 			s.runPicket("node2", "node", "online", "node1")
 		}},
 	} {
-		t.Run(c.name, func(t *testing.T) { playAddressScenario(t, c.groups, c.play) })
+		t.Run(c.name, func(t *testing.T) { playAddressScenario(t, newClusterInTurn, c.groups, c.play) })
 	}
 }
 
@@ -223,15 +224,14 @@ type addressScenario struct {
 }
 
 // playAddressScenario forms a cluster with the groups, calls play, and checks the outcome.
-func playAddressScenario(t *testing.T, groups []addressGroup, play func(*addressScenario)) {
+func playAddressScenario(t *testing.T, form func(*testing.T, ...func(*cluster.Options)) *testCluster, groups []addressGroup, play func(*addressScenario)) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root, to load eBPF programs")
 	}
-	tc := newCluster(t, withExpiry(tolerantTiming), func(o *cluster.Options) { o.Lab.RestartDaemon = time.Second })
+	tc := form(t, withExpiry(tolerantTiming), func(o *cluster.Options) { o.Lab.RestartDaemon = time.Second })
 	tc.runStep("play", func(base *scenario) {
 		s := &addressScenario{scenario: base}
 		s.awaitArmed()
-		s.keepDaemonsRealtime()
 		defer s.deleteExtraInterfaces()
 		s.createInterfaces(groups)
 		pids := s.daemonPIDs()
@@ -255,13 +255,6 @@ func playAddressScenario(t *testing.T, groups []addressGroup, play func(*address
 		s.assertAlwaysAnswered(s.spared, s.pingRounds()[firstRound:])
 		s.assertNoFencing()
 	})
-}
-
-// keepDaemonsRealtime gives the daemons, including restarted ones, the scheduling that they have outside the lab.
-func (s *addressScenario) keepDaemonsRealtime() {
-	s.Helper()
-	s.must(harness.MakeDaemonsRealtime())
-	go harness.KeepDaemonsRealtime(s.ctx) // The first call has shown that this is permitted.
 }
 
 // createInterfaces creates the groups' interfaces on every node, as macvlans on the public link.

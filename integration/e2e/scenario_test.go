@@ -48,6 +48,12 @@ func awaitTurn(t *testing.T) {
 func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	t.Helper()
 	awaitTurn(t)
+	return newClusterInTurn(t, options...)
+}
+
+// newClusterInTurn creates a cluster for a test whose turn has come.
+func newClusterInTurn(t *testing.T, options ...func(*cluster.Options)) *testCluster {
+	t.Helper()
 	stall.LogStallsOnFailure(t)
 	o := cluster.Options{
 		Timing: tolerantTiming,

@@ -19,37 +19,32 @@ func DaemonPIDs() []int { return findDescendants("picket daemon") }
 // cmdline.
 func findDescendants(cmdline string) []int {
 	list, _ := os.ReadDir("/proc")
-	parent, argv := map[int]int{}, map[int]string{}
+	var out []int
 	for _, e := range list {
 		pid, err := strconv.Atoi(e.Name())
 		if err != nil {
 			continue
 		}
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil {
-			continue
-		}
-		_, rest, _ := strings.Cut(string(stat), ") ")
-		if f := strings.Fields(rest); len(f) > 1 {
-			parent[pid], _ = strconv.Atoi(f[1])
-		}
-		cmd, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-		argv[pid] = strings.ReplaceAll(string(cmd), "\x00", " ")
-	}
-	var out []int
-	for pid := range parent {
-		if !strings.Contains(argv[pid], cmdline) {
-			continue
-		}
-		for p := pid; p > 1; p = parent[p] {
-			if p == os.Getpid() {
-				out = append(out, pid)
-				break
-			}
+		argv, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+		if strings.Contains(strings.ReplaceAll(string(argv), "\x00", " "), cmdline) && isDescendant(pid) {
+			out = append(out, pid)
 		}
 	}
 	slices.Sort(out)
 	return out
+}
+
+// isDescendant reports whether pid is this process or one of its descendants.
+func isDescendant(pid int) bool {
+	for pid != os.Getpid() {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		_, rest, _ := strings.Cut(string(stat), ") ")
+		var state string
+		if _, err := fmt.Sscan(rest, &state, &pid); err != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // MakeDaemonsRealtime gives the lab's daemons real-time scheduling. A daemon normally does this itself, but it
@@ -57,18 +52,16 @@ func findDescendants(cmdline string) []int {
 // unlocked, because another process cannot lock it.
 func MakeDaemonsRealtime() error { return setRealtimePriority("picket daemon", 1) }
 
-// KeepDaemonsRealtime calls MakeDaemonsRealtime until ctx is done, so that restarted daemons get their scheduling too. It gives
-// up at the first error.
-func KeepDaemonsRealtime(ctx context.Context) error {
-	for {
+// KeepDaemonsRealtime calls MakeDaemonsRealtime until ctx is done, so that restarted daemons get their scheduling too.
+// The daemons' timeouts assume that scheduling. Without root, they compete with everything else.
+func KeepDaemonsRealtime(ctx context.Context) {
+	for os.Geteuid() == 0 {
 		if all, realtime := CountRealtimeThreads(); realtime < all {
-			if err := MakeDaemonsRealtime(); err != nil {
-				return err
-			}
+			_ = MakeDaemonsRealtime() // A container may forbid it even to root.
 		}
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-time.After(500 * time.Millisecond):
 		}
 	}

@@ -42,7 +42,6 @@ func newTestEnv(ctx context.Context, dir, picket, timing string, scenarios []sce
 	if env.host, err = stall.StartWatcher(dir, check.Now); err != nil {
 		return nil, nil, err
 	}
-	// The daemons' own timeouts assume the scheduling that they have outside the lab. Without root, they compete with everything else.
 	ctx, stop := context.WithCancel(ctx)
 	go harness.KeepDaemonsRealtime(ctx)
 	return env, func() { stop(); env.host.Close() }, nil

@@ -15,7 +15,8 @@ func TestAvailability(t *testing.T) {
 // TestConstrainedAvailability adds colocation, ordering, anti-colocation and a group limit to the worlds of TestAvailability.
 func TestConstrainedAvailability(t *testing.T) {
 	checkAvailability(t, constrainedOptions,
-		123456874) // A renamed group kept a node's last slot while it waited for a former owner that could not be fenced.
+		123456874, // A renamed group kept a node's last slot while it waited for a former owner that could not be fenced.
+		72560293)  // The stop after a hung start fails, on a node that runs an unmanaged database.
 }
 
 func checkAvailability(t *testing.T, options func(seed uint64) Options, recorded ...uint64) {

@@ -118,7 +118,8 @@ func (p *process) runOp(a core.Run) {
 	if a.Request.Op == resources.OpStart && w.chance(w.resourceBehavior.startFailPercent) {
 		mode = "fail"
 	}
-	if a.Request.Op == resources.OpStop && mode == "fail" && m.running[a.Request.Resource] == nil && m.db.primary == nil {
+	isRunning := m.running[a.Request.Resource] != nil || a.Request.Resource == dataResource && m.db.primary != nil
+	if a.Request.Op == resources.OpStop && mode == "fail" && !isRunning {
 		mode = "" // The kernel can tell that nothing is running, even if the stop script fails.
 	}
 	if mode == "stuck" { // Like a process in uninterruptible sleep, the fault exists only while the resource runs.

@@ -16,16 +16,18 @@ const stepDownInterval = 5 * time.Second
 // termState is the part of the leader's state that is reset in every term.
 type termState struct {
 	// ready is true once this term's Barrier has completed.
-	ready       bool
-	readyAt     time.Duration // when the Barrier completed
-	settledAt   time.Duration // readyAt, shifted by this process's delays since then
-	decidedAt   time.Duration
-	replanAt    time.Duration  // when to make a new plan even if nothing has happened
-	bulkMove    bool           // the result of isBulkMove for the newest plan
-	hasReleases bool           // groups of a bulk move have been released since the last decision
-	continuedAt time.Duration  // when continueBulkMove last ran
-	heldStarts  []queuedReport // see holdStart
-	heldSince   time.Duration
+	ready     bool
+	readyAt   time.Duration // when the Barrier completed
+	settledAt time.Duration // readyAt, shifted by this process's delays since then
+	// pause is the length of the latest delay of this process that endangered leases, and resumedAt its end.
+	pause, resumedAt time.Duration
+	decidedAt        time.Duration
+	replanAt         time.Duration  // when to make a new plan even if nothing has happened
+	bulkMove         bool           // the result of isBulkMove for the newest plan
+	hasReleases      bool           // groups of a bulk move have been released since the last decision
+	continuedAt      time.Duration  // when continueBulkMove last ran
+	heldStarts       []queuedReport // see holdStart
+	heldSince        time.Duration
 	// staleServers holds the nodes that were removed but still have a Raft server. A machine that has since
 	// joined under the same name has a different log.
 	staleServers     map[ids.Node]bool

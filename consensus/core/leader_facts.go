@@ -166,6 +166,9 @@ func (d *leader) discountProcessPause(missed time.Duration, shift func(time.Dura
 		d.times.revoke[k] = shift(at)
 	}
 	d.settledAt, d.startedAt = shift(d.settledAt), shift(d.startedAt)
+	if missed > d.timing.Lease/4 {
+		d.pause, d.resumedAt = missed, d.now
+	}
 }
 
 // facts collects the planner's inputs that are not part of the replicated state.
@@ -183,6 +186,9 @@ func (d *leader) facts() plan.Facts {
 		Vote:       d.witness.voteStatus(),
 		Diverged:   d.checksums.divergedNodes(),
 		Skipped:    d.checksums.recentlySkippedEntry(),
+	}
+	if d.resumedAt > d.readyAt {
+		f.Pause, f.SincePause = d.pause, d.now-d.resumedAt
 	}
 	for i := range d.st.Nodes {
 		f.Nodes = append(f.Nodes, d.nodeFact(&d.st.Nodes[i]))

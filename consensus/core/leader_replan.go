@@ -86,6 +86,9 @@ func ageFacts(f plan.Facts, by time.Duration) plan.Facts {
 	if f.SinceAlone != 0 {
 		f.SinceAlone += by
 	}
+	if f.Pause != 0 {
+		f.SincePause += by
+	}
 	for i := range f.Nodes { // The caller owns this slice, because AtSteadyState has copied it.
 		n := &f.Nodes[i]
 		grow(&n.TickAge)

@@ -27,6 +27,10 @@ type Facts struct {
 	Settled time.Duration `json:"settled"`
 	// Leaderless is how long this process knew of no leader before it was elected. It affects only reasons.
 	Leaderless time.Duration `json:"leaderless,omitempty"`
+	// Pause is the length of the latest long period in which this leader did not run, or 0 if its term has had none.
+	// SincePause is the time since then. They affect only reasons.
+	Pause      time.Duration `json:"pause,omitempty"`
+	SincePause time.Duration `json:"since_pause,omitempty"`
 	// Uptime is the time since this process was first able to receive heartbeats. The initial_dead timeout
 	// counts from then.
 	Uptime time.Duration `json:"uptime"`

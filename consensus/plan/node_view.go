@@ -223,8 +223,12 @@ func detectLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Ti
 
 // withLeaderlessTime adds to the reason for a lost node how long ago the previous leader was lost, if that was well before the
 // node stopped responding and it has not renewed its lease since. It may have stopped its groups then, without being able to
-// report that.
+// report that. A leader that did not run counts as lost too.
 func withLeaderlessTime(why reason.Reason, f Facts, fact NodeFact, t state.Timing) reason.Reason {
+	// A renewal directly after the pause may be one that had been waiting in a socket.
+	if f.Pause > 0 && (fact.TickAge < 0 || fact.TickAge > f.SincePause-t.Renew) {
+		return why.With("leader_lost", formatDuration(f.Pause+max(f.SincePause, fact.Age)))
+	}
 	renewed := fact.TickAge >= 0 && fact.TickAge < f.Settled
 	if ago := f.Settled + f.Leaderless; !renewed && f.Leaderless > t.Lease/4 && ago > fact.Age+t.Lease/4 {
 		return why.With("leader_lost", formatDuration(ago))

@@ -137,7 +137,8 @@ func TestStatus(t *testing.T) {
 
 // TestStatusSeeds runs the status judge in random worlds.
 func TestStatusSeeds(t *testing.T) {
-	window{normal: 2, slow: 50}.run(t, func(seed uint64) bool {
+	const leaderSleepsThroughOutage = 72560257
+	window{normal: 2, slow: 50, recorded: []uint64{leaderSleepsThroughOutage}}.run(t, func(seed uint64) bool {
 		return t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			runJudged(t, newWorld(seed, statusOptions(seed)), func(w *World) { w.runSeed(seed) })
 		})

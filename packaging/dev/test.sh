@@ -31,7 +31,7 @@ with_integration_tests() {
 with_goroutines() {
 	local package files
 	go list -e -f '{{.ImportPath}}{{range .GoFiles}} {{$.Dir}}/{{.}}{{end}}' "$@" | sed "s| $PWD/| |g" | while read -r package files; do
-		! grep -qE '^\s*go [a-z(]|\.Go\(|AfterFunc\(|"sync(/atomic)?"' $files </dev/null || echo "$package"
+		! grep -qE '^\s*go [a-z(]|\.Go\(|AfterFunc\(|^(import|\s)\s*"sync(/atomic)?"$' $files </dev/null || echo "$package"
 	done
 }
 
@@ -44,8 +44,8 @@ product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resour
 integration=$(with_integration_tests ./cmd/picket/node ./packaging/release ./resources/{script,ocf,process} $product ./packaging/...)
 cluster=$(with_integration_tests ./integration/e2e ./integration/... ./cmd/picket-lab)
 concurrent=$(with_goroutines ./resources/postgresql ./cmd/picket/{node,web} ./resources/{ocf,script,process} $product)
-# These tests spend their time in database servers, and in helpers that the race detector would slow down tenfold.
-with_databases=$(grep -lE '^//go:build .*slow' resources/{postgresql,ocf}/*_test.go | xargs grep -ohP '^func \KTest\w+(?=\(t )' | paste -sd '|')
+# The race detector would slow these tests down tenfold. They spend their time in database servers, helper processes or a search.
+without_race="TestDebianAgents|TestEffects|"$(grep -lE '^//go:build .*slow' resources/{postgresql,ocf}/*_test.go | xargs grep -ohP '^func \KTest\w+(?=\(t )' | paste -sd '|')
 simulation="./consensus/sim ./consensus/model/..."
 labs="./integration/e2e ./integration/packages ./integration/year ./integration/... ./cmd/picket-lab"
 # These packages turn numbers into bytes for the network, a disk or the kernel.
@@ -95,12 +95,12 @@ for tier; do
 		background+=" $!"
 		;;
 	# The programs that a test builds need no C compiler, and those that it starts would sleep for a second before they exit.
-	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0" -p 2 -parallel 3 -timeout 2h -skip "^($with_databases)$" ;;
+	race) CGO_ENABLED=1 go_test integration,slow "$concurrent" -race -exec "env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0" -p 2 -parallel 3 -timeout 2h -skip "^($without_race)$" ;;
 	slow)
 		go_test integration,slow "$(except integration,slow ./... "$concurrent $simulation $labs")" -p 3 -parallel 4 -timeout 1h
 		# A test of another package may have the same name, and the race tier has skipped it too.
-		skipped=$(for package in $concurrent; do ! grep -qsE "^func ($with_databases)\(" "./${package#"$module"/}"/*_test.go || echo "$package"; done)
-		go_test integration,slow "$skipped" -p 2 -parallel 3 -timeout 1h -run "^($with_databases)$"
+		skipped=$(for package in $concurrent; do ! grep -qsE "^func ($without_race)\(" "./${package#"$module"/}"/*_test.go || echo "$package"; done)
+		go_test integration,slow "$skipped" -p 2 -parallel 3 -timeout 1h -run "^($without_race)$"
 		;;
 	# The tests start as many labs as the processors can bear.
 	labs) go_test integration,slow "$labs" -p 2 -parallel 16 -timeout 4h ;;

@@ -59,6 +59,12 @@ type Resource interface {
 	Describe() string
 }
 
+// Leaver is implemented by a Resource whose clients must be told when it leaves a node.
+type Leaver interface {
+	// Leave is called instead of Stop on the active node, unless the resource is only being restarted.
+	Leave(ctx context.Context) error
+}
+
 // OwnStopper is implemented by a Resource that can distinguish what belongs to its group from what someone else
 // has put in its place, such as a different disk on the mount point or the same address on another interface.
 //

@@ -67,6 +67,8 @@ type Request struct {
 	Adopt bool
 	// Unstarted is set on a health check of a resource that this process has not started (see Runner.Observe).
 	Unstarted bool
+	// Restart is set on a stop if the Runner is going to start the resource again.
+	Restart bool
 	// Right is the authority for a stop. The caller of the Runner sets it.
 	Right StopRight
 	// Handover is set on the stop of a Pauser if its group is healthy and is about to start again, on this node or another.

@@ -198,6 +198,7 @@ func (r *Runner) newRequest(e *entry, op pendingOp, opName string, groupDeadline
 		Epoch:     r.epoch,
 		Timeout:   left - min(left/16, maxResultMargin),
 		Adopt:     op.op == OpStart && e.adopt,
+		Restart:   op.op == OpStop && e.restart && r.phase != PhaseStopping,
 		Unstarted: e.observed && !e.adoptedAlone,
 	}
 }

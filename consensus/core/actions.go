@@ -113,7 +113,7 @@ type Power struct {
 	Deadline time.Duration
 	// Ran is true if the machine sent a heartbeat so recently that it cannot have hibernated or rebooted since.
 	Ran bool
-	// HibernationIn is how soon such a machine could have finished hibernating. It is valid only if Ran is true.
+	// HibernationIn is how soon the machine could have finished hibernating with data. It may be negative.
 	HibernationIn time.Duration
 }
 

@@ -45,11 +45,16 @@ type serviceProbe struct {
 	// contradictions counts this node's failures, since its last success, that followed a success of another node.
 	contradictions int
 	probeRun
+	// previous is the latest run that has ended.
+	previous probeRun
 }
 
 // probeRun is the part of a serviceProbe that is discarded when the group starts again.
 type probeRun struct {
 	run                 uint64 // see plan.ProbeRun; 0 while this node does not probe the group
+	owner               ids.Node
+	startedAt           uint64 // state.Group.StartedAt
+	isInPlace           bool   // the previous run had the same owner
 	token               uint64 // of the probe in progress, or 0
 	sentAt, nextAt      time.Duration
 	graceUntil          time.Duration
@@ -63,8 +68,19 @@ type probeRun struct {
 }
 
 // begin discards the results of earlier runs. The first probe is due at once.
-func (p *serviceProbe) begin(run uint64, now time.Duration) {
-	p.probeRun = probeRun{run: run, nextAt: now, graceUntil: now + p.conf.Grace, outcome: plan.ProbePending}
+//
+// A group that stays on its node gets a new grace period only if it has been started again, and clients could reach it before. Restarts
+// or new configurations could otherwise hide an outage forever.
+func (p *serviceProbe) begin(run uint64, g *state.Group, now time.Duration) {
+	if p.run != 0 {
+		p.previous = p.probeRun
+	}
+	was := &p.previous
+	p.probeRun = probeRun{run: run, owner: g.Owner.Node, startedAt: g.StartedAt, isInPlace: was.owner == g.Owner.Node,
+		nextAt: now, graceUntil: now + p.conf.Grace, outcome: plan.ProbePending}
+	if p.isInPlace && (was.startedAt == g.StartedAt || was.outcome == plan.ProbeUnreachable || !was.mayHaveServed && was.why != "") {
+		p.graceUntil = was.graceUntil
+	}
 	if p.contradictions < maxContradictions {
 		p.contradictions = 0
 	}
@@ -116,7 +132,7 @@ func (p *serviceProbe) result() plan.ProbeResult {
 		Group:            p.group,
 		Run:              p.run,
 		Outcome:          p.outcome,
-		LatestFailed:     p.failures > 0,
+		LatestFailed:     p.failures > 0 || p.isInPlace && p.why != "" && !p.mayHaveServed,
 		Discounted:       p.contradictions >= maxContradictions,
 		FailedSinceStart: p.why != "" && !p.mayHaveServed,
 		Why:              p.why,
@@ -139,18 +155,24 @@ func (c *clientChecks) syncProbes() {
 			}
 			p := &serviceProbe{group: g.Name, conf: *g.ClientCheck}
 			if at := slices.IndexFunc(was, func(o *serviceProbe) bool { return o.group == g.Name }); at >= 0 && was[at].conf.SameProbe(&p.conf) {
-				p.contradictions = was[at].contradictions
+				p.contradictions, p.previous = was[at].contradictions, was[at].previous
+				if was[at].run != 0 {
+					p.previous = was[at].probeRun
+				}
 			}
 			c.probes = append(c.probes, p)
 		}
 	}
 	for _, p := range c.probes {
-		run := plan.ProbeRun(&c.st, p.group)
-		if run != 0 && c.st.Group(p.group).Owner.Node == c.opt.Self {
+		g, run := c.st.Group(p.group), plan.ProbeRun(&c.st, p.group)
+		if g.Owner.Node == c.opt.Self {
 			run = 0
 		}
 		if run != p.run {
-			p.begin(run, c.now)
+			p.begin(run, g, c.now)
+		}
+		if g.Stopped || g.Epoch != 0 && g.Owner.Node != p.previous.owner {
+			p.previous = probeRun{}
 		}
 	}
 }

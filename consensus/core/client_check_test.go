@@ -234,7 +234,7 @@ func TestProbesDuringFencing(t *testing.T) {
 // TestProbeDetectionTime checks that a result tells how long the probes had been timing out before its outcome changed.
 func TestProbeDetectionTime(t *testing.T) {
 	p := serviceProbe{conf: state.ClientCheck{Fall: 3, Rise: 2}}
-	p.begin(1, 0)
+	p.begin(1, &state.Group{Owner: ids.Incarnation{Node: "node1"}}, 0)
 	for i, step := range []struct {
 		err  string
 		want time.Duration

@@ -55,6 +55,8 @@ type Options struct {
 	// Inspects is true if the caller delivers Inspected events while this node is the leader. A failback then
 	// waits for such an event.
 	Inspects bool
+	// ServesHealth is true if load balancers can ask this node's health endpoint.
+	ServesHealth bool
 	// FiltersAddresses is true if the caller performs EnableAddressFilter and SetAddressDeadlines.
 	// InheritsAddressFilter is true if an earlier process of this boot has left the filter installed.
 	FiltersAddresses, InheritsAddressFilter bool
@@ -65,6 +67,9 @@ type Options struct {
 // Core is the state machine of one node. It is not safe for concurrent use.
 type Core struct {
 	*shared
+	// leaderNoticedAt is the time of the latest Notice if only that has told this node who leads, and otherwise 0.
+	leaderNoticedAt time.Duration
+
 	peers        *peers
 	reports      *reportQueue
 	lifecycle    *lifecycle
@@ -188,6 +193,7 @@ func (c *Core) handleEvent(ev Event) {
 	case Proposed:
 		c.lead.handleProposed(e)
 	case Leadership:
+		c.leaderNoticedAt = 0
 		c.handleLeadership(e)
 	default:
 		c.handleOtherEvent(ev)
@@ -235,6 +241,8 @@ func (c *Core) handleOtherEvent(ev Event) {
 		c.witness.handleOverrule(e)
 	case RaftUnresponsive:
 		c.peers.setUnresponsive(e.Nodes)
+	case RaftUncommitted:
+		c.peers.uncommitted, c.peers.uncommittedSince = e.Index, c.now
 	case RaftResponsive:
 		c.peers.setResponsive(e.Nodes)
 	case RaftAnswered:
@@ -293,6 +301,7 @@ func (c *Core) handleOtherEvent(ev Event) {
 // stepComponents steps every component once. The order is part of the behavior.
 func (c *Core) stepComponents() {
 	c.peers.step()
+	c.forgetNoticedLeader()
 	c.lifecycle.resetIfFenced()
 	if c.resetting || c.lifecycle.resetIfDiskSuspended() {
 		return // A boot that is being reset does nothing more.
@@ -432,8 +441,10 @@ func (c *Core) handleMessage(e Received) {
 		c.lead.handleBlockedCleanup(e.From, m.Cleanup)
 	case m.Unanswered > 0:
 		c.lead.handleUnansweredCheck(e.From, m.Unanswered)
-	case m.OffersToLead:
-		c.lead.handleOfferToLead(e.From)
+	case m.Poll != nil:
+		c.handlePoll(e.From, *m.Poll)
+	case m.Notice != nil:
+		c.handleNotice(e.From, *m.Notice)
 	case len(m.Devices) > 0:
 		c.exec.handleDeviceReport(e.From, m.Devices)
 	}

@@ -91,6 +91,10 @@ type Server struct {
 // caller delivers it whenever the list changes.
 type RaftUnresponsive struct{ Nodes []ids.Node }
 
+// RaftUncommitted names the oldest entry that this leader has stored but not committed. Index is 0 if there is none, or if the leader's
+// own disk is busy. The caller delivers it whenever Index changes.
+type RaftUncommitted struct{ Index uint64 }
+
 // RaftResponsive lists the servers that have answered this leader's Raft messages within half of Timing.Dead.
 // On a follower, it lists the leader if the leader has sent a Raft message within that time. The caller
 // delivers it whenever the list changes.
@@ -205,6 +209,7 @@ func (ProcessDelayed) event()    {}
 func (ConnectionRefused) event() {}
 func (Servers) event()           {}
 func (RaftUnresponsive) event()  {}
+func (RaftUncommitted) event()   {}
 func (RaftAnswered) event()      {}
 func (RaftResponsive) event()    {}
 func (MembershipDone) event()    {}

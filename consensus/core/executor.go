@@ -54,6 +54,14 @@ const (
 // to disk and powered off.
 const minHibernateTime = 3 * time.Second
 
+// timeToHibernate returns how soon node n could be hibernating with data. A node without data may always be woken.
+func (x *executor) timeToHibernate(n ids.Node, heartbeatAge time.Duration) time.Duration {
+	if !x.st.MayHoldData(n) {
+		return 24 * time.Hour
+	}
+	return minHibernateTime - heartbeatAge
+}
+
 // assumedLoginTime is the duration of an unremarkable login to a fence device. It is used before the actual
 // duration is known.
 const assumedLoginTime = 500 * time.Millisecond
@@ -177,7 +185,7 @@ func (x *executor) step() {
 				UUID:          f.UUID,
 				Deadline:      a.Deadline,
 				Ran:           x.attempts[k].targetWasRecentlyAlive(assumedLoginTime),
-				HibernationIn: minHibernateTime - x.attempts[k].heartbeatAge,
+				HibernationIn: x.timeToHibernate(f.Target.Node, x.attempts[k].heartbeatAge),
 			})
 		}
 	}

@@ -73,7 +73,7 @@ func (b *testNode) healthyFacts() plan.Facts {
 	f := plan.Facts{Self: "n1", Settled: time.Hour, Uptime: time.Hour, Doings: b.c.owner.activities()}
 	for _, n := range b.s.Nodes {
 		x := b.nodeFact(n.Name)
-		x.Lag, x.Still = 0, 0
+		x.Lag, x.Still, x.TickAge, x.NeverRenewed = 0, 0, 0, false
 		f.Nodes = append(f.Nodes, x)
 	}
 	return f

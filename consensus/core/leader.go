@@ -17,6 +17,7 @@ const stepDownInterval = 5 * time.Second
 type termState struct {
 	// ready is true once this term's Barrier has completed.
 	ready     bool
+	electedAt time.Duration
 	readyAt   time.Duration // when the Barrier completed
 	settledAt time.Duration // readyAt, shifted by this process's delays since then
 	// pause is the length of the latest delay of this process that endangered leases, and resumedAt its end.
@@ -34,10 +35,12 @@ type termState struct {
 	stepDownAt       time.Duration // when stepDown last asked to give up the leadership
 	candidate        ids.Node      // the node that should lead instead; see also candidateSince
 	candidateSince   time.Duration
-	transferredAt    time.Duration      // when a transfer to a better leader was last requested
-	nextOfferAt      time.Duration      // see offerToLead; zero while there is no reason for an offer
-	firstOfferAt     time.Duration      // see handleOfferToLead; zero while heartbeats reach a quorum
-	pendingRenewals  map[ids.Node]Renew // renewals that are not part of a round or LeaseTick yet
+	bridgedPeer      ids.Node // a node that only another node has been hearing since bridgedSince
+	bridgedSince     time.Duration
+	transferredAt    time.Duration              // when a transfer to a better leader was last requested
+	slowRoundsSince  time.Duration              // since when every round has been slow, or zero
+	noticedAt        map[ids.Node]time.Duration // when each node was last sent a Notice
+	pendingRenewals  map[ids.Node]Renew         // renewals that are not part of a round or LeaseTick yet
 	activity         map[ids.Node]activityReport
 	cleanups         map[ids.Node]cleanupReport
 	blockedCleanups  map[ids.Node]blockedCleanup
@@ -77,6 +80,7 @@ type leader struct {
 	leaderSeenAt, leaderless time.Duration
 	expiriesScannedAt        uint64 // the index of the state whose pending expiries were last given a time
 	unansweredChecks         map[ids.Node]unansweredCheck
+	slowYields               int // how often slow rounds have made this node step down since its last fast one
 
 	plan          plan.Plan // the newest plan, which was made from planFacts
 	planFacts     plan.Facts
@@ -99,6 +103,7 @@ func newTermState() termState {
 		cleanups:         map[ids.Node]cleanupReport{},
 		blockedCleanups:  map[ids.Node]blockedCleanup{},
 		startingSince:    map[ids.Node]time.Duration{},
+		noticedAt:        map[ids.Node]time.Duration{},
 		stopped:          map[ids.Node]throughput{},
 		rounds:           map[uint64]*leaseRound{},
 		permissionChecks: map[uint64]permissionCheck{},
@@ -111,6 +116,7 @@ func newTermState() termState {
 // trusted. If this node is the leader, it requests a Barrier, before which nothing is decided (rule 20).
 func (d *leader) resetTerm() {
 	d.termState = newTermState()
+	d.electedAt = d.now
 	d.queue.resetTerm()
 	d.requestReplan()
 	d.plan = plan.Plan{}
@@ -141,6 +147,7 @@ func (d *leader) handleBarrierDone(e BarrierDone) {
 		return
 	}
 	d.ready, d.readyAt, d.settledAt = true, d.now, max(d.now, d.settledAt)
+	d.recordCommitLatency(d.now - d.electedAt)
 	d.leaseStamps.RecordLeadership(d.clock())
 	d.concludeEarlierRounds()
 	d.requestReplan()
@@ -151,14 +158,11 @@ func (d *leader) handleBarrierDone(e BarrierDone) {
 // term.
 func (d *leader) isReady() bool { return d.isLeader() && d.ready }
 
-// step grants leases, proposes queued entries and makes a new decision if one is due. Unless this node is a ready
-// leader, it can only offer to lead.
+// step grants leases, proposes queued entries and makes a new decision if one is due.
 func (d *leader) step() {
 	if !d.isLeader() || !d.ready {
-		d.offerToLead()
 		return
 	}
-	d.forgetOffersIfRecovered()
 	d.grantLeases()
 	d.releaseHeldStarts()
 	d.queue.flush()
@@ -182,15 +186,17 @@ func (d *leader) decide() {
 	d.planFacts = d.facts()
 	d.plan = plan.Decide(d.st, d.planFacts)
 	d.bulkMove = d.isBulkMove()
+	d.limitForOverload()
 	d.recordDecision()
 	d.queue.proposeOps(d.delayRevokesForPrepare(d.plan))
 	d.prepareExpiringGroups()
 	d.probeReplication()
+	d.sendNotices()
 	d.proposePowerOffWaitStarts()
 	d.proposeConfirmationWait()
 	if d.plan.Yield {
 		d.stepDown("")
-	} else if !d.stepDownIfDrained() {
+	} else if !d.stepDownIfDrained() && !d.stepDownIfDistant() {
 		d.maybeTransferLeadership()
 	}
 }
@@ -209,6 +215,9 @@ const (
 
 // minDecisionGap returns the minimum time between two decisions.
 func (d *leader) minDecisionGap() time.Duration {
+	if limit := d.queue.overloadLimit; limit > 0 && limit < maxInFlight {
+		return min(d.commitLatency, bulkReplanInterval)
+	}
 	resources := 0
 	for i := range d.st.Config.Groups {
 		resources += len(d.st.Config.Groups[i].Resources)
@@ -379,8 +388,8 @@ func (d *leader) admitUnderRevokeBudget(cmd state.Command) bool {
 			if o.Owner.Node == n && o.Phase != state.PhaseRevoked && d.queue.isInFlight("revoke/"+string(o.Name)) {
 				free.charge(o.Held)
 			}
-			if at, ok := d.times.revoke[o.Name]; ok && o.Phase == state.PhaseRevoked && o.Owner.Node == n &&
-				!d.queue.hasReportedRelease(o) && !d.elapsedOrWake(at, d.timing.Renew) {
+			if t, ok := d.times.order[o.Name]; ok && o.Phase == state.PhaseRevoked && o.Owner.Node == n &&
+				!d.queue.hasReportedRelease(o) && !d.elapsedOrWake(t.since, d.timing.Renew) {
 				free.charge(o.Held) // Only recent stops count. A longer one is waiting for its own resources.
 			}
 		}
@@ -398,6 +407,6 @@ func (d *leader) measureStop(cmd state.Command) {
 		return
 	}
 	t := d.stopped[g.Owner.Node]
-	t.add(d.times.revoke[g.Name], d.now, d.timing.Renew, countPlainAddresses(g.Held))
+	t.add(d.times.order[g.Name].since, d.now, d.timing.Renew, countPlainAddresses(g.Held))
 	d.stopped[g.Owner.Node] = t
 }

@@ -63,6 +63,7 @@ func (d *leader) continueBulkMove() {
 			leaving[r.Epoch] = true
 		}
 	}
+	d.limitForOverload()
 	p := plan.DecideFor(d.st, d.facts(), func(g *state.Group) bool {
 		if g.Epoch == 0 {
 			return !d.queue.isInFlight("grant/" + string(g.Name))

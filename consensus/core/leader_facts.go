@@ -20,7 +20,8 @@ type entryTimes struct {
 	offReading   map[uint64]time.Duration     // by fence ID: the end of the newest attempt that read "off"
 	attemptBegin map[attemptKey]time.Duration // the FenceBegin
 	attemptEnd   map[attemptKey]time.Duration // the FenceEnd; set only when it is applied, never on first use
-	revoke       map[ids.Group]time.Duration
+	order        map[ids.Group]orderTimer
+	started      map[ids.Node]time.Duration // the newest report that a node has finished a start or a change
 	grant        map[ids.Node]time.Duration // the newest grant to a node, or adoption by it
 	heardBoot    map[uint64]ids.Boot        // by fence ID: the boot of the newest heartbeat since the intent
 	generation   map[uint64]time.Duration   // by generation: when the leader first saw it
@@ -36,7 +37,8 @@ func newEntryTimes() entryTimes {
 		map[uint64]time.Duration{},
 		map[attemptKey]time.Duration{},
 		map[attemptKey]time.Duration{},
-		map[ids.Group]time.Duration{},
+		map[ids.Group]orderTimer{},
+		map[ids.Node]time.Duration{},
 		map[ids.Node]time.Duration{},
 		map[uint64]ids.Boot{},
 		map[uint64]time.Duration{},
@@ -92,7 +94,6 @@ func (d *leader) recordAppliedEntry(e Applied) {
 		}
 	case state.Lapse:
 		d.leaseStamps.StartEntryWait(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)
-		d.times.revoke[cmd.Group] = d.now
 	case state.NodeWatchdog:
 		d.leaseStamps.RecordPossibleFeed(d.clock(), cmd.Inc.Node)
 	case state.NodeUp:
@@ -115,12 +116,9 @@ func (d *leader) recordAppliedEntry(e Applied) {
 		if cmd.Report.Outcome == fencing.OutcomeOff {
 			d.times.offReading[cmd.Fence] = d.now
 		}
-	case state.Revoke:
-		d.times.revoke[cmd.Group] = d.now
-	case state.MonitorFailed:
-		d.times.revoke[cmd.Group] = d.now
-		d.times.failure[e.Index] = d.now
-	case state.StartFailed, state.StopFailed:
+	case state.Started, state.Settled, state.Addition:
+		d.times.started[d.st.Reporter(cmd)] = d.now
+	case state.MonitorFailed, state.StartFailed, state.StopFailed:
 		d.times.failure[e.Index] = d.now
 	case state.Grant:
 		d.times.grant[cmd.To.Node] = d.now
@@ -162,8 +160,8 @@ func (d *leader) discountProcessPause(missed time.Duration, shift func(time.Dura
 	for k, at := range d.times.grant {
 		d.times.grant[k] = shift(at)
 	}
-	for k, at := range d.times.revoke {
-		d.times.revoke[k] = shift(at)
+	for k, t := range d.times.order {
+		d.times.order[k] = orderTimer{t.entry, shift(t.since), shift(t.workedAt)}
 	}
 	d.settledAt, d.startedAt = shift(d.settledAt), shift(d.startedAt)
 	if missed > d.timing.Lease/4 {
@@ -242,7 +240,7 @@ func (d *leader) facts() plan.Facts {
 		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: at, Age: ageOrStartTimer(d.times.expiry, at, d.now)})
 	}
 	slices.SortFunc(f.Endings, func(a, b plan.ExpiryAge) int { return cmp.Compare(a.Entry, b.Entry) })
-	f.Doings, f.Unserved = d.currentActivities(), d.outageFacts()
+	f.Doings, f.Unserved, f.Orders = d.currentActivities(), d.outageFacts(), d.orderFacts()
 	for i := range d.st.Nodes {
 		if n := &d.st.Nodes[i]; d.expectsCleanupReport(n) {
 			f.Nodes[i].Cleans = d.recentlyReleasedGroupsFor(f.Unserved, n.Name)
@@ -250,9 +248,6 @@ func (d *leader) facts() plan.Facts {
 	}
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
-		if g.Phase == state.PhaseRevoked {
-			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: g.Name, Age: ageOrStartTimer(d.times.revoke, g.Name, d.now)})
-		}
 		if g.LapseAt != 0 {
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: g.Name, Age: d.lapseAge(g)})
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
@@ -23,28 +24,28 @@ const (
 
 // maybeTransferLeadership transfers the leadership to a better node. In order of priority, that is a node that:
 //
-//   - receives heartbeats from an owner that this node cannot reach
-//   - receives heartbeats from a peer to which this node has no path
+//   - receives heartbeats from a node that this node cannot reach
 //   - has disk space for its log, if this node has none
 //   - owns no group, if this node owns one, so that the failure of an owner does not also require an election
 //
-// The first case is urgent. In the others, the same node must have been the candidate for minCandidateTime.
+// The first case is urgent. In the others, the same node must have been the candidate for minCandidateTime, and must answer promptly.
 func (d *leader) maybeTransferLeadership() {
 	to, why := d.idleSuccessor(), reason.Reason{}
-	if other, peer := d.successorReachingMissingPeer(); other != "" {
-		to, why = other, d.selfReason(reason.LeaderDeaf, "peer", string(peer), "to", string(other))
-	} else if other := d.successorWithDiskSpace(); other != "" {
+	if other := d.successorWithDiskSpace(); other != "" {
 		to, why = other, d.selfReason(reason.LeaderNoRoom, "to", string(other))
 	} else if to != "" {
 		why = d.selfReason(reason.LeaderMoves, "to", string(to))
 	}
-	if other, peer := d.successorHearingOwner(); other != "" {
+	if other, peer := d.successorBridgingCut(); other != "" {
 		d.transferredAt = d.now
 		d.journalSelf(0, d.selfReason(reason.LeaderDeaf, "peer", string(peer), "to", string(other)))
 		d.emit(StepDown{To: other})
 		return
 	}
-	if to == "" || to != d.candidate {
+	if to != "" {
+		d.peers.poll(to, minCandidateTime/4)
+	}
+	if to == "" || to != d.candidate || d.peers.roundTrip(to) > d.timing.GrantLatency {
 		d.candidate, d.candidateSince = to, d.now
 		return
 	}
@@ -149,6 +150,11 @@ func (d *leader) isFitSuccessor(n *state.Node) bool {
 			return false
 		}
 	}
+	for _, voter := range d.voters() { // A cut in one direction shows only at its far end.
+		if unheard := d.peers.view(voter).Beat.Silent; d.peers.isReachable(voter) && slices.Contains(unheard, n.Name) && !slices.Contains(unheard, d.opt.Self) {
+			return false
+		}
+	}
 	return d.countDeadLinks(p.Beat.Links) <= d.countDeadLinks(d.peers.links())
 }
 
@@ -162,50 +168,44 @@ func (d *leader) countDeadLinks(links []heartbeat.LinkView) int {
 	return n
 }
 
-// successorHearingOwner returns a fit successor that receives heartbeats from an owner that is silent here, and
-// that owner. Both results are empty if there is none.
+// successorBridgingCut returns a fit successor that exchanges heartbeats with a node that this one cannot reach, and that node. Both
+// results are empty if there is none.
 //
-// Such an owner is alive but cannot renew its lease with this leader, so its services would stop and its
-// machine would be fenced. The transfer therefore does not wait for minCandidateTime, but only until the
-// successor would have noticed a real silence too. It happens at most once per lease period, because a leader
-// does not make it during the first lease period of its term, or within minLeadTime of an earlier transfer.
-func (d *leader) successorHearingOwner() (to, peer ids.Node) {
-	if !d.elapsedOrWake(d.readyAt, d.timing.Lease) || d.transferredAt != 0 && !d.elapsedOrWake(d.transferredAt, minLeadTime) {
+// If that node is an owner, it cannot renew its lease with this leader, so its services would stop and its machine would be fenced. The
+// transfer then waits only until the successor would have noticed a real silence too. Any other node could not be granted a group, which
+// can wait for a lease period. A leader makes no such transfer in the first lease period of its term, or soon after one that has failed.
+func (d *leader) successorBridgingCut() (to, peer ids.Node) {
+	if !d.elapsedOrWake(d.readyAt, d.timing.Lease) || d.transferredAt != 0 && !d.elapsedOrWake(d.transferredAt, 2*d.timing.Lease) {
 		return "", ""
 	}
 	for i := range d.st.Nodes {
 		n := &d.st.Nodes[i]
-		if n.Name == d.opt.Self || d.peers.silentFor(n.Name) < 3*d.timing.Interval || len(d.st.OwnedGroups(n.Name, n.Up.Boot)) == 0 ||
-			d.st.IsMarkedForFencing(n.Name, n.Up.Boot) {
+		if n.Name == d.opt.Self || n.Role == state.ReplicaOnly {
+			continue
+		}
+		cutFor, unheard := d.peers.silentFor(n.Name), []ids.Node(nil)
+		if beat := d.peers.view(n.Name).Beat; cutFor == 0 && slices.Contains(beat.Silent, d.opt.Self) { // Only one direction may be cut.
+			cutFor, unheard = d.peers.unresponsiveFor(n.Name), beat.Silent
+		}
+		isOwner := len(d.st.OwnedGroups(n.Name, n.Up.Boot)) > 0 && !d.st.IsMarkedForFencing(n.Name, n.Up.Boot)
+		if cutFor < 3*d.timing.Interval || !isOwner && cutFor < d.timing.Lease {
 			continue
 		}
 		for j := range d.st.Nodes {
 			o := &d.st.Nodes[j]
 			other := d.peers.view(o.Name)
-			if o != n && d.isFitSuccessor(o) && receivesHeartbeatsFrom(other.Beat, n.Name, d.timing.Dead-other.Age) {
+			if o != n && !slices.Contains(unheard, o.Name) && d.isFitSuccessor(o) && receivesHeartbeatsFrom(other.Beat, n.Name, d.timing.Dead-other.Age) {
+				if d.bridgedPeer != n.Name {
+					d.bridgedPeer, d.bridgedSince = n.Name, d.now
+				}
+				if !isOwner && !d.elapsedOrWake(d.bridgedSince, d.timing.Dead) { // It may have just booted.
+					return "", ""
+				}
 				return o.Name, n.Name
 			}
 		}
 	}
-	return "", ""
-}
-
-// successorReachingMissingPeer returns a fit successor that receives heartbeats from a peer to which this node has no
-// path, and that peer. Both results are empty if there is none. This leader would grant such a peer no group,
-// and could not receive the heartbeat that proves that it has rebooted.
-func (d *leader) successorReachingMissingPeer() (to, peer ids.Node) {
-	for i := range d.st.Nodes {
-		n := &d.st.Nodes[i]
-		if !d.peers.lacksPath(n.Name) || n.Up.Gen == 0 || n.Left || n.Role == state.ReplicaOnly {
-			continue
-		}
-		for j := range d.st.Nodes {
-			o := &d.st.Nodes[j]
-			if o != n && d.isFitSuccessor(o) && !slices.Contains(d.peers.view(o.Name).Beat.Silent, n.Name) {
-				return o.Name, n.Name
-			}
-		}
-	}
+	d.bridgedPeer = ""
 	return "", ""
 }
 
@@ -218,4 +218,35 @@ func (d *leader) successorWithDiskSpace() ids.Node {
 		}
 	}
 	return ""
+}
+
+// recordRoundTime notes whether the round that began at the given time, and has just ended, took longer than a lease grant may.
+func (d *leader) recordRoundTime(began time.Duration) {
+	if d.now-began <= d.timing.GrantLatency {
+		d.slowRoundsSince, d.slowYields = 0, 0
+	} else if d.slowRoundsSince == 0 {
+		d.slowRoundsSince = began
+	}
+}
+
+// stepDownIfDistant gives up the leadership if every round has been slow for a whole lease and a group is not running properly. The lease
+// grants of such a leader come too late to extend an address. The other nodes may be no better, so each attempt doubles the wait. One
+// of two nodes measures the link instead, and continues with the witness vote if that is too slow.
+func (d *leader) stepDownIfDistant() bool {
+	isTroubled := func(g plan.GroupView) bool {
+		return !g.Is(state.GroupRunning, state.GroupStopped, state.GroupUnmanaged)
+	}
+	isSilenced := func(x plan.GroupActivity) bool { return x.Op == plan.OpExtend }
+	if d.slowRoundsSince == 0 || !d.elapsedOrWake(d.slowRoundsSince, d.timing.Lease<<min(d.slowYields, 8)) ||
+		!slices.ContainsFunc(d.plan.Groups, isTroubled) && !slices.ContainsFunc(d.planFacts.Doings, isSilenced) {
+		return false
+	}
+	d.slowRoundsSince, d.slowYields = 0, d.slowYields+1
+	if len(d.voters()) < 3 {
+		d.peers.poll(d.partner(), d.timing.Interval)
+		return false
+	}
+	d.journalSelf(0, d.selfReason(reason.LeaderSlow, "limit", formatMillis(d.timing.GrantLatency)))
+	d.emit(StepDown{})
+	return true
 }

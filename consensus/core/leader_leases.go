@@ -58,6 +58,7 @@ func (d *leader) finishLeaseRound(e Verified) {
 		delete(d.rounds, e.Nonce)
 	default:
 		r.confirmed, r.commit = true, e.Commit
+		d.recordRoundTime(r.startedAt)
 	}
 }
 
@@ -111,23 +112,9 @@ func (d *leader) handleRenewal(from ids.Node, r Renew) {
 	}
 	d.pendingRenewals[r.Inc.Node] = r
 	d.leaseStamps.RecordPossibleFeed(d.clock(), r.Inc.Node)
-	d.recordStopProgress(r)
+	d.recordProgress(r)
 	if len(r.Doings)+len(d.activity[r.Inc.Node].list) > 0 && !d.bulkMove {
 		d.requestReplan()
 	}
 	d.activity[r.Inc.Node] = d.activity[r.Inc.Node].withRenewal(r, d.now)
-}
-
-// recordStopProgress postpones the start of a stop's timeout if the owner reports that the stop has been given
-// more time.
-func (d *leader) recordStopProgress(r Renew) {
-	for _, a := range r.Advances {
-		g := d.st.Group(a.Group)
-		if g == nil || g.Phase != state.PhaseRevoked || g.Owner != r.Inc || a.Ago < 0 {
-			continue
-		}
-		if at, ok := d.times.revoke[a.Group]; !ok || at < d.now-a.Ago {
-			d.times.revoke[a.Group] = d.now - a.Ago
-		}
-	}
 }

@@ -46,7 +46,10 @@ func (d *leader) updateOutages(cmd state.Command) {
 }
 
 func (d *leader) updateOutage(g *state.Group, startFailed bool) {
-	fenced := g.Epoch != 0 && d.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
+	if g.Phase == state.PhaseRevoked {
+		d.trackOrder(g, 0) // The pacing of stops cannot wait for the next complete plan.
+	}
+	fenced := g.Epoch != 0 && d.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) || g.LapseAt != 0 && g.Why.Code.Has(reason.OpensFence)
 	restarts := d.st.Has(state.RuleRestartEnd) && g.RestartAt != 0
 	if g.Phase == state.PhaseStarted && !fenced && !restarts || g.Stopped && g.Epoch == 0 {
 		delete(d.times.outage, g.Name)
@@ -66,11 +69,12 @@ func (d *leader) updateOutage(g *state.Group, startFailed bool) {
 	d.times.outage[g.Name] = x.withOwnership(g, d.now)
 }
 
-// sinceSignOfLife returns the time since an owner's latest heartbeat, or since its latest renewal if that is more recent.
+// sinceSignOfLife returns the time since an owner's latest heartbeat, or since its latest renewal if that is more recent. An
+// owner that only sends heartbeats has stopped its groups at the end of its lease.
 func (d *leader) sinceSignOfLife(owner ids.Incarnation) time.Duration {
 	age := d.peers.view(owner.Node).Quiet
 	if renewed, ok := d.leaseStamps.LeaseAge(d.now, owner.Node, owner.Boot); ok && d.st.GrantsLeasesByRounds() {
-		age = min(age, renewed)
+		age = max(min(age, renewed), renewed-d.timing.Lease+d.timing.StopBudget)
 	}
 	return max(0, age)
 }
@@ -85,12 +89,12 @@ func (x outage) withOwnership(g *state.Group, now time.Duration) outage {
 	return x
 }
 
-// unansweredCheckAge returns how long a health check of the group has been unanswered, or 0. That time is part
+// unansweredCheckAge returns how long a health check of the group has been unanswered or the group has been cut off, or 0. That time is part
 // of the outage, which does not start over when the group is ordered to stop.
 func (d *leader) unansweredCheckAge(g *state.Group) time.Duration {
 	report := d.activity[g.Owner.Node]
 	for _, x := range report.list {
-		if x.Group == g.Name && x.Epoch == g.Epoch && x.Op == "monitor" && !x.Unasked {
+		if x.Group == g.Name && x.Epoch == g.Epoch && (x.Op == "monitor" && !x.Unasked || x.Op == plan.OpExtend) {
 			return x.For + d.now - report.at
 		}
 	}

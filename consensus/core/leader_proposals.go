@@ -99,6 +99,7 @@ func (q *proposalQueue) freeSlot(id uint64, committed bool) {
 	p.holdsSlot = false
 	q.byID[id] = p
 	q.groupEntries--
+	q.recordCommitLatency(q.now - p.at)
 	if committed {
 		q.committed.add(p.at, q.now, q.timing.Renew, 1)
 	}
@@ -122,7 +123,7 @@ func (q *proposalQueue) flush() {
 		}
 	}
 	q.backlog = q.backlog[n:]
-	if len(q.deferredOps) > 0 && q.hasRoomForGroupEntry() {
+	if len(q.deferredOps) > 0 && q.hasRoomForGroupEntry() && (q.overloadLimit == 0 || q.grantsLeft > 0) {
 		q.proposeOps(slices.Clone(q.deferredOps))
 	}
 }
@@ -150,18 +151,20 @@ type proposal struct {
 // waiting to be proposed.
 type proposalQueue struct {
 	*shared
-	admit         func(state.Command) bool
-	inflight      map[string]uint64 // proposal ID by key
-	byID          map[uint64]proposal
-	moves         map[moveStep]uint64 // proposal ID of each step of a move that still holds a slot
-	groupEntries  int                 // number of per-group entries in flight
-	committed     throughput          // per-group entries that were recently committed
-	backlog       []queuedReport
-	backlogKeys   map[string]bool         // keys of the reports in backlog
-	notifyPending bool                    // the followers have yet to be sent the commit index
-	freeing       []state.Command         // commands of this step that may free groups; see proposeFollowUps
-	deferredOps   []plan.Op               // operations of the newest plan that did not fit
-	released      map[ids.Group]ids.Epoch // the epoch for which each group's owner has reported a release
+	admit        func(state.Command) bool
+	inflight     map[string]uint64 // proposal ID by key
+	byID         map[uint64]proposal
+	moves        map[moveStep]uint64 // proposal ID of each step of a move that still holds a slot
+	groupEntries int                 // number of per-group entries in flight
+	committed    throughput          // per-group entries that were recently committed
+	// overloadLimit is the result of leader.overloadLimit. Unless it is 0, only grantsLeft more grants may be proposed.
+	overloadLimit, grantsLeft int
+	backlog                   []queuedReport
+	backlogKeys               map[string]bool         // keys of the reports in backlog
+	notifyPending             bool                    // the followers have yet to be sent the commit index
+	freeing                   []state.Command         // commands of this step that may free groups; see proposeFollowUps
+	deferredOps               []plan.Op               // operations of the newest plan that did not fit
+	released                  map[ids.Group]ids.Epoch // the epoch for which each group's owner has reported a release
 }
 
 func newProposalQueue(s *shared, admit func(state.Command) bool) *proposalQueue {
@@ -198,6 +201,9 @@ func (q *proposalQueue) propose(key string, cmd state.Command, notify bool) {
 	if p.step.group != "" {
 		q.moves[p.step] = id
 	}
+	if _, ok := cmd.(state.Grant); ok {
+		q.grantsLeft--
+	}
 	q.emit(Propose{id, cmd})
 	if mayFreeGroups(cmd) {
 		q.freeing = append(q.freeing, cmd)
@@ -227,12 +233,18 @@ func (q *proposalQueue) handleProposed(e Proposed) bool {
 // canPropose reports whether cmd may be proposed now. If an operation of a plan is rejected, the next plan
 // contains it again.
 func (q *proposalQueue) canPropose(cmd state.Command) bool {
+	if _, ok := cmd.(state.Grant); ok && q.overloadLimit > 0 && q.grantsLeft <= 0 {
+		return false
+	}
 	return (!state.IsPerGroup(cmd) || q.hasRoomForGroupEntry()) && q.admit(cmd)
 }
 
 // hasRoomForGroupEntry reports whether another per-group entry may be in flight. Beyond maxInFlight, the log must
 // have shown that it commits all of them within the time between two renewals.
 func (q *proposalQueue) hasRoomForGroupEntry() bool {
+	if q.overloadLimit > 0 && q.groupEntries >= q.overloadLimit {
+		return false
+	}
 	return q.groupEntries < maxInFlight || q.groupEntries < min(maxFastInFlight, q.committed.capacity(q.now, q.timing.Renew))
 }
 

@@ -108,7 +108,7 @@ func ageFacts(f plan.Facts, by time.Duration) plan.Facts {
 			grow(&x.Began[j].Age)
 		}
 	}
-	f.Devices, f.Revokes, f.Reach = slices.Clone(f.Devices), slices.Clone(f.Revokes), slices.Clone(f.Reach)
+	f.Devices, f.Orders, f.Reach = slices.Clone(f.Devices), slices.Clone(f.Orders), slices.Clone(f.Reach)
 	f.Ahead, f.Failures, f.Endings = slices.Clone(f.Ahead), slices.Clone(f.Failures), slices.Clone(f.Endings)
 	for i := range f.Devices {
 		grow(&f.Devices[i].Age)
@@ -117,8 +117,9 @@ func ageFacts(f plan.Facts, by time.Duration) plan.Facts {
 	for i := range f.Lapses {
 		grow(&f.Lapses[i].Age)
 	}
-	for i := range f.Revokes {
-		grow(&f.Revokes[i].Age)
+	for i := range f.Orders {
+		grow(&f.Orders[i].Age)
+		grow(&f.Orders[i].Idle)
 	}
 	f.Doings = slices.Clone(f.Doings)
 	for i := range f.Doings {

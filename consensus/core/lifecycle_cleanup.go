@@ -17,7 +17,7 @@ func (n *lifecycle) reportCleanup() {
 	}
 	var names []ids.Group
 	for _, l := range n.owner.sortedGroups() {
-		if l.state == localStray && !l.isStopped() && n.now-l.grantedAt < l.stopTimeout {
+		if l.state == localStray && !l.isStopped() && (l.leftover || n.now-l.grantedAt < l.stopTimeout) {
 			names = append(names, l.name)
 		}
 	}

@@ -32,8 +32,9 @@ type Message struct {
 	Cleanup *plan.BlockedCleanup `json:"cleanup,omitempty"`
 	// Unanswered is how long a health check on the sender has been without a result. It is sent to every node.
 	Unanswered time.Duration `json:"unanswered,omitempty"`
-	// OffersToLead says that the sender exchanges heartbeats with a quorum, but not with the leader. Older versions ignore it.
-	OffersToLead bool `json:"offers_to_lead,omitempty"`
+	// Older versions ignore Poll and Notice.
+	Poll   *Poll   `json:"poll,omitempty"`
+	Notice *Notice `json:"notice,omitempty"`
 }
 
 // Report asks the leader to propose an encoded log entry. The sender repeats it until the state reflects the

@@ -72,7 +72,7 @@ func (o *owner) applyTiming() {
 // beginStep resets the owner's per-step state. A step that begins late shows that the node is slow, however
 // fast its newest renewal was, so the delay counts as renewal latency.
 func (o *owner) beginStep(late time.Duration) {
-	o.recordPos, o.pacing.startsLeft, o.pacing.monitorsLeft = 0, nil, -1
+	o.recordPos, o.pacing.startsLeft, o.pacing.monitorsLeft, o.pacing.straysLeft = 0, nil, -1, -1
 	o.inconclusiveChanged = false
 	o.pacing.renewalLatency = max(o.pacing.renewalLatency, late)
 }
@@ -147,7 +147,7 @@ func (o *owner) syncWithLog() {
 		switch {
 		case l.state == localStray:
 		case mine && mustStop(g) && g.Owner == o.inc && l.state == localActive:
-			o.beginOrderedStop(l, g)
+			o.beginOrderedStop(l, g.Why)
 		case mine:
 		case l.isStopped():
 			o.removeGroup(name)
@@ -172,7 +172,7 @@ func (o *owner) adoptNewGrants() {
 	var unfinished *state.UnfinishedStops
 	for i := range o.st.Groups {
 		g := &o.st.Groups[i]
-		if g.Epoch == 0 || o.inc.Gen == 0 || g.Owner.Gen != o.inc.Gen || g.Owner != o.inc || o.declined[g.Name] == g.Epoch {
+		if g.Epoch == 0 || o.inc.Gen == 0 || g.Owner.Gen != o.inc.Gen || g.Owner != o.inc || o.declined[g.Name] >= g.Epoch {
 			continue
 		}
 		l := o.byName[g.Name]
@@ -229,7 +229,7 @@ func (o *owner) renewLease() {
 	for _, l := range o.sortedGroups() {
 		if l.state.holdsGrant() {
 			need = true
-			newest = max(newest, o.watchdog.minRenewalTimeForStart(l.grantedAt))
+			newest = max(newest, o.watchdog.minRenewalTimeForStart(l.grantedAt), l.keep.failedAt)
 		}
 	}
 	if !need || o.inc.Gen == 0 || (o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning()) {
@@ -278,12 +278,7 @@ func (o *owner) stepGroup(l *localGroup) {
 	o.observeUnmanagedGroup(l)
 	switch {
 	case l.state == localStray:
-		if phase == resources.PhaseStopped {
-			o.removeGroup(l.name)
-		} else if phase == resources.PhaseStopFailed {
-			l.stopFailure = l.runner.Failure()
-			o.emitRuns(l, l.runner.Stop(o.now))
-		}
+		o.stepStray(l, phase)
 	case l.state.hasReturnedGrant():
 	case l.state == localStopping:
 		o.stepStop(l, phase)
@@ -297,6 +292,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		if o.stage == lifeUp && o.leaseAllowsStart(l) && o.areDisksAvailable(l, g) && o.admitStart(l) {
 			o.startGroup(l)
 		}
+	case phase == resources.PhaseStartFailed && o.awaitsProofOfQuorum(l):
 	case phase == resources.PhaseStartFailed: // Everything that may have been running is verified to be stopped.
 		l.leftover, l.state = false, localStartFailed
 		if l.runner.StartTimedOut() {
@@ -470,7 +466,7 @@ func (o *owner) leaseView() *LeaseView {
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
 		out = append(out, LocalGroup{Name: l.name, Phase: l.runner.Phase(), MayRun: l.state.holdsGrant() && !l.isStopped(),
-			Expired: o.areAddressesSilent(l) || o.services.areSilent(l), Resources: l.runner.Resources(),
+			Expired: o.silencedFor(l) > 0, Resources: l.runner.Resources(),
 			Kept: l.mayBeKept(), Failure: l.runner.Failure()})
 	}
 	return out

@@ -2,6 +2,7 @@ package core
 
 import (
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -17,13 +18,25 @@ const (
 	maxErrorLen   = 300
 )
 
+// minReportedSilence allows for the kernel's delay in removing an expired address.
+const minReportedSilence = time.Second
+
 // activities lists the groups whose actual state differs from what the log shows. The list is sent with every
 // renewal.
 func (o *owner) activities() []plan.GroupActivity {
 	var out []plan.GroupActivity
 	for _, l := range o.sortedGroups() {
 		x, ok := l.problem(o.now)
-		if !ok || !l.state.holdsGrant() || len(out) == maxActivities {
+		if !l.state.holdsGrant() || len(out) == maxActivities {
+			continue
+		}
+		age := min(max(o.silencedFor(l), o.withheldFor(l)), o.now-l.startedAt) // A start has extended everything.
+		if age > minReportedSilence && l.state == localActive && (!ok || x.Op == resources.OpMonitor && !x.Failed) {
+			out = append(out, plan.GroupActivity{Group: l.name, Epoch: l.epoch, Resource: l.held[0].ID, Op: plan.OpExtend, Failed: true, For: age})
+			continue
+		}
+		if !ok {
+			out = append(out, o.unmanagedOutage(l)...)
 			continue
 		}
 		if x.FailedProbes > 0 && !x.Doubted && !o.st.Has(state.RuleReportedProbes) {
@@ -59,6 +72,24 @@ func (o *owner) activities() []plan.GroupActivity {
 		out = append(out, d)
 	}
 	return out
+}
+
+// unmanagedOutage reports an unmanaged group that the log shows as running, although nothing will start what it lacks. That happens if
+// it became unmanaged in the middle of a change, or if this process stopped it before it could read the log.
+func (o *owner) unmanagedOutage(l *localGroup) []plan.GroupActivity {
+	g := o.groupInLog(l)
+	if g == nil || !o.st.IsUnmanaged(g) || g.Phase != state.PhaseStarted || l.state != localActive || l.leftover || len(l.held) == 0 {
+		return nil
+	}
+	x := plan.GroupActivity{Group: l.name, Epoch: l.epoch, Op: string(resources.OpMonitor), Failed: true, For: o.now - max(l.startedAt, l.grantedAt)}
+	if r, isMissing := l.missingReplacement(); l.isStopped() {
+		x.Resource, x.Why = l.held[0].ID, "it was stopped for lack of a lease"
+	} else if isMissing {
+		x.Resource, x.Why = r.ID, "it has replaced another resource, and does not run"
+	} else {
+		return nil
+	}
+	return []plan.GroupActivity{x}
 }
 
 // truncateError shortens an error text to maxErrorLen bytes plus an ellipsis.

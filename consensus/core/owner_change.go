@@ -41,9 +41,7 @@ func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources
 	o.raiseTimeouts(l)
 	l.runner.SetParallel(l.parallel)
 	for _, r := range g.Dropped {
-		if r.IsCheck() {
-			delete(l.retries, r.ID) // A corrected check is tried at once.
-		}
+		delete(l.retries, r.ID) // A corrected resource is tried at once.
 	}
 	l.syncAddedResources(g)
 	l.runner.Update(o.now, runnerSpecs(l.held))
@@ -168,7 +166,20 @@ func (l *localGroup) syncAddedResources(g *state.Group) {
 	for _, a := range g.Added {
 		list = append(list, a.Resource)
 	}
+	l.added = g.Added
 	l.runner.SetAdded(list)
+}
+
+// missingReplacement returns a resource that has taken the place of another, and is neither running nor starting.
+func (l *localGroup) missingReplacement() (resources.ResourceState, bool) {
+	for _, a := range l.added {
+		for _, r := range l.runner.Resources() {
+			if r.ID == a.Resource && a.ReplacedAt != 0 && r.State != resources.StateRunning && r.State != resources.StateStarting {
+				return r, true
+			}
+		}
+	}
+	return resources.ResourceState{}, false
 }
 
 // stepAddedResources starts the resources that were added to a running group, one at a time and without disturbing the
@@ -176,8 +187,7 @@ func (l *localGroup) syncAddedResources(g *state.Group) {
 // delays. Like any other start, this requires a lease (rule 6).
 func (o *owner) stepAddedResources(l *localGroup, g *state.Group) {
 	if g == nil || len(g.Added)+l.runner.AddedCount() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
-		l.state != localActive || l.leftover || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
-		o.st.IsUnmanaged(g) {
+		l.state != localActive || l.leftover || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt {
 		return
 	}
 	if len(g.Added) < l.runner.AddedCount() { // A resource that has run once becomes a regular part of the group.
@@ -204,7 +214,7 @@ func (o *owner) stepAddedResources(l *localGroup, g *state.Group) {
 			if r.Err != "" {
 				o.reports.enqueue(key, state.Addition{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: a.Resource, Why: r.Err})
 			}
-			if t := l.retries[a.Resource]; o.reachedOrWakeAt(t.next) && o.leaseAllowsStart(l) {
+			if t := l.retries[a.Resource]; !o.st.IsUnmanaged(g) && o.reachedOrWakeAt(t.next) && o.leaseAllowsStart(l) {
 				o.startAddedResource(l, a.Resource, t)
 				return
 			}

@@ -117,9 +117,16 @@ func (o *owner) awaitsOnlyStartedEntry(l *localGroup) bool {
 	return l.runner.Phase() == resources.PhaseRunning && g != nil && g.Phase == state.PhaseGranted && len(g.Added) == 0
 }
 
-// areAddressesSilent reports whether the addresses of a running group are past their lifetime or their deadline.
-func (o *owner) areAddressesSilent(l *localGroup) bool {
-	return o.addressExpiredFor(l) > 0 || l.deadline != 0 && l.deadline < o.now && l.runner.Phase() == resources.PhaseRunning
+// silencedFor returns how long an address or a service of a running group has been past its lifetime or its deadline, or 0.
+func (o *owner) silencedFor(l *localGroup) time.Duration {
+	if l.runner.Phase() != resources.PhaseRunning {
+		return 0
+	}
+	age := max(o.addressExpiredFor(l), o.services.silencedFor(l))
+	if l.deadline != 0 {
+		age = max(age, o.now-l.deadline)
+	}
+	return age
 }
 
 // addressExpiredFor returns how long an address of a running group has been past its lifetime, or 0. That can happen

@@ -31,6 +31,8 @@ type keepState struct {
 	// restarts counts the restarts in place since the lease has ended, and nextRestart is when another one is allowed.
 	restarts    int
 	nextRestart time.Duration
+	// failedAt is when the latest start was found to have failed, or zero.
+	failedAt time.Duration
 }
 
 // syncKeepSetting follows the log's decision on whether the group may be kept. The record is rewritten before the owner reports that the
@@ -40,7 +42,7 @@ func (o *owner) syncKeepSetting(l *localGroup, g *state.Group) {
 	if o.st.IsKeptWithoutQuorum(g) && !o.watchdog.mayFire() { // A watchdog that has been removed may still be armed.
 		now = keepState{allowed: true, unmanaged: o.st.IsUnmanaged(g), disks: g.Disks, added: g.Added}
 	}
-	if now.allowed != k.allowed || now.unmanaged != k.unmanaged || !slices.Equal(now.added, k.added) || !reflect.DeepEqual(now.disks, k.disks) {
+	if now.allowed != k.allowed || now.unmanaged != k.unmanaged || !reflect.DeepEqual(now.added, k.added) || !reflect.DeepEqual(now.disks, k.disks) {
 		k.allowed, k.unmanaged, k.disks, k.added = now.allowed, now.unmanaged, now.disks, now.added
 		o.reserveRecordAction()
 		o.wakeNow()
@@ -123,6 +125,20 @@ func (o *owner) tendKeptGroup(l *localGroup, phase resources.Phase) bool {
 	return false
 }
 
+// awaitsProofOfQuorum reports whether a group whose start has failed must not be given back yet, because it would be kept if quorum has
+// just been lost. That is final, so it waits for a lease grant that is newer than the failure.
+func (o *owner) awaitsProofOfQuorum(l *localGroup) bool {
+	if !l.mayBeKept() {
+		return false
+	}
+	if l.keep.failedAt == 0 {
+		l.keep.failedAt = o.now
+		o.wakeNow()
+	}
+	at, ok := o.lastGrantedRenewal()
+	return !ok || at < l.keep.failedAt
+}
+
 // retryKeptGroup starts a kept group again whose start has failed. The group is given back only when the lease returns, because
 // until then no other node could be granted it.
 func (o *owner) retryKeptGroup(l *localGroup) {
@@ -131,7 +147,7 @@ func (o *owner) retryKeptGroup(l *localGroup) {
 	}
 	why := o.selfReason(reason.StartFailedHere, "group", string(l.name), "why", l.runner.Failure())
 	o.journal("group", 0, why, string(l.name), why.Text()+"; it is started again there")
-	l.leftover = false
+	l.leftover, l.keep.failedAt = false, 0
 	requests := l.runner.Start(o.now, l.epoch, false)
 	o.reserveRecordAction()
 	o.emitRuns(l, requests)

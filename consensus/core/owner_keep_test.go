@@ -58,6 +58,8 @@ func TestReleasedGroupIsNotKept(t *testing.T) {
 		return ""
 	})
 	record = newestRecord(b, record)
+	b.grantRenewalsKeepingActions() // The failure is reported only once the owner knows that there is a quorum.
+	record = newestRecord(b, record)
 	s := b.s // The leader commits the report. n1 is cut off before it applies the entry.
 	for _, a := range b.actions {
 		if m, ok := a.(Send); ok && m.Msg.Report != nil && state.Holds[state.StartFailed](m.Msg.Report.Entry) {

@@ -53,6 +53,7 @@ type localGroup struct {
 	serving        servingState
 	keep           keepState
 	expeditedTo    time.Duration               // reset deadline for which the stop was last expedited
+	added          []state.AddedResource       // as last passed to the runner
 	retries        map[ids.Resource]startRetry // start attempts of added resources
 	// plannedInterruption is true while a healthy group is being stopped on purpose; see noteInterruption.
 	plannedInterruption bool

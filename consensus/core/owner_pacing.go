@@ -19,10 +19,10 @@ const maxStarts = 32
 // before their answers arrived.
 const maxFreshRenewals = 4
 
-// Urgent reports whether a lease or a power command is waiting for the message. Urgent messages should be sent
+// Urgent reports whether a lease, a power command or the failure detector is waiting for the message. Urgent messages should be sent
 // before all others.
 func (m Message) Urgent() bool {
-	return m.Renew != nil || m.Renewed != nil || m.Ask != nil || m.Stand != nil
+	return m.Renew != nil || m.Renewed != nil || m.Ask != nil || m.Stand != nil || m.Poll != nil
 }
 
 // pacing holds the state that limits concurrent starts and health checks according to the cluster's load.
@@ -36,6 +36,8 @@ type pacing struct {
 	// monitorsLeft is how many more groups may begin health checks in this step, or -1 if that has not been
 	// computed yet.
 	monitorsLeft int
+	// straysLeft is the same for the stops of strays.
+	straysLeft int
 }
 
 // handleRenewed processes a lease grant, measures the renewal latency and feeds the watchdog.
@@ -119,6 +121,24 @@ func (o *owner) admitMonitor(l *localGroup) bool {
 	}
 	o.pacing.monitorsLeft--
 	l.monitoredAt = o.now
+	return true
+}
+
+// admitStray reports whether the stop of one more stray may begin now, and if so, counts it. On a slow machine, hundreds of stops that
+// began together would all time out, again and again. A stop that has failed does not hold up the others.
+func (o *owner) admitStray() bool {
+	if o.pacing.straysLeft < 0 {
+		o.pacing.straysLeft = maxStarts
+		for _, l := range o.byName {
+			if l.state == localStray && l.runner.Phase() == resources.PhaseStopping && l.stopFailure == "" {
+				o.pacing.straysLeft--
+			}
+		}
+	}
+	if o.pacing.straysLeft <= 0 {
+		return false
+	}
+	o.pacing.straysLeft--
 	return true
 }
 

@@ -165,10 +165,12 @@ func adoptServicesWithGainedDeadlines(l *localGroup, now []state.ResourceConfig)
 	return l.runner.AdoptAgain(revisions)
 }
 
-// areSilent reports whether the services of a running group are past their deadline.
-func (s *serviceDeadlines) areSilent(l *localGroup) bool {
-	return len(s.byID) > 0 && l.runner.Phase() == resources.PhaseRunning && slices.ContainsFunc(l.held, func(r state.ResourceConfig) bool {
-		x := s.byID[r.ID]
-		return x != nil && x.at != 0 && x.at < s.now
-	})
+// silencedFor returns how long a service of the group has been past its deadline, or 0.
+func (s *serviceDeadlines) silencedFor(l *localGroup) (age time.Duration) {
+	for i := 0; i < len(l.held) && len(s.byID) > 0; i++ {
+		if x := s.byID[l.held[i].ID]; x != nil && x.at != 0 {
+			age = max(age, s.now-x.at)
+		}
+	}
+	return age
 }

@@ -131,6 +131,17 @@ func (o *owner) servedGroup(l *localGroup) ServedGroup {
 	return g
 }
 
+// withheldFor returns how long the health endpoint has kept a healthy group from the load balancers for lack of a usable lease, or 0.
+func (o *owner) withheldFor(l *localGroup) time.Duration {
+	if !o.opt.ServesHealth || l.serving.status != ServiceAvailable {
+		return 0
+	}
+	if until := o.servedGroup(l).Until; until != 0 {
+		return max(0, o.now-until)
+	}
+	return 0
+}
+
 // trackAppliedLease records a new lease grant once this node has applied the entries that precede it. Those entries
 // include any Lapse from which another node is measuring its wait.
 func (o *owner) trackAppliedLease() {
@@ -220,9 +231,9 @@ func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
 }
 
 // awaitsRestart reports whether the log has ordered a restart, or has changed the parameters of a running resource,
-// and the owner has not acted on it yet. A changed health check restarts nothing.
+// and the owner has not acted on it yet. A changed health check restarts nothing, and without a lease, such an order waits for quorum.
 func (o *owner) awaitsRestart(l *localGroup, g *state.Group) bool {
-	if o.st.IsUnmanaged(g) {
+	if o.st.IsUnmanaged(g) || l.keep.inEffect {
 		return false
 	}
 	return g.RestartAt > l.lastRestart || g.HeldAt > l.heldAt && slices.ContainsFunc(state.ResourcesToStop(state.WithGainedDeadlines(l.held, g.Held), g.Held),

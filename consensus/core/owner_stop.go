@@ -13,11 +13,11 @@ import (
 
 // beginOrderedStop begins the stop that the log requires. Connections are not drained if the group leaves because
 // clients cannot use it here, since that would only lengthen the outage.
-func (o *owner) beginOrderedStop(l *localGroup, g *state.Group) {
-	if plan.LeavesForClients(g.Why) {
-		o.beginStop(l, g.Why)
+func (o *owner) beginOrderedStop(l *localGroup, why reason.Reason) {
+	if plan.LeavesForClients(why) {
+		o.beginStop(l, why)
 	} else {
-		o.beginPlannedStop(l, g.Why)
+		o.beginPlannedStop(l, why)
 	}
 }
 
@@ -63,10 +63,18 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 	o.emitRuns(l, l.runner.Stop(o.now))
 }
 
-// isAwaitedBeyondLease reports whether the other nodes need this machine to be down if the group does not stop. Only such a group
-// can cause a reset (rule 22).
+// isAwaitedBeyondLease reports whether the other nodes need this machine to be down if the group does not stop.
 func (o *owner) isAwaitedBeyondLease(l *localGroup) bool {
 	return l.state != localStray && !o.endsByExpiry(l) && !l.keep.allowed && !o.hasLostOwnership(l)
+}
+
+// justifiesReset reports whether the machine must be reset if the group cannot be stopped without a lease (rule 22). A reset serves only to
+// let another node take over, and must not end a group that is kept.
+func (o *owner) justifiesReset(l *localGroup) bool {
+	gc := o.st.Config.Group(l.name)
+	staysHere := gc != nil && (gc.OnStopFail == state.OnStopFailBlock || slices.Equal(gc.Nodes, []ids.Node{o.opt.Self}))
+	isSpared := staysHere || slices.ContainsFunc(o.sortedGroups(), (*localGroup).mayBeKept)
+	return o.isAwaitedBeyondLease(l) && (!isSpared || o.watchdog.mayFire())
 }
 
 // expediteStop hastens a stop whose lease is ending. It cancels a start that the stop would wait for (rule 6). If a watchdog is
@@ -117,7 +125,7 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 			"stopfailed/"+string(l.name),
 			state.StopFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()},
 		)
-		if end, ok := o.lease.LeaseEnd(); (!ok || o.reachedOrWakeAt(end)) && o.isAwaitedBeyondLease(l) {
+		if end, ok := o.lease.LeaseEnd(); (!ok || o.reachedOrWakeAt(end)) && o.justifiesReset(l) {
 			// The group is running without a lease and cannot be stopped, so the machine must go down (rule
 			// 22).
 			o.resetMachine(o.selfReason(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure()))
@@ -183,7 +191,7 @@ func (o *owner) isLeaseExpired(l *localGroup) bool {
 // other nodes are waiting for this node's watchdog, because the watchdog fires independently.
 func (o *owner) resetIfStopOverdue() bool {
 	for _, l := range o.sortedGroups() {
-		if l.state != localStopping || l.isStopped() || !o.isAwaitedBeyondLease(l) {
+		if l.state != localStopping || l.isStopped() || !o.justifiesReset(l) {
 			continue
 		}
 		if o.reachedOrWakeAt(o.resetDeadline(l)) && o.isLeaseExpired(l) {
@@ -348,7 +356,7 @@ func (o *owner) stopStrays() {
 	}
 }
 
-// stopStray adds a group as a stray and begins to stop it, unless the group is already present.
+// stopStray adds a group as a stray, unless the group is already present.
 func (o *owner) stopStray(e RunEntry, right resources.StopRight) {
 	if _, ok := o.byName[e.Group]; ok {
 		return
@@ -357,7 +365,23 @@ func (o *owner) stopStray(e RunEntry, right resources.StopRight) {
 	l := newLocalGroup(e, o.now, true)
 	l.state, l.right = localStray, right
 	o.put(l)
-	o.beginStop(l, o.selfReason(reason.CleanStop))
+	o.wakeNow()
+}
+
+// stepStray begins the stop of a stray when it is its turn, repeats a stop that has failed, and removes a stray that is stopped.
+func (o *owner) stepStray(l *localGroup, phase resources.Phase) {
+	switch {
+	case l.leftover:
+		if o.admitStray() {
+			l.grantedAt = o.now
+			o.beginStop(l, o.selfReason(reason.CleanStop))
+		}
+	case phase == resources.PhaseStopped:
+		o.removeGroup(l.name)
+	case phase == resources.PhaseStopFailed:
+		l.stopFailure = l.runner.Failure()
+		o.emitRuns(l, l.runner.Stop(o.now))
+	}
 }
 
 // mergeResources returns the resources of both lists. If an ID appears in both, the entry from a is used.

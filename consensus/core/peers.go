@@ -25,10 +25,14 @@ type peers struct {
 	reportedDead      map[heartbeat.Path]bool
 	refusals          map[ids.Node]*refusal
 	progress          map[ids.Node]*logProgress
+	uncommitted       uint64 // see RaftUncommitted
+	uncommittedSince  time.Duration
 	unresponsiveSince map[ids.Node]time.Duration // nodes that do not answer Raft, and when that was reported
 	recoveredAt       map[ids.Node]time.Duration // when each node last resumed answering Raft
 	responsive        []ids.Node                 // nodes that have just answered Raft
 	answered          RaftAnswered
+	polledAt          map[ids.Node]time.Duration // when each node was last sent a Poll
+	polled            map[ids.Node]polledBeat
 	// linksDirty is true if a link has changed, according to this node's detector or a peer's heartbeat.
 	linksDirty bool
 	isolatedAt time.Duration // when this node last could reach no peer, after having reached one
@@ -47,6 +51,8 @@ func newPeers(s *shared) *peers {
 		progress:          map[ids.Node]*logProgress{},
 		unresponsiveSince: map[ids.Node]time.Duration{},
 		recoveredAt:       map[ids.Node]time.Duration{},
+		polledAt:          map[ids.Node]time.Duration{},
+		polled:            map[ids.Node]polledBeat{},
 	}
 	p.detector = heartbeat.NewDetector(p.detectorConfig(), s.now, nil)
 	return p
@@ -59,8 +65,10 @@ func (p *peers) detectorConfig() heartbeat.Config {
 
 func (p *peers) applyTiming() { p.detector.SetConfig(p.detectorConfig()) }
 
-// view returns the failure detector's current view of node n.
-func (p *peers) view(n ids.Node) heartbeat.PeerView { return p.detector.Peer(p.now, n) }
+// view returns what the heartbeats of node n show, whichever way they have arrived.
+func (p *peers) view(n ids.Node) heartbeat.PeerView {
+	return p.withPolledBeat(p.detector.Peer(p.now, n))
+}
 
 // sinceIsolated returns the time since this node last could reach no peer at all, or 0 if that has never
 // happened.
@@ -146,12 +154,17 @@ func (p *peers) step() {
 	p.wakeAt(p.detector.NextDeadline(p.now))
 	was := p.reportedSilent
 	anyEver, anyNow := false, false
+	p.pollBlockedPeers()
 	for _, peer := range p.detector.Peers(p.now) {
+		peer = p.withPolledBeat(peer)
 		anyEver, anyNow = anyEver || peer.Ever, anyNow || !peer.Silent
 		if peer.Silent {
 			// Another voter's agreement counts from this time on. Every node tracks it, because any node may
 			// become the leader.
-			ageOrStartTimer(p.silentSince, peer.Peer, p.now)
+			if _, known := p.silentSince[peer.Peer]; !known {
+				p.silentSince[peer.Peer] = p.now
+				p.requestReplan()
+			}
 		} else {
 			delete(p.silentSince, peer.Peer)
 		}
@@ -171,17 +184,22 @@ func (p *peers) handleBeat(e Beat) bool {
 	if !p.detector.RecordQueuedBeat(p.now, cmp.Or(e.QueuedAt, p.now), e.Interface, e.Beat) {
 		return false
 	}
-	if was.Silent || was.Beat.Boot != e.Beat.Boot || was.Beat.Leaving != e.Beat.Leaving ||
-		was.Beat.DiskShort != e.Beat.DiskShort || was.Beat.DiskFull != e.Beat.DiskFull ||
-		!slices.Equal(was.Beat.Silent, e.Beat.Silent) {
+	p.noteBeat(was, e.Beat)
+	return true
+}
+
+// noteBeat processes the contents of a heartbeat b. was is the view of its sender before it.
+func (p *peers) noteBeat(was heartbeat.PeerView, b heartbeat.Beat) {
+	if was.Silent || was.Beat.Boot != b.Boot || was.Beat.Leaving != b.Leaving ||
+		was.Beat.DiskShort != b.DiskShort || was.Beat.DiskFull != b.DiskFull ||
+		!slices.Equal(was.Beat.Silent, b.Silent) {
 		p.requestReplan()
 	}
-	p.linksDirty = p.linksDirty || !slices.EqualFunc(was.Beat.Links, e.Beat.Links, sameLink)
-	p.updateProgress(e.Beat)
-	if r := p.refusals[e.Beat.From]; r != nil && r.ended {
-		delete(p.refusals, e.Beat.From)
+	p.linksDirty = p.linksDirty || !slices.EqualFunc(was.Beat.Links, b.Links, sameLink)
+	p.updateProgress(b)
+	if r := p.refusals[b.From]; r != nil && r.ended {
+		delete(p.refusals, b.From)
 	}
-	return true
 }
 
 // refusal describes a peer whose kernel refuses connections, or did so and has sent no heartbeat since.
@@ -231,6 +249,10 @@ func (p *peers) discountProcessPause(by time.Duration, shift func(time.Duration)
 	p.recordBacklog(by)
 	p.discountPauseFromProgress(shift)
 	p.discountPauseFromPaths(shift)
+	for n, x := range p.polled {
+		x.quietSince = shift(x.quietSince)
+		p.polled[n] = x
+	}
 }
 
 func (p *peers) prune(a liveKeys) {
@@ -238,6 +260,8 @@ func (p *peers) prune(a liveKeys) {
 	retainKeys(p.refusals, a.nodes)
 	retainKeys(p.progress, a.nodes)
 	retainKeys(p.recoveredAt, a.nodes)
+	retainKeys(p.polledAt, a.nodes)
+	retainKeys(p.polled, a.nodes)
 }
 
 // isLeaving reports whether a node is shutting down cleanly or has done so, according to its newest heartbeat

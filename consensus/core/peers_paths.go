@@ -82,12 +82,6 @@ func (p *peers) discountPauseFromPaths(shift func(time.Duration) time.Duration) 
 	}
 }
 
-// lacksPath reports whether this node has had no path to node n for longer than Timing.Dead.
-func (p *peers) lacksPath(n ids.Node) bool {
-	at, ok := p.noPathSince[n]
-	return ok && p.exceededOrWake(at, p.timing.Dead)
-}
-
 // receivesHeartbeatsFrom reports whether the sender of b has received a heartbeat from node n within the given time. The list of
 // silent nodes alone does not show that, because an overloaded sender adds to it late, and a stalled sender omits it.
 func receivesHeartbeatsFrom(b heartbeat.Beat, n ids.Node, within time.Duration) bool {

@@ -72,14 +72,14 @@ func TestVoterWithoutPathAbstains(t *testing.T) {
 }
 
 // TestLeaderWithoutPathHandsOver checks that a leader without a path to a node transfers the leadership to a
-// voter that can reach the node, but only after it has led for a minute.
+// voter that can reach the node, but only after it has led for a lease period.
 func TestLeaderWithoutPathHandsOver(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
 	b.step(Paths{[]heartbeat.Path{{Peer: "n2", Interface: "eth0"}}})
 	b.becomeLeader()
-	b.advanceWithBeats(minLeadTime-2*secs, nil)
+	b.advanceWithBeats(b.c.timing.Lease-secs, nil)
 	if to, _ := b.takeTransfers(); len(to) > 0 {
-		t.Fatalf("the leadership was transferred to %v before minLeadTime", to)
+		t.Fatalf("the leadership was transferred to %v too early", to)
 	}
 	b.advanceWithBeats(4*secs, nil)
 	if to, idle := b.takeTransfers(); !slices.Equal(to, []ids.Node{"n2"}) || idle != 0 {

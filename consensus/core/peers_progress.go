@@ -62,6 +62,9 @@ func (p *peers) lag(n ids.Node) (lag, stalled time.Duration) {
 	}
 	if peer.applied < p.st.Index {
 		lag = max(p.now-peer.markedAt, peer.lastLag, 1)
+	} else if p.uncommitted != 0 && p.isVoter(n) && p.elapsedOrWake(p.uncommittedSince, p.timing.Dead) {
+		// A node that is needed for quorum cannot fall behind, because nothing is committed without it.
+		lag = p.now - p.uncommittedSince
 	}
 	return lag, p.now - peer.advancedAt
 }
@@ -71,6 +74,7 @@ func (p *peers) discountPauseFromProgress(shift func(time.Duration) time.Duratio
 	for _, peer := range p.progress {
 		peer.advancedAt, peer.markedAt = shift(peer.advancedAt), shift(peer.markedAt)
 	}
+	p.uncommittedSince = shift(p.uncommittedSince)
 	for n, at := range p.unresponsiveSince {
 		p.unresponsiveSince[n] = shift(at)
 	}

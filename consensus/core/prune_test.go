@@ -32,7 +32,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	m := &b.c.lead.times
 	for what, n := range map[string]int{"intent": len(m.intent), "end": len(m.lastEnd), "proof": len(m.offReading), "begin": len(m.attemptBegin), "after": len(m.heardBoot),
-		"up": len(m.generation), "grant": len(m.grant), "revoke": len(m.revoke), "silent": len(b.c.peers.silentSince), "attempts": len(b.c.exec.attempts), "stands": len(b.c.lead.permittedAt)} {
+		"up": len(m.generation), "grant": len(m.grant), "order": len(m.order), "silent": len(b.c.peers.silentSince), "attempts": len(b.c.exec.attempts), "stands": len(b.c.lead.permittedAt)} {
 		if n > state.MaxFences+1 {
 			t.Errorf("got %d entries in map %s after %d fences, want at most MaxFences+1", n, what, rounds)
 		}

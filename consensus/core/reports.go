@@ -76,16 +76,19 @@ func (r *reportQueue) step(delayed, settled func(state.Command) bool, refresh fu
 	sort.Strings(due)
 	for _, k := range due {
 		rep := r.pending[k]
-		b, err := state.Encode(state.Entry{Cmd: refresh(rep.cmd, r.now-rep.eventAt)})
-		if err != nil {
-			delete(r.pending, k) // This cannot happen, because reports are built from parts of bounded size.
-			continue
-		}
 		rep.sentAt, rep.wasSent = r.now, true
-		if state.ReplicaCommandAuthor(rep.cmd) != "" && !r.st.Has(state.RuleReplicasReportAsOwners) && !r.isLeader() {
-			r.emit(ReportByCall{r.leader, b})
-			continue
-		}
+		r.sendOnce(refresh(rep.cmd, r.now-rep.eventAt))
+	}
+}
+
+// sendOnce sends a report to the leader without queueing it.
+func (r *reportQueue) sendOnce(cmd state.Command) {
+	b, err := state.Encode(state.Entry{Cmd: cmd})
+	switch {
+	case err != nil || r.leader == "": // Encoding cannot fail, because reports are built from parts of bounded size.
+	case state.ReplicaCommandAuthor(cmd) != "" && !r.st.Has(state.RuleReplicasReportAsOwners) && !r.isLeader():
+		r.emit(ReportByCall{r.leader, b})
+	default:
 		r.emit(Send{r.leader, Message{Report: &Report{b}}})
 	}
 }

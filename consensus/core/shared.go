@@ -22,7 +22,8 @@ type shared struct {
 	hasRaw bool          // the caller supplies raw; otherwise raw equals now
 
 	st             state.State
-	recentCommands []uint64 // log indexes of the last commands in st, oldest first
+	commitLatency  time.Duration // how long this node's recent proposals have taken
+	recentCommands []uint64      // log indexes of the last commands in st, oldest first
 	timing         state.Timing
 	inc            ids.Incarnation // this process's incarnation; Gen is zero until its NodeUp has been applied
 	stage          stage           // current stage of the node's lifecycle

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
@@ -79,12 +80,22 @@ func (v *witnessVoter) step() {
 		v.recordHeldVote(v.vote)
 	}
 	v.sendReport()
+	if v.holds(v.vote) && v.peers.isReachable(v.partner()) || v.isLinkTooSlow() {
+		v.peers.poll(v.partner(), v.timing.Dead/2)
+	}
 	if !v.shouldClaim() {
 		return
 	}
 	if note, read := v.stores.lastStoredState(v.vote); !read || note.IsFree() || note.IsHeldBy(v.opt.Self, v.lastIndex()) {
 		v.claim(v.vote)
 	}
+}
+
+// isLinkTooSlow reports whether a lease grant that needs the partner comes too late to extend an address. This node then takes the vote
+// if it leads, and keeps it.
+func (v *witnessVoter) isLinkTooSlow() bool {
+	return 2*v.peers.roundTrip(v.partner()) > lease.ExtensionWindow(v.timing.AddressLifetime())-extensionMargin &&
+		slices.ContainsFunc(v.st.Config.Groups, func(gc state.GroupConfig) bool { return gc.Proof().Lifetime > 0 })
 }
 
 // canUseAssignedVote reports whether this process may use a vote that the log assigns to its node. It may not
@@ -117,7 +128,8 @@ func (v *witnessVoter) lastIndex() uint64 { return max(v.st.Index, v.opt.Stored)
 // shouldClaim reports whether this node should claim the vote now.
 func (v *witnessVoter) shouldClaim() bool {
 	other := v.partner()
-	progressing := v.isLeader() && (!v.peers.isReachable(other) || v.peers.isReplicating(other)) || !v.isLeader() && v.leader != "" && v.peers.isResponsive(other)
+	progressing := v.isLeader() && (!v.peers.isReachable(other) || v.peers.isReplicating(other) && !v.isLinkTooSlow()) ||
+		!v.isLeader() && v.leader != "" && v.peers.isResponsive(other)
 	// Without a vote, the caller does not report to a follower whether its leader is responsive.
 	if progressing || v.vote.Epoch == 0 {
 		v.stuckSince = 0
@@ -301,7 +313,7 @@ func (v *witnessVoter) handleReport(from ids.Node, r VoteReport) {
 func (v *witnessVoter) isPartnerCaughtUp() bool {
 	other := v.partner()
 	n, beat := v.st.Node(other), v.peers.view(other).Beat
-	return n != nil && v.peers.isReplicating(other) && n.Up.Boot == beat.Boot && n.Up.Gen == beat.Gen && !n.Left &&
+	return n != nil && !v.isLinkTooSlow() && v.peers.isReplicating(other) && n.Up.Boot == beat.Boot && n.Up.Gen == beat.Gen && !n.Left &&
 		!v.st.IsMarkedForFencing(other, beat.Boot) && v.isWithinTransferLag(beat.Applied)
 }
 

@@ -110,6 +110,7 @@ type Driver struct {
 	unresponsive       []ids.Node      // this and responsive are as last reported to the core
 	responsive         []ids.Node
 	answered           core.RaftAnswered
+	uncommitted        uint64     // as last reported to the core
 	prevUnresponsive   []ids.Node // result of Log.Mute at the previous poll
 	lastPoll           time.Duration
 	proposals          []proposal                  // proposals of the current step, not yet submitted

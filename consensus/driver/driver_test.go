@@ -148,7 +148,9 @@ func (w *fakeEnv) Servers() []core.Server {
 	defer w.mu.Unlock()
 	return slices.Clone(w.servers)
 }
-func (w *fakeEnv) Answering() []ids.Node { return nil }
+func (w *fakeEnv) Answering() []ids.Node     { return nil }
+func (w *fakeEnv) OldestUncommitted() uint64 { return 0 }
+
 func (w *fakeEnv) Mute() []ids.Node {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -43,6 +43,8 @@ type Log interface {
 	// Mute returns the sorted names of the servers that are not responding to this leader; see
 	// core.RaftUnresponsive.
 	Mute() []ids.Node
+	// OldestUncommitted returns the index for core.RaftUncommitted.
+	OldestUncommitted() uint64
 	// Answering returns the sorted names of the servers that have responded to this leader recently; see
 	// core.RaftResponsive.
 	Answering() []ids.Node

@@ -180,6 +180,10 @@ func (d *Driver) pollPeerResponsiveness() {
 		d.unresponsive = confirmed
 		d.step(core.RaftUnresponsive{Nodes: confirmed})
 	}
+	if index := d.log.OldestUncommitted(); index != d.uncommitted {
+		d.uncommitted = index
+		d.step(core.RaftUncommitted{Index: index})
+	}
 }
 
 func (d *Driver) pollLeader() {

@@ -127,8 +127,10 @@ func describeMessage(m core.Message) string {
 		return "client check"
 	case m.Unanswered > 0:
 		return "unanswered check"
-	case m.OffersToLead:
-		return "offer to lead"
+	case m.Poll != nil:
+		return fmt.Sprintf("poll answer=%t", m.Poll.Beat != nil)
+	case m.Notice != nil:
+		return fmt.Sprintf("notice term=%d stops=%d", m.Notice.Term, len(m.Notice.Stops))
 	case len(m.Cleans) > 0:
 		return fmt.Sprintf("cleans %d groups", len(m.Cleans))
 	}

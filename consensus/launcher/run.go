@@ -15,13 +15,21 @@ import (
 // keeps the pipes open.
 const drainTimeout = 200 * time.Millisecond
 
+// maxRunTime limits a program whose caller has set no limit. Work that can take longer is part of an operation with a timeout.
+const maxRunTime = 10 * time.Minute
+
 // Run runs p as a tied program and returns its exit code. It writes input to the program only once the PID is
-// known, and kills the program when ctx is done.
+// known, and kills the program when ctx is done, or after maxRunTime if ctx has no deadline.
 //
 // If no launcher is available, Run forks the program itself. Fencing must not depend on the launcher, and most
 // programs that use Run also work inside the daemon's sandbox.
 func Run(ctx context.Context, p Program, input string, stdout, stderr io.Writer) (int, error) {
 	p.Tied = true
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, maxRunTime)
+		defer cancel()
+	}
 	start := func(files []*os.File) (*Process, error) {
 		timeout := defaultClient.Load().responseTimeout()
 		if end, ok := ctx.Deadline(); ok {
@@ -78,8 +86,8 @@ func tryRun(ctx context.Context, input string, stdout, stderr io.Writer, start f
 		}
 	}()
 	var copies sync.WaitGroup
-	copies.Go(func() { _, _ = io.Copy(stdout, parentEnds[1]) })
-	copies.Go(func() { _, _ = io.Copy(stderr, parentEnds[2]) })
+	copies.Go(func() { CopyOutput(stdout, parentEnds[1]) })
+	copies.Go(func() { CopyOutput(stderr, parentEnds[2]) })
 	code, err = proc.Wait()
 	defer time.AfterFunc(drainTimeout, func() { closeAll(parentEnds) }).Stop()
 	copies.Wait()

@@ -16,8 +16,8 @@ type GroupActivity struct {
 	Group    ids.Group    `json:"group"`
 	Epoch    ids.Epoch    `json:"epoch"`
 	Resource ids.Resource `json:"resource"`
-	// Op is the operation that the owner is waiting for: "start", "stop", or "monitor" for the result of a
-	// health check.
+	// Op is the operation that the owner is waiting for: "start", "stop", "monitor" for the result of a
+	// health check, or OpExtend.
 	Op string `json:"op,omitempty"`
 	// Failed is true if the activity results from a failure in the group and was not requested.
 	Failed bool `json:"failed,omitempty"`
@@ -40,6 +40,10 @@ type GroupActivity struct {
 	// Left is the time until the start or stop times out or the failing probes reach their limit, or 0 if that is unknown.
 	Left time.Duration `json:"left,omitempty"`
 }
+
+// OpExtend is the Op of a running group that is cut off from its clients, because no lease grant has extended its addresses or
+// services in time.
+const OpExtend = "extend"
 
 // Outage records how long, according to the Raft log, no node has been serving a group. Failed is true if the
 // outage results from a failure and was not requested.
@@ -136,7 +140,7 @@ func (d *GroupActivity) groupStatus(g *state.Group) (state.GroupState, reason.Re
 // zero Reason if d is nil, if d is a stop that has had no error, or if d was requested and has lasted less than
 // SlowOperationThreshold.
 func (d *GroupActivity) reason(g *state.Group) reason.Reason {
-	if d == nil || d.Op == "stop" && d.Why == "" || d.For < SlowOperationThreshold && !d.Failed && d.Op != "monitor" {
+	if d == nil || d.Op == OpExtend || d.Op == "stop" && d.Why == "" || d.For < SlowOperationThreshold && !d.Failed && d.Op != "monitor" {
 		return reason.Reason{}
 	}
 	why := d.Why

@@ -35,7 +35,7 @@ type ProbeResult struct {
 	// since. Its own network is then the likely cause of its failures.
 	Discounted bool `json:"discounted,omitempty"`
 	// FailedSinceStart is true if probes have been made in this run and all have failed, including those of the grace period,
-	// which affect neither Outcome nor LatestFailed. It only serves to report the outage.
+	// which do not affect Outcome, and affect LatestFailed only after a restart in place. It only serves to report the outage.
 	FailedSinceStart bool `json:"failed_since_start,omitempty"`
 	// Detection is how long the probes had been failing when the outcome became ProbeUnreachable. It only serves to report the outage.
 	Detection time.Duration `json:"detection,omitempty"`
@@ -241,7 +241,7 @@ func (p *placement) clientCheckRank(n ids.Node) int {
 // ranksByClientCheckFirst reports whether the client check takes precedence over the other criteria for a node. It does
 // not after a failure of the owner, when the most current replica matters more.
 func (p *placement) ranksByClientCheckFirst() bool {
-	return !p.usesScores() || p.group.Why.Code == reason.ClientCheckFailed
+	return !p.usesScores() || p.group.Why.Code == reason.ClientCheckFailed || p.group.Why.Code == reason.ReplacementFailed
 }
 
 // moveTarget returns the node to which an operator has moved the group, unless clients cannot reach the group there or it lacks a

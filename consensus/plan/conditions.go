@@ -96,7 +96,7 @@ func groupConditions(s state.State, f Facts) []Condition {
 		}
 		// A group that the configuration stops is not a condition.
 		if g.Stopped && s.Config.Group(g.Name) != nil && s.Config.StartDisabledBy(g.Name) == "" {
-			add(string(g.Name), stoppedReason(&s.Config, g))
+			add(string(g.Name), stoppedReason(&s, g))
 		}
 	}
 	for _, g := range s.Groups {

@@ -19,8 +19,7 @@ func canDetach(s *state.State, r ids.Resource, n ids.Node) bool {
 
 // detachObstacle explains why no standby is expected to fence the owner of g. It returns "" if one is, or if none is needed.
 func detachObstacle(s *state.State, f Facts, v nodeViews, g *state.Group) string {
-	overdue := g.LapseAt != 0 &&
-		slices.ContainsFunc(f.Revokes, func(r RevokeFact) bool { return r.Group == g.Name && r.Age >= ReplicaReportTimeout })
+	overdue := g.LapseAt != 0 && f.order(g.Name).Age >= ReplicaReportTimeout
 	for r := range g.ResourcesFencedByReplication() {
 		available := func(n ids.Node) bool { x := v.get(n); return x != nil && x.present && canDetach(s, r, n) }
 		switch standbys := s.InSyncStandbys(g, r); {

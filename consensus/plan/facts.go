@@ -22,7 +22,7 @@ type Facts struct {
 	// Settled is the time since this leader applied the first entry of its term. Earlier time does not count
 	// against any node.
 	//
-	// Settled, Uptime, NodeFact.Age, NodeFact.TickAge and RevokeFact.Age exclude time during which this process
+	// Settled, Uptime, NodeFact.Age, NodeFact.TickAge and OrderFact.Age exclude time during which this process
 	// did not run (rule 20).
 	Settled time.Duration `json:"settled"`
 	// Leaderless is how long this process knew of no leader before it was elected. It affects only reasons.
@@ -41,7 +41,7 @@ type Facts struct {
 	Fences     []FenceFact   `json:"fences,omitempty"`
 	// Devices holds the latest check of each fence device by each node that may use it.
 	Devices []DeviceFact `json:"devices,omitempty"`
-	Revokes []RevokeFact `json:"revokes,omitempty"`
+	Orders  []OrderFact  `json:"revokes,omitempty"`
 	Lapses  []LapseFact  `json:"lapses,omitempty"`
 	// Reach holds each node's report on its connectivity to the client network. Ahead records which nodes have
 	// reached more ping nodes than others, and for how long.
@@ -188,12 +188,6 @@ func (d BlockedPeerFact) remedy() string {
 	return fmt.Sprintf("see what picket status reports about %s", d.To)
 }
 
-// RevokeFact records how long ago the leader applied the revocation of a group.
-type RevokeFact struct {
-	Group ids.Group     `json:"group"`
-	Age   time.Duration `json:"age"`
-}
-
 // FailureFact records how long ago the leader applied the latest failure of a group on a node. Entry is the
 // failure's log index.
 type FailureFact struct {
@@ -212,7 +206,7 @@ func sortedFacts(f Facts) Facts {
 	})
 	f.Reach = sortedBy(f.Reach, func(r ReachFact) string { return string(r.Node) })
 	f.Ahead = sortedBy(f.Ahead, func(a PingLeadFact) string { return string(a.Node) + "/" + string(a.Than) })
-	f.Revokes = sortedBy(f.Revokes, func(r RevokeFact) string { return string(r.Group) })
+	f.Orders = sortedBy(f.Orders, func(r OrderFact) string { return string(r.Group) })
 	f.Lapses = sortedBy(f.Lapses, func(l LapseFact) string { return string(l.Group) })
 	f.Diverged = sortedBy(f.Diverged, func(d Divergence) string { return string(d.Node) })
 	f.ClientChecks = slices.Clone(f.ClientChecks)

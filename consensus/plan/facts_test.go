@@ -81,10 +81,10 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 					f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: l.Duration("age", 0)})
 				}
 			}
-		case "revoke":
+		case "revoke", "order":
 			// The leader has at most one such fact per group.
-			f.Revokes = slices.DeleteFunc(f.Revokes, func(r plan.RevokeFact) bool { return string(r.Group) == l.Word(1) })
-			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: ids.Group(l.Word(1)), Age: l.Duration("age", 0)})
+			f.Orders = slices.DeleteFunc(f.Orders, func(r plan.OrderFact) bool { return string(r.Group) == l.Word(1) })
+			f.Orders = append(f.Orders, plan.OrderFact{Group: ids.Group(l.Word(1)), Age: l.Duration("age", 0), Idle: l.Duration("idle", 0), Applied: l.Uint("applied", s.Index)})
 		case "doing":
 			d := plan.GroupActivity{Group: ids.Group(l.Word(1)), Resource: ids.Resource(l.Word(2)), Op: l.Args["op"],
 				Failed: l.HasWord("failed"), Unasked: l.HasWord("unasked"), Incomplete: l.HasWord("incomplete"), Why: l.Args["why"], For: l.Duration("for", 0)}

@@ -46,7 +46,7 @@ const (
 // and f that the forecast modifies.
 func newWorld(s state.State, f Facts, a Assumptions) *world {
 	f = sortedFacts(f).AtSteadyState(s) // Both calls copy slices that the forecast modifies.
-	f.Revokes = nil                     // Every owner that is asked to stop a group does so.
+	f.Orders = nil                      // Every owner does what it is asked to.
 	f.Lapses = nil                      // finishLapseWaits sets these after the fence devices have been tried.
 	s.Groups = slices.Clone(s.Groups)
 	for i := range s.Groups {

@@ -27,14 +27,37 @@ func (x *nodeView) unfinishedStopExclusion(s *state.State, conf *state.GroupConf
 	return x.stoppingReason(former)
 }
 
-// findMissingResource returns the reason why the owner cannot start a resource that the group has taken over from another group, or
-// the zero Reason. A stop that is still in progress is no such reason.
+// findMissingResource returns the reason why the owner cannot start a resource that the group has taken over from another group, or one
+// that replaces another. Otherwise it returns the zero Reason. A stop that is still in progress is no such reason.
 func (c *situation) findMissingResource() reason.Reason {
+	if a := c.failedReplacement(c.group.Owner.Node); a != nil {
+		why := addedFailureReason(c.group, *a)
+		why.Code = reason.ReplacementFailed
+		return why
+	}
 	former := c.s.AwaitedStop(c.group)
 	if former == nil || c.f.failedStop(former) == nil && !former.HasSuspendedDisk() {
 		return reason.Reason{}
 	}
 	return c.v.get(former.Owner.Node).stoppingReason(former)
+}
+
+// failedReplacement returns a resource that has replaced another and has failed to start on node n, or nil.
+func (p *placement) failedReplacement(n ids.Node) *state.AddedResource {
+	for i := range p.group.Added {
+		if a := &p.group.Added[i]; slices.Contains(a.FailedOn, n) {
+			return a
+		}
+	}
+	return nil
+}
+
+// replacementRank returns 1 if a replacement has failed on node n, and 0 otherwise.
+func (p *placement) replacementRank(n ids.Node) int {
+	if p.failedReplacement(n) != nil {
+		return 1
+	}
+	return 0
 }
 
 // lacksResource applies to a running group with a resource that its owner must first stop for another group. It relies on the log,

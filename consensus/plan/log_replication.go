@@ -86,23 +86,6 @@ func (p *placement) livenessWaitReason(s state.State, v nodeViews) reason.Reason
 	return reason.New(reason.WaitsForLog, "node", string(p.best.Node))
 }
 
-// stalledGrantReason returns the reason to revoke a group that its owner x has not started because it has stopped storing
-// the Raft log, or the zero Reason.
-//
-// Rule 20 does not end such an ownership if x keeps renewing its lease for other groups, as it does while its disk hangs.
-// The revocation does: x either catches up and releases the group, or the stop fails under rule 22.
-func (p *placement) stalledGrantReason(s state.State, f Facts, v nodeViews, x *nodeView) reason.Reason {
-	if f.activity(p.group) != nil {
-		return reason.Reason{} // The owner has begun the start, and can report its result without storing the log.
-	}
-	t := timingOf(s)
-	t.Dead = t.OwnerLostTimeout()
-	if p.group.Phase != state.PhaseGranted || !x.renewsLease || x.fact.IsReplicating(t) || !isWantedElsewhere(s, f, v, p.group) {
-		return reason.Reason{}
-	}
-	return x.replicationProblem(t)
-}
-
 // logWarningFactor is the multiple of the Dead timeout for which a node's Raft log must be stalled before a
 // condition reports it. The node is excluded after one timeout, but a machine that is briefly busy needs no
 // warning.

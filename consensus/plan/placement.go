@@ -131,7 +131,7 @@ func (c *situation) place() {
 }
 
 // candidateOrder returns the group's nodes in order of preference, ignoring connectivity. The target of an
-// operator's move comes first. The rest are ordered by the client check, recent failures, replica score,
+// operator's move comes first. The rest are ordered by a failed replacement, the client check, recent failures, replica score,
 // degraded replicas, the colocated groups that could not follow, the need to displace another group, a resource
 // that the owner cannot start, their rank for a read group, the preferences, and finally their configured order.
 func (p *placement) candidateOrder(s *state.State) []ids.Node {
@@ -142,7 +142,7 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 		order = moveToBack(order, g.Fenced.Node) // Another failed stop there would block the group (rule 22).
 	}
 	slices.SortStableFunc(order, func(a, b ids.Node) int {
-		reachability := p.clientCheckRank(a) - p.clientCheckRank(b)
+		reachability := cmp.Or(p.replacementRank(a)-p.replacementRank(b), p.clientCheckRank(a)-p.clientCheckRank(b))
 		if reachability != 0 && p.ranksByClientCheckFirst() {
 			return reachability
 		}
@@ -300,7 +300,7 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 	case s.IsUnmanaged(p.group):
 		return reason.Reason{}
 	case p.group.Stopped:
-		return stoppedReason(&s.Config, p.group)
+		return stoppedReason(&s, p.group)
 	case x.node.Leaving:
 		return reason.New(reason.CleanStop, "node", owner)
 	case evicting != state.Unrestricted && !evicting.IsOfGroup():
@@ -317,7 +317,7 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 	if why := r.releaseReason(s, all, at, x.node.Name); !why.IsZero() {
 		return why
 	}
-	if why := p.stalledGrantReason(s, f, v, x); !why.IsZero() {
+	if why := p.overdueReleaseReason(s, f, v); !why.IsZero() {
 		return why
 	}
 	if why := p.replicaReleaseReason(&s); !why.IsZero() {
@@ -336,13 +336,13 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 	case p.group.Why.Code == reason.PowerOffRisked && x.excluded.Code == reason.LateAttempt:
 		return x.excluded
 	}
-	if full := x.diskSpaceExclusion(p.group); !full.IsZero() {
+	if full := x.diskSpaceExclusion(p.group); !full.IsZero() && failurePenalty(p.group, p.best.Node) == 0 {
 		return full
 	}
 	if why := p.clientCheckReleaseReason(); !why.IsZero() {
 		return why
 	}
-	if !p.missingResource.IsZero() {
+	if !p.missingResource.IsZero() && p.failedReplacement(p.best.Node) == nil {
 		return p.missingResource
 	}
 	if worse, left := p.connectivity.moveReason(x.node.Name, p.best.Node); !worse.IsZero() {

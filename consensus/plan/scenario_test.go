@@ -141,7 +141,7 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	checkPartialPlans(t, s, f, p)
 	rng := rand.New(rand.NewSource(1))
 	g := f
-	g.Nodes, g.Fences, g.Devices, g.Revokes = slices.Clone(f.Nodes), slices.Clone(f.Fences), slices.Clone(f.Devices), slices.Clone(f.Revokes)
+	g.Nodes, g.Fences, g.Devices, g.Orders = slices.Clone(f.Nodes), slices.Clone(f.Fences), slices.Clone(f.Devices), slices.Clone(f.Orders)
 	rng.Shuffle(len(g.Nodes), func(i, j int) { g.Nodes[i], g.Nodes[j] = g.Nodes[j], g.Nodes[i] })
 	rng.Shuffle(len(g.Fences), func(i, j int) { g.Fences[i], g.Fences[j] = g.Fences[j], g.Fences[i] })
 	rng.Shuffle(len(g.Devices), func(i, j int) { g.Devices[i], g.Devices[j] = g.Devices[j], g.Devices[i] })
@@ -154,7 +154,7 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	rng.Shuffle(len(g.Endings), func(i, j int) { g.Endings[i], g.Endings[j] = g.Endings[j], g.Endings[i] })
 	g.Lapses = slices.Clone(f.Lapses)
 	rng.Shuffle(len(g.Lapses), func(i, j int) { g.Lapses[i], g.Lapses[j] = g.Lapses[j], g.Lapses[i] })
-	rng.Shuffle(len(g.Revokes), func(i, j int) { g.Revokes[i], g.Revokes[j] = g.Revokes[j], g.Revokes[i] })
+	rng.Shuffle(len(g.Orders), func(i, j int) { g.Orders[i], g.Orders[j] = g.Orders[j], g.Orders[i] })
 	if a, b := plan.Render(p), plan.Render(plan.Decide(s, g)); a != b {
 		t.Fatalf("the plan depends on the order of the facts:\n%s\nor\n%s", a, b)
 	}

@@ -148,7 +148,9 @@ func (c *situation) statusOfStarted() (status state.GroupState, why reason.Reaso
 	if c.group.Phase != state.PhaseStarted {
 		return "", why
 	}
-	if activity := c.f.activity(c.group); activity != nil && !c.clients.unreachable {
+	if activity := c.f.activity(c.group); activity != nil && activity.Op == OpExtend {
+		return state.GroupRunning, silencedReason(&c.s, &c.f, c.group, activity)
+	} else if activity != nil && !c.clients.unreachable {
 		return activity.groupStatus(c.group)
 	}
 	for _, rule := range runningReasons {
@@ -225,10 +227,17 @@ func (p *placement) ownershipReason(s *state.State) reason.Reason {
 
 // stoppedReason returns the reason for a stopped group: an operator's command, or 'start: false' on the group
 // or on one that it depends on.
-func stoppedReason(c *state.Config, g *state.Group) reason.Reason {
-	switch origin := c.StartDisabledBy(g.Name); origin {
+func stoppedReason(s *state.State, g *state.Group) reason.Reason {
+	switch origin := s.Config.StartDisabledBy(g.Name); origin {
 	case "":
-		return reason.New(reason.GroupStopped, "group", string(g.Name), "by", cmp.Or(g.StoppedBy, "an operator"))
+		why := reason.New(reason.GroupStopped, "group", string(g.Name), "by", cmp.Or(g.StoppedBy, "an operator"))
+		const first = "before the group can be started again, run"
+		if g.Unmanaged {
+			return why.WithRemedy(reason.Run(first, "picket group manage "+string(g.Name)))
+		} else if s.IsUnmanaged(g) {
+			return why.WithRemedy(reason.Run(first, "picket node online "+string(g.Owner.Node)))
+		}
+		return why
 	case g.Name:
 		return reason.New(reason.GroupStartFalse, "group", string(origin))
 	default:
@@ -243,7 +252,7 @@ func (p *placement) unownedStatus(s *state.State, f Facts, v nodeViews) (state.G
 	case g.Unmanaged && p.conf != nil:
 		return state.GroupUnmanaged, unmanagedReason(f, g)
 	case g.Stopped:
-		return state.GroupStopped, stoppedReason(&s.Config, g)
+		return state.GroupStopped, stoppedReason(s, g)
 	case p.conf == nil:
 		return state.GroupStopped, reason.New(reason.Removed)
 	case g.Halted != "":

@@ -9,19 +9,19 @@ import (
 )
 
 // stopFailureReason returns the reason why the stop of group g counts as failed, or the zero Reason. A stop has
-// failed if the owner reported so, or if the revocation is long past its deadline (rule 22).
+// failed if the owner reported so, or if it has missed the deadline of the revocation (rules 22 and 35).
 func stopFailureReason(s state.State, f Facts, g *state.Group) reason.Reason {
 	if g.Phase == state.PhaseStopFailed {
 		return g.Why
 	}
-	deadline := g.RevokeFor + timingOf(s).OwnerLostTimeout()
-	for _, r := range f.Revokes {
-		if g.Phase == state.PhaseRevoked && r.Group == g.Name && r.Age > deadline && f.Settled > deadline {
-			return reason.New(reason.StopFailed, "node", string(g.Owner.Node), "group", string(g.Name), "why",
-				"the node did not report a result within "+formatDuration(r.Age))
-		}
+	if g.Phase != state.PhaseRevoked {
+		return reason.Reason{}
 	}
-	return reason.Reason{}
+	missed := missedDeadline(&s, &f, g)
+	if missed.IsZero() {
+		return missed
+	}
+	return reason.New(reason.StopFailed, "node", string(g.Owner.Node), "group", string(g.Name), "why", "the node did not report a result within "+missed.Get("age"))
 }
 
 // stopFailureFenceReason returns the reason to fence a boot because it failed to stop a group. It returns the

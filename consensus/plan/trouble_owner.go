@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -15,7 +16,7 @@ func (c *troubleCase) awaitsDaemon() *Trouble {
 	owner, grace := c.group.Owner, timingOf(c.s).RestartGrace
 	x, _ := c.f.node(owner.Node)
 	isInGrace := x.Refused && x.Boot == owner.Boot && x.Age < grace && !c.s.IsMarkedForFencing(owner.Node, owner.Boot)
-	if c.code() != reason.WaitsForFence || c.group.Phase != state.PhaseStarted || !isInGrace {
+	if c.code() != reason.WaitsForFence || c.group.Phase != state.PhaseStarted || !isInGrace || c.lacksReplacement() != nil {
 		return nil
 	}
 	cause := reason.Remark("the group is still running but is not monitored; {node} is fenced unless its daemon returns within {grace}",
@@ -152,16 +153,26 @@ func (c *troubleCase) hasUnheardOwner() *Trouble {
 	return &Trouble{Silent: true, Problem: reason.New(reason.NodeLost, "node", c.owner(), "why", neverHeardText).Problem(c.owner())}
 }
 
-// hasExpiredLease applies if the cluster has just been without a leader for longer than a lease lasts, and the owner has not
-// renewed its lease since. The Raft log shows the group as running until the owner has reported its stop.
+// hasExpiredLease applies if the owner has not renewed its lease for so long that it must have stopped the group, or that its addresses
+// have expired. The Raft log shows the group as running until the owner has reported its stop.
 func (c *troubleCase) hasExpiredLease() *Trouble {
 	x, _ := c.f.node(c.group.Owner.Node)
-	lease := timingOf(c.s).Lease
-	if !c.isRunning() || c.f.Leaderless < lease || c.f.Settled >= lease || x.hasRenewedWithin(lease) || c.s.IsKeptWithoutQuorum(c.group) {
+	t := timingOf(c.s)
+	if !c.isRunning() || c.s.IsKeptWithoutQuorum(c.group) {
 		return nil
 	}
-	cause := reason.Remark("the lease of {node} expired while the cluster had no leader, and the node has not reported since", "node", c.owner())
+	age, limit := c.f.Settled+c.f.Leaderless, t.Lease-t.StopBudget
+	if x.TickAge >= 0 && (x.TickAge < c.f.Settled || !x.NeverRenewed) {
+		age = x.TickAge
+	}
+	if proof := c.group.Proof(); proof.Lifetime > 0 {
+		limit = min(limit, proof.ServingWindow())
+	}
+	if age < limit {
+		return nil
+	}
+	cause := reason.Remark("the lease of {node} has expired, and the node has not reported since", "node", c.owner())
 	p := reason.Problem{Code: reason.LeaseLost, Causes: []reason.Cause{cause}}
-	p.SetDeadline(lease - c.f.Settled)
-	return &Trouble{Silent: true, Problem: p}
+	p.SetDeadline(max(t.OwnerLostTimeout()-min(age, c.f.Settled), time.Second))
+	return &Trouble{Silent: true, For: age - limit, Problem: p}
 }

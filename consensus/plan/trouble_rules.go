@@ -29,6 +29,7 @@ type troubleCase struct {
 var troubleRules = []func(*troubleCase) *Trouble{
 	(*troubleCase).lacksElectedLeader,
 	(*troubleCase).isLeftStopped,
+	(*troubleCase).hasUnresponsiveOwner,
 	(*troubleCase).lacksCarrier,
 	(*troubleCase).hasFailedLocalProbes,
 	(*troubleCase).failsWhileUnmanaged,
@@ -37,7 +38,7 @@ var troubleRules = []func(*troubleCase) *Trouble{
 	(*troubleCase).hasInconclusiveCheck,
 	(*troubleCase).startsAfterFailure,
 	(*troubleCase).stopsSlowly,
-	(*troubleCase).awaitsStartOfOther,
+	(*troubleCase).awaitsOtherGroup,
 	(*troubleCase).isInLongTransition,
 	(*troubleCase).awaitsDaemon,
 	(*troubleCase).isHeldOrFailed,
@@ -164,7 +165,7 @@ func (c *troubleCase) failsWhileUnmanaged() *Trouble {
 		reason.Do("fix the resource on " + c.owner()),
 		reason.Run("or, to have it restarted automatically, run", resumeCommand(c.view.Reason)),
 	}
-	return &Trouble{Down: a.Failed, Silent: !a.Failed, Ordered: true, Problem: p}
+	return &Trouble{Down: a.Failed, Silent: !a.Failed, For: a.For, Ordered: true, Problem: p}
 }
 
 func (c *troubleCase) recoversSlowly() *Trouble {
@@ -206,20 +207,26 @@ func (c *troubleCase) deniesService() *Trouble {
 	return t
 }
 
-// lacksReplacement applies if a new configuration has stopped a resource, and the one that takes its place fails to start.
+// lacksReplacement applies if a new configuration has stopped a resource, and the one that takes its place does not run.
 func (c *troubleCase) lacksReplacement() *Trouble {
-	i := slices.IndexFunc(c.group.Added, func(a state.AddedResource) bool { return a.ReplacedAt != 0 && a.Why != "" })
-	if i < 0 || !c.view.Is(state.GroupRunning, state.GroupUnmanaged) {
+	isUnmanaged := c.view.Is(state.GroupUnmanaged)
+	isLate := len(c.group.Dropped) == 0 && c.f.order(c.group.Name).Age >= briefSwitchover
+	i := slices.IndexFunc(c.group.Added, func(a state.AddedResource) bool { return a.ReplacedAt != 0 && (a.Why != "" || isLate) })
+	if i < 0 {
 		return nil
 	}
 	added := c.group.Added[i]
+	if added.Why == "" {
+		p := c.problem(reason.Remark("{resource} replaces another resource, and has not started yet", "resource", string(added.Resource)))
+		return &Trouble{Down: true, Ordered: true, Problem: p}
+	}
 	why := addedFailureReason(c.group, added)
 	p := reason.Problem{
 		Code:   why.Code,
 		Causes: []reason.Cause{why.CauseAs("{resource} has replaced another resource, but fails to start on {node}: {why}")},
 		Remedy: reason.Remedy{reason.Do("fix the cause, and picket retries automatically")},
 	}
-	if !c.isRunning() {
+	if isUnmanaged {
 		p.Remedy = reason.Remedy{reason.Run("fix the cause, then run", resumeCommand(c.view.Reason))}
 	}
 	if added.ReplacedAt == c.s.Revision {
@@ -324,8 +331,8 @@ func whyStep(g ids.Group) reason.Step {
 	return reason.Run("to see any output or response of the service, run", "picket why "+string(g))
 }
 
-func (c *troubleCase) awaitsStartOfOther() *Trouble {
-	if !c.view.Is(state.GroupStarting) || !c.ownOutage.isReportable() || c.outage.isReportable() {
+func (c *troubleCase) awaitsOtherGroup() *Trouble {
+	if !c.isInTransition() || !c.ownOutage.isReportable() || c.outage.isReportable() {
 		return nil
 	}
 	r, name := c.view.Reason, string(c.group.Name)

@@ -35,3 +35,19 @@ func TestAppendInParts(t *testing.T) {
 		}
 	}
 }
+
+func TestPartsAreBoundedInBytes(t *testing.T) {
+	req := new(raft.AppendEntriesRequest)
+	for _, size := range []int{10, 3 * maxCatchUpBytes, maxCatchUpBytes / 2, maxCatchUpBytes / 2, 1} {
+		req.Entries = append(req.Entries, &raft.Log{Data: make([]byte, size)})
+	}
+	var resp raft.AppendEntriesResponse
+	var lengths []int
+	err := appendInParts(req, &resp, func(q *raft.AppendEntriesRequest) error {
+		lengths, resp.Success = append(lengths, len(q.Entries)), true
+		return nil
+	})
+	if want := []int{1, 1, 2, 1}; err != nil || !slices.Equal(lengths, want) {
+		t.Errorf("the parts have %v entries, want %v; error %v", lengths, want, err)
+	}
+}

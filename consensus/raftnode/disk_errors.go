@@ -17,7 +17,7 @@ func DiskErrorAdvice(err error, path string) string {
 		return ""
 	case isBackingDeviceFull(err, path):
 		return "there was no space for " + path + ", although df shows free space: check dmesg to see whether the underlying storage (a thin pool or a sparse image) is full, and extend it"
-	case isNoSpace(err):
+	case IsNoSpace(err):
 		return "the file system of " + path + " is full: free up space there (df -h and df -i show the usage); no committed data has been lost"
 	case errors.Is(err, unix.EROFS):
 		return "the file system of " + path + " is read-only, usually because of a disk error: check dmesg, repair the file system, and reboot"
@@ -27,8 +27,8 @@ func DiskErrorAdvice(err error, path string) string {
 	return ""
 }
 
-// isNoSpace reports whether err is due to a full disk or an exceeded quota.
-func isNoSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+// IsNoSpace reports whether err is due to a full disk or an exceeded quota.
+func IsNoSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
 // isBackingDeviceFull reports whether err is ENOSPC although the file system has free space. An overcommitted
 // device fails writes with ENOSPC (BLK_STS_NOSPC in block/blk-core.c), and fsync(2) passes that error on. btrfs
@@ -47,7 +47,7 @@ func withDiskAdvice(err error, path, rejoinAdvice string) error {
 	if advice == "" || strings.Contains(err.Error(), advice) {
 		return err
 	}
-	if isNoSpace(err) { // The advice comes first, because the error is reported to others as a single line.
+	if IsNoSpace(err) { // The advice comes first, because the error is reported to others as a single line.
 		return fmt.Errorf("%s (%w)", advice, err)
 	}
 	return fmt.Errorf("%w: %s; if data was lost, %s", err, advice, rejoinAdvice)

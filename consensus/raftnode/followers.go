@@ -187,3 +187,11 @@ func (n *Node) UnresponsivePeers(limit time.Duration) []ids.Node {
 	slices.Sort(out)
 	return out
 }
+
+// OldestUncommitted returns the index of the oldest entry that waits only for this leader's followers, or 0.
+func (n *Node) OldestUncommitted() uint64 {
+	if commit := n.raft.CommitIndex(); n.IsLeader() && n.raft.LastIndex() > commit && n.StoreStall() == 0 {
+		return commit + 1
+	}
+	return 0
+}

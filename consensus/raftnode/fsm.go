@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
@@ -16,6 +17,10 @@ type fsmAdapter struct {
 	applied     atomic.Uint64
 	appliedTerm atomic.Uint64 // term of the latest command that was applied from the log
 	fatal       func(error)
+
+	beforeSnapshot func() error
+	replayBytes    int           // size of the entries that were applied since the latest snapshot
+	snapshotDue    chan struct{} // signaled while that exceeds maxReplayBytes
 }
 
 var _ raft.BatchingFSM = (*fsmAdapter)(nil)
@@ -59,13 +64,27 @@ func (m *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
 			m.appliedTerm.Store(first.Term)
 		}
 	}
+	m.countReplayBytes(logs)
 	return results
+}
+
+func (m *fsmAdapter) countReplayBytes(logs []*raft.Log) {
+	for _, l := range logs {
+		m.replayBytes += len(l.Data)
+	}
+	if m.replayBytes > maxReplayBytes {
+		select {
+		case m.snapshotDue <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // Snapshot captures the current state. Raft writes it to disk while later entries are being applied.
 func (m *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
+	m.replayBytes = 0
 	b, err := m.fsm.Snapshot()
-	if err != nil {
+	if err = errors.Join(err, m.beforeSnapshot()); err != nil {
 		err = fmt.Errorf("take a snapshot of the state: %w", err)
 		m.fatal(err)
 		return nil, err

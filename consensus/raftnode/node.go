@@ -44,7 +44,7 @@ type Node struct {
 	leaderCh chan bool
 	quit     chan struct{}
 	stopOnce sync.Once
-	reloadMu sync.Mutex // serializes calls to Reload
+	reloadMu sync.Mutex // serializes changes of Raft's configuration
 
 	mu            sync.Mutex // guards this group of fields; prevents wg.Go after wg.Wait
 	closed        bool

@@ -44,7 +44,8 @@ func openLocked(o Options, lock *os.File) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{opts: o, log: o.Logger, store: s, lock: lock, starts: starts, pendingSlots: make(chan struct{}, maxPending),
-		commits: newCommitMonitor(time.Now), leaderCh: make(chan bool, 16), quit: make(chan struct{}), fsm: &fsmAdapter{fsm: o.FSM, fatal: s.fail}}
+		commits: newCommitMonitor(time.Now), leaderCh: make(chan bool, 16), quit: make(chan struct{})}
+	n.fsm = &fsmAdapter{fsm: o.FSM, fatal: s.fail, beforeSnapshot: n.limitTrailingLogs, snapshotDue: make(chan struct{}, 1)}
 	if err := n.startRaft(); err != nil {
 		if first := fatals.heldError(); first != nil {
 			err = first
@@ -54,6 +55,7 @@ func openLocked(o Options, lock *os.File) (*Node, error) {
 	fatals.release()
 	n.spawn(n.reportLeadershipChanges)
 	n.spawn(n.pollWhileLeaderless)
+	n.spawn(n.snapshotWhenDue)
 	return n, nil
 }
 

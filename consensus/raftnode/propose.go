@@ -184,7 +184,7 @@ func (n *Node) runLeaderCall(ctx context.Context, call func() raft.Future) error
 }
 
 // Snapshot takes a snapshot now and compacts the log. The node also does this automatically after
-// Options.SnapshotThreshold entries.
+// Options.SnapshotThreshold entries or maxReplayBytes.
 func (n *Node) Snapshot(ctx context.Context) error {
 	done := make(chan error, 1)
 	if !n.spawn(func() { done <- n.waitFuture(n.raft.Snapshot()) }) {

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -65,6 +66,39 @@ func TestReplayIsShort(t *testing.T) {
 		if got := m.node.snaps.latestIndex(); got < writers*each {
 			t.Errorf("the replay of %d entries begins after entry %d", m.node.OpenedAt(), got)
 		}
+	})
+}
+
+// firstByteFSM keeps the snapshots of large entries small.
+type firstByteFSM struct{ FSM }
+
+func (f firstByteFSM) Apply(index, term uint64, data []byte) any {
+	return f.FSM.Apply(index, term, data[:1])
+}
+
+// TestLargeEntriesAreCompacted checks that neither the log nor the replay grows with the number of large entries, also across restarts.
+func TestLargeEntriesAreCompacted(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		m := c.members[0]
+		c.tuneOptions = func(o *Options) { o.FSM = firstByteFSM{o.FSM} }
+		c.bootstrap()
+		const size, rounds, each = maxReplayBytes / 4, 4, 20
+		for range rounds {
+			for range each {
+				c.propose(strings.Repeat("x", size))
+			}
+			synctest.Wait()
+			c.stop(m)
+			c.start(m)
+			first, err := m.node.store.FirstIndex()
+			stored, replayed := m.node.OpenedAt()-first, m.node.OpenedAt()-m.node.snaps.latestIndex()
+			if err != nil || replayed > maxReplayBytes/size+2 || stored > (maxTrailingBytes+maxReplayBytes)/size+2*rounds {
+				t.Fatalf("the log has %d entries, of which %d are replayed; error %v", stored, replayed, err)
+			}
+			c.waitForLeader()
+		}
+		c.waitForAgreement(rounds * each)
 	})
 }
 

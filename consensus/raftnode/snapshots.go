@@ -161,7 +161,7 @@ func (sn *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, err
 // in its file_snapshot.go). Any other error is fatal.
 func (sn *snapshotStore) handleWriteError(op string, end logPosition, err error) error {
 	err = fmt.Errorf("%s a snapshot next to %s: %w", op, sn.store.path, err)
-	if !isNoSpace(err) {
+	if !IsNoSpace(err) {
 		sn.store.fail(err)
 		return err
 	}

@@ -45,6 +45,7 @@ type store struct {
 	calls        callTimer
 	highestTerm  maxTerm
 	internal     internalRuns
+	large        largeEntries
 	wrapBackend  func(storeBackend) storeBackend
 }
 
@@ -167,6 +168,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 	s.internal.record(ls)
 	out := make([]*raft.Log, len(ls))
 	for i, l := range ls {
+		s.large.record(l)
 		c := *l
 		c.Data = binary.BigEndian.AppendUint32(append(make([]byte, 0, len(l.Data)+crcLen), l.Data...), s.logCRC(l, l.Data))
 		out[i] = &c
@@ -176,6 +178,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 
 // DeleteRange deletes the entries from lo to hi, inclusive.
 func (s *store) DeleteRange(lo, hi uint64) error {
+	s.large.forget(lo, hi)
 	return s.guardCall("delete entries", func() error { return s.backend.DeleteRange(lo, hi) })
 }
 

@@ -220,6 +220,7 @@ func (s *store) checkLog(snap uint64) error {
 		if err != nil {
 			return err
 		}
+		s.large.record(&l)
 	}
 	if last > snap && first > snap+1 {
 		return storeDamagedError(s.path, s.rejoinAdvice, fmt.Sprintf("entries %d to %d are missing", snap+1, first-1))

@@ -299,15 +299,18 @@ const (
 // Codes for Raft log replication, local storage problems, the lack of a leader, and resources that also run on
 // a node other than their owner.
 const (
-	Leaderless   Code = "LEADERLESS"
-	LogUnreached Code = "LOG_UNREACHED"
-	LogStands    Code = "LOG_STANDS_STILL"
-	LogBehind    Code = "LOG_BEHIND"
-	WaitsForLog  Code = "WAITS_FOR_LOG"
-	DiskHangs    Code = "DISK_HANGS"
-	NetworkHangs Code = "NETWORK_HANGS"
-	DiskFull     Code = "DISK_FULL"
-	DiskReadOnly Code = "DISK_READ_ONLY"
+	Leaderless        Code = "LEADERLESS"
+	LogUnreached      Code = "LOG_UNREACHED"
+	LogStands         Code = "LOG_STANDS_STILL"
+	ReplacementFailed Code = "REPLACEMENT_FAILED"
+	OrderOverdue      Code = "ORDER_OVERDUE"
+	GroupSilenced     Code = "GROUP_SILENCED"
+	LogBehind         Code = "LOG_BEHIND"
+	WaitsForLog       Code = "WAITS_FOR_LOG"
+	DiskHangs         Code = "DISK_HANGS"
+	NetworkHangs      Code = "NETWORK_HANGS"
+	DiskFull          Code = "DISK_FULL"
+	DiskReadOnly      Code = "DISK_READ_ONLY"
 	// Files that the daemon needs for its next start were deleted while it was running.
 	FilesGone      Code = "FILES_GONE"
 	FilesRewritten Code = "FILES_REWRITTEN"
@@ -369,7 +372,7 @@ const (
 	LeaderDeaf     Code = "LEADER_DEAF"
 	KeyRotating    Code = "KEY_ROTATING"
 
-	LeaderNoHeartbeats Code = "LEADER_NO_HEARTBEATS"
+	LeaderSlow Code = "LEADER_SLOW"
 
 	CertRenewed    Code = "CERT_RENEWED"
 	CertNotRenewed Code = "CERT_NOT_RENEWED"

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing/synctest"
 	"time"
 
@@ -15,9 +16,10 @@ const maxPagesPerOutage = 4
 
 // page is a critical incident that the receiver has opened.
 type page struct {
-	at     time.Duration
-	groups []string
-	text   string
+	at       time.Duration
+	groups   []string
+	text     string
+	incident string
 }
 
 // alertJudge runs the daemon's Notifier on every node, and compares the pages with the ground truth. It uses the status
@@ -32,7 +34,10 @@ type alertJudge struct {
 	pageWithin     time.Duration
 	cutOff         map[ids.Node]bool // the nodes that cannot reach the receiver
 	dropsProposals bool
+	// acceptsOpenIncident lets the page of an earlier outage count while its incident is open, and lets each fault cause further pages.
+	acceptsOpenIncident bool
 
+	couldPage   timelines[ids.Node]
 	pages       []page
 	firingUntil map[string]time.Time
 	// verified is when an outage was last old enough to be judged.
@@ -41,7 +46,7 @@ type alertJudge struct {
 
 func newAlertJudge(w *World, pageWithin time.Duration) *alertJudge {
 	j := &alertJudge{statusJudge: newStatusJudge(w), notifiers: map[*process]*alertNode{}, applied: map[ids.Node]state.State{},
-		pageWithin: pageWithin, cutOff: map[ids.Node]bool{}, firingUntil: map[string]time.Time{}}
+		pageWithin: pageWithin, cutOff: map[ids.Node]bool{}, firingUntil: map[string]time.Time{}, couldPage: timelines[ids.Node]{}}
 	w.observer = j
 	return j
 }
@@ -54,7 +59,9 @@ func (j *alertJudge) close() {
 	time.Sleep(time.Second) // A Notifier may not have started yet.
 }
 
-func (j *alertJudge) canPage(m *machine) bool { return m.proc.isResponsive() && !j.cutOff[m.name] }
+func (j *alertJudge) canPage(m *machine) bool {
+	return m.proc.isResponsive() && m.isReachable() && !j.cutOff[m.name]
+}
 
 func (j *alertJudge) stepped() {
 	w := j.w
@@ -85,6 +92,7 @@ func (j *alertJudge) stepped() {
 
 func (j *alertJudge) updateNodes() {
 	for _, m := range j.w.machines {
+		j.couldPage.get(m.name).record(j.w.now, m.isReachable())
 		if !m.proc.isResponsive() {
 			continue
 		}
@@ -114,27 +122,31 @@ func (j *alertJudge) forwardProposals(n *alertNode) {
 
 func (j *alertJudge) checkPages(group ids.Group) {
 	now := j.w.now
-	down, count := j.truth.down.get(group).age(now), 0
+	down, count, isOpen := j.truth.down.get(group).age(now), 0, false
 	for _, p := range j.pages {
-		if !slices.Contains(p.groups, string(group)) {
+		// A node that lacks the log pages under a group's former name.
+		if !slices.ContainsFunc(p.groups, func(g string) bool { return strings.TrimSuffix(g, "-new") == strings.TrimSuffix(string(group), "-new") }) {
 			continue
 		}
 		if p.at >= now-down {
 			count++
 		}
-		if p.at == now && !j.truth.doubtful.get(group).during(now-time.Minute, now) {
+		isOpen = isOpen || j.firingUntil[p.incident].After(time.Now())
+		if p.at == now && (j.disturbances == nil || strings.Contains(p.text, string(group))) && !j.truth.doubtful.get(group).during(now-time.Minute, now) {
 			j.reportOnce("FALSE PAGE", "%s is served: %s", group, p.text)
 		}
 	}
-	if count > maxPagesPerOutage {
+	if count > maxPagesPerOutage && !j.acceptsOpenIncident {
 		j.reportOnce("TOO MANY PAGES", "one outage of %s has caused %d pages", group, count)
 	}
-	hadTime := func(m *machine) bool { return j.canPage(m) && now-m.proc.runningSince > j.pageWithin }
+	hadTime := func(m *machine) bool {
+		return j.canPage(m) && now-m.proc.runningSince > j.pageWithin && j.couldPage.get(m.name).age(now) > j.pageWithin
+	}
 	if down <= j.pageWithin || j.truth.unwanted.get(group).during(now-down, now) || !slices.ContainsFunc(j.w.machines, hadTime) {
 		return
 	}
 	j.verified = now
-	if count == 0 {
+	if !isOpen || count == 0 && !j.acceptsOpenIncident {
 		j.reportOnce("LOST PAGE", "%s has been down for %v", group, down.Round(time.Second))
 	}
 }

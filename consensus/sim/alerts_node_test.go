@@ -100,7 +100,7 @@ func (n *alertNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	for _, a := range list {
 		key, isFiring := a.Labels["incident"], a.EndsAt.After(time.Now())
 		if isFiring && !j.firingUntil[key].After(time.Now()) && a.Labels["severity"] == "critical" {
-			j.pages = append(j.pages, page{j.w.now, strings.Fields(a.Annotations["groups"]), a.Annotations["description"]})
+			j.pages = append(j.pages, page{j.w.now, strings.Fields(a.Annotations["groups"]), a.Annotations["description"], key})
 		}
 		j.firingUntil[key] = a.EndsAt
 	}

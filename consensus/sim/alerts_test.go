@@ -208,7 +208,7 @@ func runAlertScenario(t *testing.T, seed uint64, s alertScenario, disturbances i
 		w.start()
 		w.run(10 * time.Second)
 		c := w.baseConfig()
-		c.Alerts = []state.AlertTarget{{ID: "pager", Webhook: &state.AlertWebhook{URL: "http://127.0.0.1/api/v2/alerts", Format: state.HookAlertmanager}}}
+		c.Alerts = pagerTargets
 		w.applyConfig(c)
 		w.run(time.Second)
 		s.play(j)

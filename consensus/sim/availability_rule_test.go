@@ -11,7 +11,8 @@ import (
 )
 
 // This file states the availability rule: if a quorum exists and some node could safely run a group, clients are served within
-// availabilityBound. It judges by the machines and the committed log, and does not consult the planner.
+// availabilityBound. It takes the operator's orders and the owners from the log. A decision of picket excuses an outage only as far as the
+// history of the machines bears it out.
 
 const (
 	// availabilityBound is how long a group may be down without an excuse after the latest fault or command.
@@ -20,31 +21,55 @@ const (
 	availabilityInterval = 250 * time.Millisecond
 	// fenceReactionTime is how long picket may take to open a fence and read the power state, once it is allowed to.
 	fenceReactionTime = time.Second
+	// powerOffLifetime is how long after an attempt has begun its command may take effect.
+	powerOffLifetime = 2*bmcSessionLifetime + 5*time.Second
 )
 
-// availabilityJudge applies the availability rule to a world with three voters.
+// An excuse is a reason why the rule does not require a group to be served.
+type excuse string
+
+const (
+	noExcuse        excuse = "no excuse"
+	excuseQuorum    excuse = "no quorum"
+	excuseUnmanaged excuse = "left to the operator"
+	excuseProof     excuse = "no proof that the owner has stopped"
+	excuseHungStart excuse = "a start hangs within its timeout"
+	excuseStandbys  excuse = "too few standbys"
+	excuseNoNode    excuse = "no node can run it"
+)
+
+// availabilityJudge applies the availability rule to a world.
 type availabilityJudge struct {
 	*World
+	machineHistory
 	// unexcused is how long each group has been down without an excuse since the latest disturbance. It is a sum, so that a
 	// group that runs briefly between failures does not escape the rule.
 	unexcused map[ids.Group]time.Duration
 	// lastUnexcusedAt is when a group was last found in that situation, and longest is the largest sum so far.
-	lastUnexcusedAt, longest time.Duration
-	keptEpochs               map[ids.Epoch]bool   // see noteIfKept
-	beforeRestore            map[*machine]history // see restoreSnapshots
+	disturbedAt, lastUnexcusedAt, longest time.Duration
+	disturbances                          []time.Duration
+	downtime                              map[excuse]time.Duration // of all wanted groups
+	beforeRestore                         map[*machine]history     // see restoreSnapshots
+}
+
+func newAvailabilityJudge(w *World) *availabilityJudge {
+	j := &availabilityJudge{World: w, machineHistory: newMachineHistory(), downtime: map[excuse]time.Duration{}}
+	j.noteDisturbance()
+	return j
 }
 
 // noteDisturbance gives the cluster a new allowance of time.
 func (j *availabilityJudge) noteDisturbance() {
-	j.unexcused, j.lastUnexcusedAt = map[ids.Group]time.Duration{}, j.now
+	j.unexcused, j.disturbedAt, j.lastUnexcusedAt = map[ids.Group]time.Duration{}, j.now, j.now
+	j.disturbances = append(j.disturbances, j.now)
 }
 
 // check applies the rule now, and again after each availabilityInterval.
 func (j *availabilityJudge) check() {
-	for i := range j.ledger.head.Config.Groups {
-		gc := &j.ledger.head.Config.Groups[i]
-		j.noteIfKept(gc)
-		if j.isServed(gc) || !j.mustBeServed(gc) {
+	j.recordHistory()
+	for _, gc := range j.unservedGroups() {
+		why := j.findExcuse(gc)
+		if j.downtime[why] += availabilityInterval; why != noExcuse {
 			continue
 		}
 		j.unexcused[gc.Name] += availabilityInterval
@@ -57,87 +82,61 @@ func (j *availabilityJudge) check() {
 	j.after(availabilityInterval, j.check)
 }
 
-// isServed reports whether all resources of a group work on one machine that clients can reach.
-func (j *availabilityJudge) isServed(gc *state.GroupConfig) bool {
-	return slices.ContainsFunc(j.machines, func(m *machine) bool {
-		isDown := func(r state.ResourceConfig) bool {
-			run := m.running[r.ID]
-			return run == nil || run.hung || m.isBlocked(r.ID) || m.isSilenced(r.ID) || r.ID == dataResource && !j.isDatabaseServed()
-		}
-		return m.isReachable() && !slices.ContainsFunc(gc.Resources, isDown)
-	})
-}
-
-func (m *machine) isReachable() bool { return m.isOn() && !m.frozen && m.nics[0] == nic{} }
-
-// takesPart reports whether the machine's daemon runs and can talk to the others.
-func (m *machine) takesPart() bool {
-	return m.isReachable() && m.proc != nil && !m.proc.paused && !m.proc.terminating && m.udp == udpFilter{}
-}
-
-func (j *availabilityJudge) countParticipants() (n int) {
-	for _, m := range j.machines {
-		if m.takesPart() && m.role != state.ReplicaOnly {
-			n++
+// unservedGroups returns the groups that should be running, and serve no client.
+func (w *World) unservedGroups() (list []*state.GroupConfig) {
+	st := &w.ledger.head
+	for i := range st.Config.Groups {
+		if gc := &st.Config.Groups[i]; !st.Group(gc.Name).Stopped && !w.isServed(gc) {
+			list = append(list, gc)
 		}
 	}
-	return n
+	return list
 }
 
-// mustBeServed reports whether nothing excuses an outage of the group.
-func (j *availabilityJudge) mustBeServed(gc *state.GroupConfig) bool {
+func excuseUnless(isRequired bool, why excuse) excuse {
+	if isRequired {
+		return noExcuse
+	}
+	return why
+}
+
+// findExcuse returns what excuses an outage of the group.
+func (j *availabilityJudge) findExcuse(gc *state.GroupConfig) excuse {
 	st := &j.ledger.head
 	g := st.Group(gc.Name)
 	switch {
-	case g.Stopped, j.lacksStandbys(gc):
-		return false
-	case j.countParticipants() < 2:
-		return j.isKept(g, gc)
+	case !j.hasQuorum():
+		return excuseUnless(j.isKept(g, gc), excuseQuorum)
+	case j.lacksStandbys(gc):
+		return excuseStandbys
 	case j.isLeftToOperator(g):
-		return j.wasLeftRunning(g, gc)
+		return excuseUnless(j.wasLeftRunning(g, gc), excuseUnmanaged)
 	case j.awaitsHungStart(g):
-		return false
+		return excuseHungStart
 	}
 	for i := range st.Groups {
 		if owned := &st.Groups[i]; (owned == g || holdsAnyOf(owned, gc)) && owned.Epoch != 0 && !j.canEndOwnership(owned) {
-			return false
+			return excuseProof
 		}
 		if other := &st.Groups[i]; holdsDiskOf(other, gc) && (j.isLeftToOperator(other) || j.awaitsHungStart(other) || !j.canEndOwnership(other)) {
-			return false
+			return excuseProof
 		}
 	}
-	return slices.ContainsFunc(j.machines, func(m *machine) bool { return j.couldRun(m, gc) })
-}
-
-// noteIfKept records whether the owner of a group runs it and has applied the committed log, which lets it keep the group. An owner
-// that is shutting down, or on which starts or stops fail, may give the group up, which it cannot report without quorum.
-func (j *availabilityJudge) noteIfKept(gc *state.GroupConfig) {
-	st := &j.ledger.head
-	g := st.Group(gc.Name)
-	switch m := j.machine(g.Owner.Node); {
-	case m == nil:
-	case len(m.opFaults) > 0 || m.proc != nil && m.proc.terminating:
-		j.keptEpochs[g.Epoch] = false
-	case m.takesPart() && j.countParticipants() >= 2:
-		j.keptEpochs[g.Epoch] = gc.KeepWithoutQuorum && m.proc.raft.st.Index == st.Index && j.isServed(gc) && !j.isLeftToOperator(g)
-	}
+	return excuseUnless(slices.ContainsFunc(j.machines, func(m *machine) bool { return j.couldRun(m, gc) }), excuseNoNode)
 }
 
 // isKept reports whether a group with 'on_quorum_loss: keep' has an owner that knows of the setting and could serve it.
 func (j *availabilityJudge) isKept(g *state.Group, gc *state.GroupConfig) bool {
-	m := j.machine(g.Owner.Node)
-	isUndisturbed := g.Phase == state.PhaseStarted && m.takesPart() && m.boot == g.Owner.Boot
-	return gc.KeepWithoutQuorum && isUndisturbed && j.keptEpochs[g.Epoch] && !j.isLeftToOperator(g)
+	m, h := j.machine(g.Owner.Node), j.ownerships[g.Epoch]
+	return g.Phase == state.PhaseStarted && m.runsDaemon() && m.boot == g.Owner.Boot && h.served == describeResources(gc) && !h.mayBeGivenUp &&
+		!m.failsToStart(gc) && !m.cannotStopAnyOf(gc.Resources)
 }
 
 // awaitsHungStart reports whether the owner of g is waiting for a start that hangs. That is indistinguishable from a long recovery, and
 // ends with the start timeout.
 func (j *availabilityJudge) awaitsHungStart(g *state.Group) bool {
 	m := j.machine(g.Owner.Node)
-	if m == nil || !m.takesPart() {
-		return false
-	}
-	return slices.ContainsFunc(slices.Collect(maps.Values(m.proc.ops)), func(op *operation) bool {
+	return m.runsDaemon() && slices.ContainsFunc(slices.Collect(maps.Values(m.proc.ops)), func(op *operation) bool {
 		return op.mode == "hang" && op.run.Request.Op == resources.OpStart && op.run.Request.Group == g.Name
 	})
 }
@@ -173,21 +172,26 @@ func (j *availabilityJudge) wasLeftRunning(g *state.Group, gc *state.GroupConfig
 
 // canEndOwnership reports whether the owner of g can release the group, or the cluster can obtain the proof that the group needs.
 func (j *availabilityJudge) canEndOwnership(g *state.Group) bool {
-	m := j.machine(g.Owner.Node)
-	isStuck := m.boot == g.Owner.Boot && m.cannotStopAnyOf(slices.Concat(g.Held, g.Dropped))
+	m, all := j.machine(g.Owner.Node), slices.Concat(g.Held, g.Dropped)
+	// A primary cannot give up its group before it has stored the entries of its demotion.
+	needsLog := slices.ContainsFunc(all, func(r state.ResourceConfig) bool { return r.ID == dataResource })
+	isStuck := m.boot == g.Owner.Boot && (m.cannotStopAnyOf(all) || needsLog && m.isSick())
+	canBeFenced := j.opt.Watchdog || !j.opt.NoFence && m.pluggedIn && !m.bmc.dead && (m.isOn() || j.canBelieveOff(&m.bmc))
 	switch proof := g.Proof(); {
 	case m.takesPart() && !isStuck:
 		return true
 	case j.isLeftToOperator(g):
 		return false
-	case proof.NeedsOnlyTime():
+	case m.canReport() && m.boot == g.Owner.Boot && !isStuck, proof.NeedsOnlyTime():
 		return true
 	case proof.Kind == state.ProofReplication && slices.ContainsFunc(j.machines, func(o *machine) bool { return o != m && j.canDetach(o, g) }):
 		return true
-	case m.takesPart():
+	case m.takesPart(): // It resets itself if there is no fence device.
 		return j.mayFenceForFailedStop(m, g)
+	case m.canReport() && m.boot == g.Owner.Boot:
+		return canBeFenced && j.mayFenceForFailedStop(m, g)
 	}
-	return j.opt.Watchdog || !j.opt.NoFence && m.pluggedIn && !m.bmc.dead && (m.isOn() || j.canBelieveOff(&m.bmc))
+	return canBeFenced
 }
 
 // canBelieveOff reports whether a node has known the BMC long enough to rule out that it reports "off" only because it has restarted.
@@ -228,27 +232,50 @@ func (m *machine) cannotStopFormerRun(g *state.Group) bool {
 // mayFenceForFailedStop reports whether rule 22 allows the owner m of g to be fenced because it cannot stop that group.
 func (j *availabilityJudge) mayFenceForFailedStop(m *machine, g *state.Group) bool {
 	st := &j.ledger.head
-	isQuorumAtRisk := slices.ContainsFunc(j.machines, func(o *machine) bool { return o != m && st.HasPendingPowerOff(o.name) })
-	if j.countParticipants() < 3 || isQuorumAtRisk || g.Fenced != nil || g.Stopped {
+	keepsQuorum := slices.ContainsFunc(j.machines, func(o *machine) bool { return o.takesPartWithout(m) }) &&
+		!slices.ContainsFunc(j.machines, func(o *machine) bool { return o != m && j.mayBePoweredOff(o) })
+	if !keepsQuorum || j.hasCausedFence(g) || g.Stopped {
 		return false
 	}
 	return !slices.ContainsFunc(st.OwnedGroups(m.name, m.boot), func(name ids.Group) bool {
 		gc := st.Config.Group(name)
 		return gc != nil && !slices.ContainsFunc(j.machines, func(o *machine) bool {
 			// A group that works is not staked on a node where its last start has failed, or on one that may go down at any time.
-			hasFailed := slices.ContainsFunc(st.Group(name).Failures, func(f state.Failure) bool { return f.Node == o.name && f.ExcludesNode() })
-			return o != m && j.couldRun(o, gc) && (name == g.Name || !hasFailed && st.Drain.Node != o.name)
+			hasFailed := slices.ContainsFunc(st.Group(name).Failures, func(f state.Failure) bool { return f.Node == o.name && j.isRealFailure(name, f) })
+			return o.takesPartWithout(m) && j.couldRun(o, gc) && (name == g.Name || !hasFailed && st.Drain.Node != o.name)
 		})
 	})
+}
+
+// hasCausedFence reports whether a node has been fenced for the group, on which a stop had really failed or which was sick.
+func (j *availabilityJudge) hasCausedFence(g *state.Group) bool {
+	if g.Fenced == nil {
+		return false
+	}
+	m := j.machine(g.Fenced.Node)
+	return m.failedOps[failedOp{resources.OpStop, string(g.Name)}] > 0 || j.wasSick[m]
+}
+
+// mayBePoweredOff reports whether a power-off command that picket has not accounted for could still be on its way to the machine.
+func (j *availabilityJudge) mayBePoweredOff(m *machine) bool {
+	st := &j.ledger.head
+	isRecent := func(a state.Attempt) bool {
+		return j.now < max(j.ledger.committedAt[a.Begin-1], j.disturbedAt)+powerOffLifetime
+	}
+	return st.HasPendingPowerOff(m.name) &&
+		slices.ContainsFunc(st.Fences, func(f state.Fence) bool { return f.Target.Node == m.name && slices.ContainsFunc(f.Attempts, isRecent) })
 }
 
 func (j *availabilityJudge) canDetach(m *machine, g *state.Group) bool {
 	return !m.lacksConfirmation(g.Epoch) && m.takesPart() && j.isInSync(m) && !j.ledger.head.Node(m.name).Maintenance
 }
 
+// isInSync reports whether picket has no reason to doubt the data on m. A removal from the in-sync set alone is no such reason.
 func (j *availabilityJudge) isInSync(m *machine) bool {
 	r := j.ledger.head.Replica(dataResource)
-	return r.Version == 0 && j.countParticipants() == 3 || slices.Contains(r.Complete, m.name)
+	isAbsent := func(o *machine) bool { return o.role == state.Member && !o.takesPart() }
+	return r.Version == 0 && !slices.ContainsFunc(j.machines, isAbsent) || slices.Contains(r.Complete, m.name) ||
+		j.isCurrent[m] && len(j.missingWrites(m)) == 0
 }
 
 // couldRun reports whether the operator allows the group on m, it would work there, and no delayed power-off threatens it.
@@ -256,18 +283,31 @@ func (j *availabilityJudge) couldRun(m *machine, gc *state.GroupConfig) bool {
 	st := &j.ledger.head
 	n, g := st.Node(m.name), st.Group(gc.Name)
 	isAllowed := slices.Contains(gc.Nodes, m.name) && !n.Standby && !n.Maintenance && g.BanFrom(m.name) == nil && j.constraintsAllow(m, gc)
-	return m.takesPart() && isAllowed && !m.failsToStart(gc) && !m.cannotStopAnyOf(gc.Resources) && !j.isBackingOff(m, g) &&
-		!m.cannotStopFormerRun(g) && !st.HasPendingPowerOff(m.name) && (gc.Resource(dataResource) == nil || j.isInSync(m) && !j.isStillRestored(m))
+	return isAllowed && m.takesPart() && !m.failsToStart(gc) && !m.cannotStopAnyOf(gc.Resources) && !j.isBackingOff(m, g) &&
+		!m.cannotStopFormerRun(g) && !j.mayBePoweredOff(m) && (gc.Resource(dataResource) == nil || j.isInSync(m) && !j.isStillRestored(m))
+}
+
+// isRealFailure reports whether a failure in the log excludes its node, and the group has really failed there that often.
+func (j *availabilityJudge) isRealFailure(g ids.Group, f state.Failure) bool {
+	failed := j.machine(f.Node).failedOps
+	return f.ExcludesNode() && f.Count <= failed[failedOp{resources.OpStart, string(g)}]+failed[failedOp{resources.OpMonitor, string(g)}]
 }
 
 // isBackingOff reports whether the documented delay after a failure of the group on m is still running. Only another attempt
-// can show that one of the simulator's faults has ended. After too many restarts, failures on other nodes count too.
+// can show that one of the simulator's faults has ended. After too many restarts, failures on other nodes count too. A resource that
+// was added to the running group is retried only on its owner once it has failed on m, and does not suspend a drain.
 func (j *availabilityJudge) isBackingOff(m *machine, g *state.Group) bool {
+	delay := func(count int) time.Duration { return min(5*time.Second<<min(count-1, 6), 5*time.Minute) }
 	isRecent := func(f state.Failure) bool {
-		delay := min(5*time.Second<<min(f.Count-1, 6), 5*time.Minute)
-		return f.ExcludesNode() && j.now < j.ledger.committedAt[f.Index-1]+delay
+		return j.isRealFailure(g.Name, f) && j.now < j.ledger.committedAt[f.Index-1]+delay(f.Count)
 	}
 	return slices.ContainsFunc(g.Failures, func(f state.Failure) bool {
 		return f.Node == m.name && (isRecent(f) || f.Barred && !f.Start && slices.ContainsFunc(g.Failures, isRecent))
+	}) || slices.ContainsFunc(g.Added, func(a state.AddedResource) bool {
+		count := m.failedOps[failedOp{resources.OpStart, string(a.Resource)}]
+		if g.Owner.Node != m.name {
+			return count > 0 || j.ledger.head.Drain.Node == m.name || m.diskFaults.space.Short
+		}
+		return count > 0 && j.now < j.disturbedAt+delay(count)
 	})
 }

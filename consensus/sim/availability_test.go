@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -21,21 +24,36 @@ func TestConstrainedAvailability(t *testing.T) {
 
 func checkAvailability(t *testing.T, options func(seed uint64) Options, recorded ...uint64) {
 	var mu sync.Mutex
-	var longest time.Duration
+	var longest, total time.Duration
 	var longestSeed uint64
+	worlds, pages, downtime := 0, 0, map[excuse]time.Duration{}
 	window{normal: 5, slow: 150, recorded: recorded}.run(t, func(seed uint64) bool {
-		r, down := runLastingWorld(seed, options(seed))
+		var w *lastingWorld
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { w = runLastingWorld(t, seed, options(seed)) })
+		if w == nil {
+			return true
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		if down > longest {
-			longest, longestSeed = down, seed
+		if w.longest > longest {
+			longest, longestSeed = w.longest, seed
 		}
-		return checkResult(t, seed, r)
+		for why, d := range w.downtime {
+			downtime[why], total = downtime[why]+d, total+d
+		}
+		if worlds++; w.hasJudgedPage {
+			pages++
+		}
+		return w.reportViolations(t, seed)
 	})
+	t.Logf("%d worlds, of which %d had an outage that lasted until its page was due", worlds, pages)
 	t.Logf("the longest outage without an excuse took %v (seed %d)", longest, longestSeed)
+	for _, why := range slices.Sorted(maps.Keys(downtime)) {
+		t.Logf("%5.1f%% of the downtime, %.0f s: %s", 100*downtime[why].Seconds()/total.Seconds(), downtime[why].Seconds(), why)
+	}
 }
 
-// availabilityMutants each cause an outage that the availability rule must find without a scripted scenario, apart from one that is too
+// availabilityMutants each cause an outage that the availability rule must find without a scripted scenario, apart from those that are too
 // rare in random worlds. The last one removes the rule that makes 'on_quorum_loss: keep' safe.
 var availabilityMutants = []mutant{
 	{"availability: a group is granted to a node that cannot stop it", []sourceEdit{
@@ -54,10 +72,24 @@ var availabilityMutants = []mutant{
 		{"plan/constraints.go", "o.isPinned() && o.group", "false && o.group"}}, caughtByPlan},
 	{"availability with constraints: dependents stop for a release that cannot happen", []sourceEdit{
 		{"plan/dependents.go", `if c.pinnedBy != "" && !c.urgent {`, "if false {"}}, "TestConstrainedAvailability"},
-	{"firewalls: a leader without heartbeats keeps the leadership", []sourceEdit{
-		{"core/leader_offer.go", "if !d.isReady() ||", "if true ||"}}, "TestFirewallAvailability"},
-	{"firewalls: a starting node does not offer to lead", []sourceEdit{
-		{"core/leader_offer.go", "d.stage >= lifeLeaving", "d.stage != lifeUp"}}, "TestFirewallAvailability"},
+	{"sick nodes: an owner whose addresses have expired keeps its group", []sourceEdit{
+		{"core/owner_activity.go", "if age > minReportedSilence &&", "if false && age > 0 &&"}}, caughtByAvailability},
+	{"sick nodes: only a start and a stop have a deadline", []sourceEdit{
+		{"plan/orders.go", "s.Has(state.RuleRestartEnd), g.RestartAt", "false, g.RestartAt"}}, caughtByAvailability},
+	{"sick nodes: an owner whose disk hangs is not told to stop", []sourceEdit{
+		{"core/notices.go", "if n.Session != c.opt.Session ||", "if true ||"}}, "TestUnreachedOwnerIsTold"},
+	{"sick nodes: a follower that holds up every commit counts as up to date", []sourceEdit{
+		{"core/peers_progress.go", "p.uncommitted != 0 &&", "false &&"}}, "TestPairWithHungFollower"},
+	{"sick nodes: a leader without heartbeats grants nothing", []sourceEdit{
+		{"core/peers_polls.go", "udp.Up == 0 && udp.Total > 0", "false && udp.Total > 0"}}, caughtByAvailability},
+	{"sick nodes: a replacement that fails is not tried on another node", []sourceEdit{
+		{"plan/placement.go", "if !p.missingResource.IsZero() && p.failedReplacement(p.best.Node) == nil {", "if false {"}}, caughtByAvailability},
+	{"sick nodes: a kept group is reset for a neighbor that cannot stop", []sourceEdit{
+		{"core/owner_stop.go", "staysHere || slices.ContainsFunc(o.sortedGroups(), (*localGroup).mayBeKept)", "staysHere"}}, caughtByAvailability},
+	{"sick nodes: a kept group is given back although quorum has just been lost", []sourceEdit{
+		{"core/owner_keep.go", "return !ok || at < l.keep.failedAt", "return !ok && at < 0"}}, "TestKeptGroup.*"},
+	{"sick nodes: a kept group answers 503 while an order waits for quorum", []sourceEdit{
+		{"core/owner_serving.go", "o.st.IsUnmanaged(g) || l.keep.inEffect {", "o.st.IsUnmanaged(g) {"}}, "TestKeptGroup.*"},
 	{"preferences: groups are not separated", []sourceEdit{
 		{"plan/placement.go", "p.separationReason(); !why.IsZero()", "p.separationReason(); false"}}, "TestPreferences"},
 	{"preferences: a group leaves before the other has started", []sourceEdit{

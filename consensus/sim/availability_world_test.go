@@ -5,11 +5,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
 )
 
 // This file builds the random worlds of TestAvailability. Unlike those of Run, their faults and operator modes last until a later
@@ -17,11 +20,14 @@ import (
 
 // lastingWorld is a world whose faults come in bursts, each of which is followed by a quiet period.
 type lastingWorld struct {
-	availabilityJudge
+	*availabilityJudge
 	repairs []func() // one for each fault or mode that is in effect
 	// victim is the machine that the latest fault has hit. Later events favor it, because many outages need several faults on one
 	// node, and then a group that comes to that node.
 	victim *machine
+	// leaving is the machine that the operator is removing or has removed.
+	leaving       *machine
+	hasJudgedPage bool // whether an outage has lasted until its page was due
 }
 
 // lastingOptions derives a cluster from a seed. Each group has a kind of proof of its own.
@@ -39,6 +45,15 @@ func lastingOptions(seed uint64, minGroups int) Options {
 		kinds[i] = rng.IntN(8)
 	}
 	covers := oneIn(2)
+	if oneIn(5) {
+		o.Pair, o.Witness, o.Relay = defaultStore, false, false
+		if !o.NoFence && oneIn(3) {
+			o.Pair = vote.BMC
+		}
+	}
+	if o.Balancers = oneIn(2); o.Balancers && oneIn(2) {
+		o.ConnectionDrain = 2 * time.Second
+	}
 	o.Adjust = func(c *state.Config) {
 		for i := range c.Groups {
 			if i > 0 || !o.Replicas {
@@ -102,28 +117,110 @@ func setExpiry(g *state.GroupConfig, lifetime time.Duration) {
 	}
 }
 
-// runLastingWorld returns the result of the world with the given seed, and the longest time for which one of its groups was down
-// without an excuse.
-func runLastingWorld(seed uint64, o Options) (Result, time.Duration) {
-	w := &lastingWorld{availabilityJudge: availabilityJudge{World: newWorld(seed, o), keptEpochs: map[ids.Epoch]bool{}}}
-	w.noteDisturbance()
+// runLastingWorld runs the world with the given seed under the availability, alert and status judges.
+func runLastingWorld(t *testing.T, seed uint64, o Options) (w *lastingWorld) {
+	shape := o.Adjust
+	o.Adjust = func(c *state.Config) {
+		if c.Alerts = pagerTargets; shape != nil {
+			shape(c)
+		}
+	}
+	w = &lastingWorld{availabilityJudge: newAvailabilityJudge(newWorld(seed, o))}
+	synctest.Test(t, func(*testing.T) {
+		reports := newReportJudges(w)
+		defer reports.close()
+		w.play()
+		w.violations, w.hasJudgedPage = append(w.violations, reports.violations...), reports.verified != 0
+	})
+	return w
+}
+
+func (w *lastingWorld) play() {
 	w.start()
 	w.check()
 	w.runUntilQuiet()
+	followsOutage := w.chance(15)
 	for range 6 {
 		for range 1 + w.rng.IntN(3) {
 			w.run(w.randomDuration(0, []time.Duration{50 * time.Millisecond, time.Second, 6 * time.Second}[w.rng.IntN(3)]))
 			w.disturb()
 		}
 		w.runUntilQuiet()
+		if followsOutage && len(w.unservedGroups()) > 0 && w.chance(50) {
+			followsOutage = w.runUntilServed(lastingPageBound+5*time.Second, func() {}) // One that lasts is enough.
+		}
 		w.checkPreferences()
 	}
 	for len(w.repairs) > 0 {
 		w.repairOne()
 	}
 	w.runUntilQuiet()
+	if !w.runUntilServed(recoveryBound, w.endModes) && !w.shouldStop() {
+		name := w.unservedGroups()[0].Name
+		w.violationf("NOT RECOVERED: group %s is down although all faults have ended (%s)", name, w.describePlan(name))
+	}
 	w.checkPreferences()
-	return w.result(), w.longest
+}
+
+// recoveryBound allows for the longest delay after a failed start.
+const recoveryBound = 6 * time.Minute
+
+// runUntilServed runs the world, and calls act each second, until every wanted group is served. It reports whether that has happened
+// within the limit.
+func (w *lastingWorld) runUntilServed(limit time.Duration, act func()) bool {
+	for end := w.now + limit; len(w.unservedGroups()) > 0; w.run(time.Second) {
+		if w.now >= end || w.shouldStop() {
+			return false
+		}
+		act()
+	}
+	return true
+}
+
+// endModes repeats the commands that were lost for lack of a leader, lifts the group limits, and powers on the machines that the status names.
+func (w *lastingWorld) endModes() {
+	st, by := &w.ledger.head, "root"
+	var commands []state.Command
+	for _, n := range st.Nodes {
+		if n.Standby || n.Maintenance {
+			commands = append(commands, state.NodeMode{Node: n.Name, Operator: by})
+		}
+	}
+	for _, g := range st.Groups {
+		if g.Unmanaged {
+			commands = append(commands, state.GroupManage{Group: g.Name, Operator: by})
+		}
+		if len(g.Bans) > 0 {
+			commands = append(commands, state.GroupBan{Group: g.Name, Lift: true, Operator: by})
+		}
+		if g.Stopped {
+			commands = append(commands, state.GroupMode{Group: g.Name, Operator: by})
+		}
+	}
+	for _, cmd := range commands {
+		if w.submitOperatorCommand(cmd) {
+			w.noteDisturbance()
+		}
+	}
+	w.liftLimits()
+	w.powerOnAsAdvised()
+}
+
+// liftLimits removes the constraints that may leave a group without a node, because a running group does not move to make room for it.
+func (w *lastingWorld) liftLimits() {
+	c, isLimited := w.ledger.head.Config, false
+	c.Nodes, c.Groups = slices.Clone(c.Nodes), slices.Clone(c.Groups)
+	for i := range c.Nodes {
+		isLimited, c.Nodes[i].MaxGroups = isLimited || c.Nodes[i].MaxGroups > 0, 0
+	}
+	for i := range c.Groups {
+		if w.leaving != nil && c.Groups[i].Apart != nil {
+			isLimited, c.Groups[i].Apart = true, nil
+		}
+	}
+	if isLimited {
+		w.applyConfig(c)
+	}
 }
 
 // runUntilQuiet runs the world until no group has been down without an excuse for longer than an address lives.
@@ -153,7 +250,14 @@ func (w *lastingWorld) disturb() {
 		m = w.victim
 	}
 	events := []func(*machine, *state.GroupConfig){w.breakNode, w.breakNode, w.breakNodeBriefly, w.breakResource, w.breakResource,
-		w.setMode, w.setMode, w.reload, w.reconfigure, w.moveOrRestart, w.moveToVictim}
+		w.setMode, w.setMode, w.reload, w.reconfigure, w.moveOrRestart, w.moveToVictim,
+		w.breakDisk, w.breakDisk, w.blockHeartbeats, w.impairNetwork, w.impairNetwork, w.replaceService}
+	if w.chance(15) {
+		events = append(events, w.removeNode)
+	}
+	if w.opt.Pair == defaultStore {
+		events = append(events, w.breakWitnessStore)
+	}
 	if w.opt.Durability {
 		events = append(events, w.restoreSnapshots, w.restoreSnapshots, w.changeMinStandbys, w.changeMinStandbys)
 	}
@@ -162,9 +266,6 @@ func (w *lastingWorld) disturb() {
 	}
 	if w.opt.SecondSite {
 		events = append(events, w.makeAsync, w.makeAsync, w.makeAsync, w.breakSecondSite, w.breakSecondSite)
-	}
-	if w.opt.Firewalls {
-		events = append(events, w.blockHeartbeats, w.blockHeartbeats, w.blockHeartbeats)
 	}
 	events[w.rng.IntN(len(events))](m, gc)
 }
@@ -205,6 +306,13 @@ func (w *lastingWorld) breakNode(m *machine, gc *state.GroupConfig) {
 	w.victim = m
 	switch w.rng.IntN(11) {
 	case 9, 10:
+		if groups := w.ledger.head.Config.Groups; gc.KeepWithoutQuorum && w.chance(60) { // A neighbor may be unable to stop.
+			neighbor := &groups[w.rng.IntN(len(groups))]
+			w.submitOperatorCommand(state.Move{Group: neighbor.Name, To: m.name, Operator: "root"})
+			w.run(time.Second)
+			w.breakResource(m, neighbor)
+			w.noteDisturbance()
+		}
 		others := slices.DeleteFunc(slices.Clone(w.machines), func(o *machine) bool { return o == m })
 		for _, o := range others {
 			o.pluggedIn = false
@@ -238,9 +346,7 @@ func (w *lastingWorld) breakNode(m *machine, gc *state.GroupConfig) {
 		w.until("picket is paused on "+name, p.resume)
 	case 7:
 		p.stopViaServiceManager()
-		for i := range w.ledger.head.Config.Groups { // The daemon may have exited by the next check.
-			w.noteIfKept(&w.ledger.head.Config.Groups[i])
-		}
+		w.recordHistory() // The daemon may have exited by the next check.
 		w.until("picket is stopped on "+name, m.startDaemon)
 	case 8:
 		m.bmc.dead = true
@@ -315,8 +421,7 @@ func (w *World) reload(m *machine, _ *state.GroupConfig) {
 	})
 }
 
-// reconfigure renames the group, or changes its proof, what its deadline covers or its response to a loss of quorum. Some of these
-// configurations are rolled back, because nobody confirms them.
+// reconfigure renames the group, or changes its proof, what its deadline covers or its response to a loss of quorum.
 func (w *lastingWorld) reconfigure(_ *machine, gc *state.GroupConfig) {
 	c := w.ledger.head.Config
 	c.Groups = slices.Clone(c.Groups)
@@ -338,11 +443,7 @@ func (w *lastingWorld) reconfigure(_ *machine, gc *state.GroupConfig) {
 	}
 	renameInConstraints(&c, gc.Name, g.Name)
 	sortGroups(&c)
-	if w.chance(60) {
-		w.applyConfig(c)
-		return
-	}
-	w.applyUnconfirmed(c, state.MinConfirmWithin)
+	w.applyOrTry(c)
 }
 
 func (w *lastingWorld) moveOrRestart(m *machine, gc *state.GroupConfig) {

@@ -207,6 +207,41 @@ func TestClientCheckDatesTheOutage(t *testing.T) {
 	w.reportViolations(t, 1)
 }
 
+// TestGraceDoesNotHideAnOutage blocks the clients of a group that cannot move, and restarts or reconfigures it more often than its grace
+// period would end.
+func TestGraceDoesNotHideAnOutage(t *testing.T) {
+	t.Parallel()
+	for name, disturb := range map[string]func(*World){
+		"restart": func(w *World) { w.submitOperatorCommand(state.GroupRestart{Group: "db", Operator: "root"}) },
+		"apply": func(w *World) {
+			c := w.ledger.head.Config
+			c.Source += "#"
+			w.applyConfig(c)
+		},
+	} {
+		w := newWorld(1, Options{Groups: 1, ClientChecks: true, Sound: true})
+		w.hideLinkEvents, w.gentle = true, true
+		w.start()
+		w.run(20 * time.Second)
+		for _, n := range []ids.Node{"node2", "node3"} {
+			w.submitOperatorCommand(state.GroupBan{Group: "db", Node: n, Operator: "root"})
+		}
+		w.setUnreachable(0)
+		for round := range 4 {
+			disturb(w)
+			w.run(clientCheckGrace - time.Second)
+			v := w.leader().core.View()
+			if !slices.ContainsFunc(plan.Troubles(v.State, v.Facts, v.Plan, nil), func(x plan.Trouble) bool { return x.Down || x.Silent }) {
+				w.violationf("no outage is reported after %s %d", name, round)
+			}
+		}
+		if w.run(time.Second); !w.hasCondition(reason.ClientCheckBlocked) {
+			w.violationf("the grace period still lasts after each %s", name)
+		}
+		w.reportViolations(t, 1)
+	}
+}
+
 // countStops returns a counter of the times that the group is asked to leave its node from now on, for any reason.
 func (w *World) countStops(name ids.Group) *int {
 	count := new(int)

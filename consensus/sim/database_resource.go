@@ -81,7 +81,7 @@ func (p *primary) lag(n ids.Node) int64 { return int64(len(p.data)-p.standby(n).
 // hasFailed reports whether writes should no longer wait for a standby.
 func (p *primary) hasFailed(n resources.Peer) bool {
 	w, s := p.m.w, p.standby(n.Name)
-	isUp := n.Up || w.opt.Firewalls && n.Silent && p.isStreamingTo(w.machine(n.Name))
+	isUp := n.Up || !w.opt.Async && !w.opt.DRBD && n.Silent && p.isStreamingTo(w.machine(n.Name))
 	return n.Async || !isUp || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||
 		w.now-s.caughtUpAt > standbyTimeout || w.opt.Async && len(p.data)-s.received > maxAsyncLag
 }

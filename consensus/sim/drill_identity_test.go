@@ -20,7 +20,7 @@ func TestIdentityDrill(t *testing.T) {
 		{"daemon killed", func(w *World, m *machine) { m.killDaemon(); w.after(2*time.Second, m.startDaemon) }},
 		{"all daemons restart", func(w *World, _ *machine) { w.restartAllDaemons(time.Second) }},
 		{"daemon paused", func(w *World, m *machine) { w.pauseDaemon(m, 40*time.Second) }},
-		{"hung disk", func(w *World, m *machine) { m.diskFaults.stallEnd = w.now + 40*time.Second }},
+		{"hung disk", func(w *World, m *machine) { w.stallDisk(m, 40*time.Second) }},
 		{"maintenance", func(w *World, m *machine) {
 			w.submitOperatorCommand(state.NodeMaintenance{Node: m.name, Operator: "root"})
 		}},

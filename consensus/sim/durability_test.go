@@ -17,9 +17,7 @@ func TestDurability(t *testing.T) { checkAvailability(t, durabilityOptions) }
 // TestNewLeaderLetsAnOlderNodeFence replays a power cut that is followed by the reboot of the next leader. Only the third node has seen
 // the BMC report "on".
 func TestNewLeaderLetsAnOlderNodeFence(t *testing.T) {
-	if r, _ := runLastingWorld(928, durabilityOptions(928)); len(r.Violations) > 0 {
-		t.Error(r.Violations)
-	}
+	runLastingWorld(t, 928, durabilityOptions(928)).reportViolations(t, 928)
 }
 
 func durabilityOptions(seed uint64) Options {
@@ -45,6 +43,7 @@ func (w *lastingWorld) restoreSnapshots(m *machine, gc *state.GroupConfig) {
 		if w.clients.drained && !w.clients.wasDeposed && len(o.db.data) > 0 && !w.isStillRestored(o) && (o == m || w.chance(60)) {
 			w.tracef("fault: the data disk of %s is restored from a snapshot", o.name)
 			o.stopDatabase()
+			w.forgetStandby(o)
 			w.beforeRestore[o], o.db.data = o.db.data, o.db.data.upTo(w.rng.IntN(len(o.db.data)))
 			w.until("the newer disk of "+string(o.name)+" is missing", func() {
 				if w.isStillRestored(o) && o.db.upstream == nil && o.db.primary == nil {
@@ -79,11 +78,7 @@ func (w *lastingWorld) changeMinStandbys(_ *machine, gc *state.GroupConfig) {
 	if g.DefaultsToStandby(r) && w.chance(50) {
 		c.MayCommitAlone = []ids.Resource{dataResource}
 	}
-	if w.chance(70) {
-		w.applyConfig(c)
-	} else {
-		w.applyUnconfirmed(c, state.MinConfirmWithin)
-	}
+	w.applyOrTry(c)
 }
 
 // lacksStandbys reports whether too few nodes could keep a replica in sync for min_standbys.
@@ -97,7 +92,8 @@ func (j *availabilityJudge) lacksStandbys(gc *state.GroupConfig) bool {
 	for _, n := range gc.Nodes {
 		m := j.machine(n)
 		isManaged := !st.Node(n).Maintenance && !st.Group(gc.Name).Unmanaged && len(m.opFaults) == 0
-		if m.takesPart() && (isManaged || m.db.upstream != nil && m.db.upstream.epoch == st.Group(gc.Name).Epoch || st.Group(gc.Name).Owner.Node == n) {
+		owner := j.machine(st.Group(gc.Name).Owner.Node)
+		if m.takesPart() && (owner == nil || owner == m || !owner.takesPart() || j.canConnect(m, owner)) && (isManaged || m.db.upstream != nil && m.db.upstream.epoch == st.Group(gc.Name).Epoch || st.Group(gc.Name).Owner.Node == n) {
 			usable++
 		}
 	}
@@ -203,7 +199,7 @@ func TestStalledStandbysBlockWrites(t *testing.T) {
 
 // TestDeafPrimaryKeepsStandbys checks that a database fails over although its primary has received no heartbeats.
 func TestDeafPrimaryKeepsStandbys(t *testing.T) {
-	w := newPostgreSQLWorld(1, Options{Firewalls: true, Expiry: true, Detach: true, NoFence: true})
+	w := newPostgreSQLWorld(1, Options{Expiry: true, Detach: true, NoFence: true})
 	c := w.ledger.head.Config
 	c.MayCommitAlone = []ids.Resource{dataResource}
 	w.applyConfig(c)

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -15,6 +16,7 @@ type ledger struct {
 	head        state.State
 	digests     map[uint64]string
 	committedAt []time.Duration
+	servers     []core.Server // the newest committed Raft configuration
 }
 
 // commit records an entry that some node knows to be committed, and checks the entry if it is new. If two nodes
@@ -31,6 +33,9 @@ func (l *ledger) commit(w *World, e entry) {
 	}
 	l.entries, l.committedAt = append(l.entries, e), append(l.committedAt, w.now)
 	w.stats.Entries++
+	if e.servers != nil {
+		l.servers = e.servers
+	}
 	if e.cmd == nil {
 		return
 	}

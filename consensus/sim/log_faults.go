@@ -30,16 +30,8 @@ func (w *World) injectRaftLogFault() {
 	w.after(d, func() { w.tracef("heal: TCP to %s", m.name); m.tcpBlocked = false })
 }
 
-// stallDisk blocks every write to the machine's disk for d.
-func (w *World) stallDisk(m *machine, d time.Duration) {
-	w.tracef("fault: the disk of %s hangs for %v", m.name, d)
-	m.diskFaults.stallStart, m.diskFaults.stallEnd = w.now, max(m.diskFaults.stallEnd, w.now+d)
-}
-
 // reportResponsiveness tells the core which peers have recently answered Raft messages and, on the leader,
-// which followers have not answered for the dead timeout, as the driver does. A reachable follower whose disk
-// is stalled does not count as unresponsive: it would still answer real Raft heartbeats, which this model does
-// not send separately from entries.
+// which followers have not answered for the dead timeout, as the driver does.
 func (s *raftServer) reportResponsiveness() {
 	w := s.p.m.w
 	s.reportAnswers()
@@ -49,10 +41,7 @@ func (s *raftServer) reportResponsiveness() {
 			s.role != leaderRole && s.vote.Epoch != 0 && c.Name == s.leader && w.now-s.lastContact < w.timing().Dead/2 {
 			responsive = append(responsive, c.Name)
 		}
-		if s.role != leaderRole || c.Name == s.p.m.name || w.now-s.lastResponse[c.Name] <= w.timing().Dead {
-			continue
-		}
-		if m := w.machine(c.Name); !m.isDiskStalled() || m.proc == nil || !w.canConnect(s.p.m, m) {
+		if s.role == leaderRole && c.Name != s.p.m.name && w.now-s.lastResponse[c.Name] > w.timing().Dead {
 			unresponsive = append(unresponsive, c.Name)
 		}
 	}
@@ -63,6 +52,14 @@ func (s *raftServer) reportResponsiveness() {
 	if !slices.Equal(unresponsive, s.unresponsive) {
 		s.unresponsive = unresponsive
 		s.p.step(core.RaftUnresponsive{Nodes: unresponsive})
+	}
+	var uncommitted uint64
+	if s.role == leaderRole && s.storage.snapIndex+uint64(len(s.storage.log)) > s.commit && !s.p.m.isDiskStalled() {
+		uncommitted = s.commit + 1
+	}
+	if uncommitted != s.uncommitted {
+		s.uncommitted = uncommitted
+		s.p.step(core.RaftUncommitted{Index: uncommitted})
 	}
 }
 

@@ -27,5 +27,5 @@ var powerMutants = []mutant{
 		{"sim/power.go", "at.offBeforeCommand && at.b.virtual", "false"}}, caughtByPower},
 	{"the off reading of a recently restarted fence device is trusted", []sourceEdit{
 		{"sim/power.go", "!at.deviceKnowsPowerState() && !at.a.Ran", "false"},
-		{"sim/power.go", "at.offBeforeCommand && (at.deviceKnowsPowerState() || !ok || at.p.m.clock()-back >= minAnsweringTime)", "at.offBeforeCommand && (ok || back == 0)"}}, caughtByPower},
+		{"sim/power.go", "at.offBeforeCommand && (at.deviceKnowsPowerState() && at.p.lastSeenOn[at.b] >= back || !ok || at.p.m.clock()-back >= minAnsweringTime)", "at.offBeforeCommand && (ok || back == 0)"}}, caughtByPower},
 }

@@ -10,13 +10,16 @@ var unreachedMutants = []mutant{
 				"if slices.ContainsFunc(v, func(x nodeView) bool { return x.fact.NeverAnswered && x.fact.Mute == 0 }) {\n" +
 				"return reason.New(reason.WaitsForLog, \"node\", string(p.best.Node))\n}\n"}}, caughtByUnreached},
 	{"unreached: an owner that renews its lease keeps a grant that it cannot apply", []sourceEdit{
-		{"plan/log_replication.go", "	return x.replicationProblem(t)\n}", "	return reason.Reason{}\n}"}}, caughtByUnreached},
+		{"plan/orders.go", "missedDeadline(&s, &f, p.group); !why.IsZero() &&", "missedDeadline(&s, &f, p.group); false &&"}}, caughtByUnreached},
 	{"unreached: a running group is revoked because its owner's disk hangs", []sourceEdit{
-		{"plan/log_replication.go", "p.group.Phase != state.PhaseGranted || ", ""}}, caughtByUnreached},
+		{"plan/orders.go", "	x, t := f.order(g.Name), timingOf(*s)\n",
+			"	x, t := f.order(g.Name), timingOf(*s)\n	if n, _ := f.node(g.Owner.Node); n.Lag > t.Lease {\n		return reason.New(reason.OrderOverdue)\n	}\n"}}, caughtByUnreached},
 	{"unreached: a long start is interrupted because its owner's disk hangs", []sourceEdit{
-		{"plan/log_replication.go", "if f.activity(p.group) != nil {", "if false {"}}, caughtByUnreached},
+		{"core/leader_orders.go", "if x.Left == 0 ||", "if true ||"},
+		{"plan/orders.go", "index > x.Applied && idle >", "idle >"}}, caughtByUnreached},
 	{"unreached: a grant is revoked after a short stall", []sourceEdit{
-		{"plan/log_replication.go", "	t.Dead = t.OwnerLostTimeout()\n", ""}}, caughtByUnreached},
+		{"plan/orders.go", "&& age > t.Lease; i++", "&& age > t.Dead; i++"},
+		{"plan/orders.go", "idle > t.Lease &&", "idle > t.Dead &&"}}, caughtByUnreached},
 	{"unreached: a grant is revoked although no other node could run the group", []sourceEdit{
-		{"plan/log_replication.go", " || !isWantedElsewhere(s, f, v, p.group)", ""}}, caughtByUnreached},
+		{"plan/orders.go", " && isWorthTryingElsewhere(s, f, v, p.group, p.group.Owner.Node)", ""}}, caughtByUnreached},
 }

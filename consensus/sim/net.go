@@ -141,7 +141,7 @@ func (p *process) send(a core.Send) {
 	}
 	from := p.m.name
 	arrive := func(q *process) { q.step(core.Received{From: from, Msg: a.Msg}) }
-	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil || a.Msg.Unanswered > 0 || a.Msg.OffersToLead { // As in the next case, the delivery draws no random number.
+	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil || a.Msg.Unanswered > 0 || a.Msg.Poll != nil || a.Msg.Notice != nil { // As in the next case, the delivery draws no random number.
 		if w.canConnect(p.m, to) {
 			w.deliverTCP(p.m, to, w.net.delay, arrive)
 		}
@@ -212,7 +212,7 @@ func (w *World) setBlocked(a, b ids.Node, blocked bool) {
 // distance returns the additional one-way latency between two machines. That of the second site exceeds what any timing profile allows.
 func distance(a, b *machine) time.Duration {
 	if a.role == state.ReplicaOnly || b.role == state.ReplicaOnly {
-		return 150 * time.Millisecond
+		return 150*time.Millisecond + a.latency + b.latency
 	}
-	return 0
+	return a.latency + b.latency
 }

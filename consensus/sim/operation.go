@@ -23,6 +23,12 @@ type operation struct {
 // opID identifies an operation within a process.
 type opID struct{ serial, seq uint64 }
 
+// failedOp is a key of machine.failedOps.
+type failedOp struct {
+	op resources.Op
+	of string
+}
+
 // beginOp registers an operation. As in the driver, it first cancels the earlier operation that the request
 // names. An operation in the fault mode "late" ignores the cancellation and still takes effect.
 func (p *process) beginOp(a core.Run, mode string) *operation {
@@ -63,6 +69,10 @@ func (op *operation) finish(err string) {
 	op.finished = true
 	r := op.run.Request
 	delete(op.p.ops, opID{op.run.Serial, r.Seq})
+	if m := op.p.m; err != "" && (r.Op != resources.OpStart || op.mode != "" || m.w.hasSickMachine()) {
+		m.failedOps[failedOp{r.Op, string(r.Group)}]++
+		m.failedOps[failedOp{r.Op, string(r.Resource)}]++
+	}
 	op.p.deliverResult(core.RunDone{
 		Serial: op.run.Serial,
 		Result: resources.Result{

@@ -30,6 +30,8 @@ type Options struct {
 	Stop time.Duration
 	// ConnectionDrain is the connection_drain of every regular group. It requires log format 9.
 	ConnectionDrain time.Duration
+	// Balancers gives every node a health endpoint that clients depend on.
+	Balancers bool
 	// Inspects makes a failback wait for core.Connectivity and core.Inspected events, which the test must deliver.
 	Inspects bool
 	// Failback enables failback for every group.
@@ -112,8 +114,6 @@ type Options struct {
 	// SecondSite adds a distant node with the role replica, which is an asynchronous node of the database. In a lasting world, it also
 	// lets the operator make members asynchronous. Run does not support it.
 	SecondSite bool
-	// Firewalls lets a lasting world block the heartbeats to or from a node, while its TCP connections keep working.
-	Firewalls bool
 	// Detach gives the database's group 'proof: replication'. It requires Replicas and Expiry, and excludes Async.
 	Detach bool
 	// DRBD makes the standby detach only under the conditions of a DRBD secondary. It requires Detach.

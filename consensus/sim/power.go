@@ -125,6 +125,7 @@ func (at *attempt) request(do func(), then func()) {
 	})
 	at.p.after(4*time.Second, func() {
 		if !at.done && at.requestSeq == n {
+			at.p.lastNoAnswer[at.b] = at.p.m.clock()
 			at.finish(fencing.OutcomeFailed, "the BMC does not answer")
 		}
 	})
@@ -180,7 +181,7 @@ func (at *attempt) readPower(first bool) {
 				return
 			}
 			back, ok := at.p.lastNoAnswer[at.b]
-			at.report.AlreadyOff = at.offBeforeCommand && (at.deviceKnowsPowerState() || !ok || at.p.m.clock()-back >= minAnsweringTime)
+			at.report.AlreadyOff = at.offBeforeCommand && (at.deviceKnowsPowerState() && at.p.lastSeenOn[at.b] >= back || !ok || at.p.m.clock()-back >= minAnsweringTime)
 			if at.offBeforeCommand && at.p.m.clock()-at.startedAt >= at.a.HibernationIn {
 				at.report.AlreadyOff = true
 			}

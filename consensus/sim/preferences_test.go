@@ -90,7 +90,7 @@ func (w *lastingWorld) findSeparable() ids.Group {
 		g := st.Group(gc.Name)
 		isFree := func(m *machine) bool {
 			n := st.Node(m.name)
-			return w.couldRun(m, gc) && !st.OwnsAvoidedGroup(m.name, gc) && n.Quarantined == 0 && !st.IsMarkedForFencing(m.name, m.boot)
+			return w.couldRun(m, gc) && !st.OwnsAvoidedGroup(m.name, gc) && n.Quarantined == 0 && !m.diskFaults.space.Short && !st.IsMarkedForFencing(m.name, m.boot)
 		}
 		hasHistory := g.MoveTo != "" || g.Fenced != nil || len(g.Failures) > 0 || slices.ContainsFunc(g.Left, func(e state.Eviction) bool { return e.Count > 1 })
 		mayMove := !w.isLeftToOperator(g) && !hasHistory

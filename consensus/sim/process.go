@@ -83,7 +83,7 @@ func (m *machine) schedulePeerProbes() {
 }
 
 // startDaemon starts a new process from the machine's disk and its /run state. It retries later if the previous
-// process is still shutting down or the disk is full.
+// process is still shutting down or the disk cannot be written.
 func (m *machine) startDaemon() {
 	if m.isOn() && m.proc != nil && m.proc.terminating {
 		m.afterInBoot(startRetryDelay, m.startDaemon)
@@ -92,8 +92,8 @@ func (m *machine) startDaemon() {
 		return
 	}
 	w := m.w
-	if m.diskFaults.full {
-		w.tracef("%s: picket does not start: its disk is full", m.name)
+	if m.diskFaults.unwritable || m.diskFaults.writeTime == hungWriteTime {
+		w.tracef("%s: picket does not start: it cannot write to its disk", m.name)
 		m.afterInBoot(startRetryDelay, m.startDaemon)
 		return
 	}
@@ -119,6 +119,7 @@ func (m *machine) startDaemon() {
 	p.core = core.New(
 		core.Options{
 			Inspects:     m.w.opt.Inspects,
+			ServesHealth: w.opt.Balancers,
 			Self:         m.name,
 			Boot:         m.boot,
 			Session:      p.session,
@@ -147,6 +148,9 @@ func (m *machine) startDaemon() {
 		p.reportHeartbeatPaths()
 		p.raft.start()
 		p.checkFenceDevices()
+		if m.diskFaults.space.Short {
+			p.step(m.diskFaults.space)
+		}
 	})
 	p.watchdog.start()
 	m.schedulePeerProbes()
@@ -343,6 +347,7 @@ func (p *process) execute(a core.Action) {
 	case core.SelfReset:
 		w.flagForbiddenLeaseLoss(p, string(a.Why.Code))
 		w.tracef("%s resets itself: %s", p.m.name, a.Why)
+		p.m.selfResetBoot = p.m.boot
 		p.m.reset("self-reset")
 	case core.Exit:
 		p.exit(a.Clean)

@@ -68,20 +68,54 @@ func (s *raftServer) sendAppend(to ids.Node) {
 	}
 	from := s.p
 	w.sendTCP(s.p.m, m, func(q *process) {
-		handle := func() {
-			ok, match, hint := q.raft.handleAppend(msg)
+		q.raft.receiveAppend(msg, func(ok bool, match, hint uint64) {
 			w.sendTCP(m, from.m, func(back *process) {
 				if back == from {
 					back.whenDiskReady(func() { s.handleAppendResponse(to, msg, ok, match, hint, q.raft.storage.term) })
 				}
 			})
+		})
+	})
+}
+
+// receiveAppend answers an appendMsg when the follower has stored it. Real Raft sends heartbeats separately from entries, and they
+// need no disk write within a term. While the disk is stalled, each message is therefore answered as a heartbeat first.
+func (s *raftServer) receiveAppend(m appendMsg, answer func(ok bool, match, hint uint64)) {
+	isSameTerm := m.term == s.storage.term
+	if len(m.entries) == 0 && m.snap == nil && isSameTerm {
+		answer(s.handleAppend(m))
+		return
+	}
+	if last, _ := s.lastEntry(); m.term > s.storage.term || m.snap != nil || m.prevIndex+uint64(len(m.entries)) > last {
+		s.p.m.beginWrite()
+	}
+	if s.p.m.isDiskStalled() {
+		if isSameTerm {
+			s.acceptLeader(m)
+			answer(true, 0, 0)
 		}
-		if len(msg.entries) == 0 && msg.snap == nil && msg.term == q.raft.storage.term {
-			handle() // A heartbeat needs no disk write.
+		if s.isStoring {
 			return
 		}
-		q.afterDiskWrite(handle)
+		s.isStoring = true
+	}
+	s.p.afterDiskWrite(func() {
+		s.isStoring = false
+		answer(s.handleAppend(m))
 	})
+}
+
+// acceptLeader makes the server a follower of the sender of m, whose term must not be older than its own.
+func (s *raftServer) acceptLeader(m appendMsg) {
+	s.lastRoundAt[m.term] = s.p.m.clock()
+	if s.role == leaderRole && m.term > s.storage.term {
+		s.stepDown(m.term, m.from)
+	}
+	if m.term > s.storage.term || s.leader != m.from {
+		s.storage.term, s.leader = m.term, m.from
+		s.deferCoreEvent(core.Leadership{Leader: m.from, Term: m.term})
+	}
+	s.lastContact = s.p.m.w.now
 }
 
 // handleAppend processes an appendMsg on the follower. On success, match is the last index that is known to
@@ -92,18 +126,10 @@ func (s *raftServer) handleAppend(m appendMsg) (ok bool, match, hint uint64) {
 	if m.term < s.storage.term {
 		return false, 0, last
 	}
-	s.lastRoundAt[m.term] = s.p.m.clock()
 	if (len(m.entries) > 0 || m.snap != nil || m.term > s.storage.term) && !s.p.writeRaftStoreOrExit() {
 		return false, 0, last
 	}
-	if s.role == leaderRole && m.term > s.storage.term {
-		s.stepDown(m.term, m.from)
-	}
-	if m.term > s.storage.term || s.leader != m.from {
-		s.storage.term, s.leader = m.term, m.from
-		s.deferCoreEvent(core.Leadership{Leader: m.from, Term: m.term})
-	}
-	s.lastContact = w.now
+	s.acceptLeader(m)
 	if m.snap != nil {
 		return true, s.installSnapshot(m.snap), 0
 	}

@@ -46,11 +46,7 @@ func (w *lastingWorld) makeAsync(m *machine, _ *state.GroupConfig) {
 		c.Groups = []state.GroupConfig{g}
 		return c
 	}
-	if w.chance(70) {
-		w.applyConfig(config(true))
-	} else {
-		w.applyUnconfirmed(config(true), state.MinConfirmWithin)
-	}
+	w.applyOrTry(config(true))
 	w.until(string(m.name)+" is asynchronous", func() { w.applyConfig(config(false)) })
 }
 

@@ -13,7 +13,7 @@ import (
 // recommendedCommand matches the commands in advice that change the cluster. The submatches are the verb, the object and the
 // value of --node.
 var recommendedCommand = regexp.MustCompile(`picket (fence confirm|node online|node clear|group start|group cleanup|group manage|group unban) ` +
-	`([a-z]\w+)(?: --node (\w+))?`)
+	`([a-z][\w-]+)(?: --node (\w+))?`)
 
 // checkAdvice checks every command that the leader recommends. The state machine must accept the command, and the
 // command must change the plan.

@@ -46,6 +46,9 @@ type statusJudge struct {
 	reportedRules    map[string]bool // Each rule is reported once.
 	claims           map[string]bool // The cache of mentionsClaim.
 
+	// disturbances lists the times of the faults and commands of a lasting world.
+	disturbances *[]time.Duration
+
 	violations []string
 	// seen counts the codes that were shown and the statements that were checked.
 	seen map[string]int
@@ -184,7 +187,15 @@ func (a *statusAnswer) observedFor(t *timeline) time.Duration {
 	if p.raft.role == leaderRole {
 		age = min(age, now-p.raft.leaderSince)
 	}
+	if a.isRecentlyDisturbed() {
+		return 0
+	}
 	return age
+}
+
+// isRecentlyDisturbed reports whether the status of a lasting world may not have caught up with its latest fault or command.
+func (j *statusJudge) isRecentlyDisturbed() bool {
+	return j.disturbances != nil && j.w.now-slices.Max(*j.disturbances) < outageBound
 }
 
 func (a *statusAnswer) checkQuorum() {
@@ -234,6 +245,15 @@ func (a *statusAnswer) checkGroups() {
 		// An owner that has just returned needs a moment to report what happened while it was away.
 		link := a.truth.audible.get(direction{ids.Node(g.Owner), a.author.m.name})
 		learned := a.observedFor(outage) > a.hearingBound() && (!link.open || link.age(now) > a.hearingBound())
+		learned = learned && a.author.m.isReachable() && a.w.hasQuorum() // These worlds have no ping nodes.
+		if waits := a.truth.incomplete.get(name); waits.open {           // The primary gives its standbys some time first.
+			learned = learned && waits.age(now) > standbyTimeout+outageBound
+		} else if waits.during(now-standbyTimeout-outageBound, now) {
+			learned = false
+		}
+		if owner := a.w.machine(ids.Node(g.Owner)); owner != nil && owner.tcpBlocked { // A new leader waits for its renewal.
+			learned = learned && a.observedFor(outage) > a.w.timing().Lease+a.hearingBound()
+		}
 		if g.Wanted == "started" && g.State != "unmanaged" && !admitted && down > outageBound && learned {
 			a.violationf("served", "%s has been down for %v, and is shown as %s (%s)", name, down, g.State, g.Reason.Code)
 		}
@@ -241,10 +261,11 @@ func (a *statusAnswer) checkGroups() {
 			continue
 		}
 		a.seen["down"]++
-		if reported := time.Duration(t.ForMS) * time.Millisecond; a.observedFor(outage) >= down && reported < down-outageBound && g.State != "unmanaged" {
+		if reported := time.Duration(t.ForMS) * time.Millisecond; a.observedFor(outage) >= down && reported > 0 && reported < down-outageBound && g.State != "unmanaged" &&
+			a.isMeasurable(name, now-down, now) && (a.disturbances == nil || now-a.author.raft.leaderSince > down+a.w.timing().Lease) {
 			a.violationf("down for", "%s has been down for %v, and status says %v (%s)", name, down, reported, t.Code)
 		}
-		if !a.truth.doubtful.get(name).during(now-outageBound, now) && a.truth.lossless.age(now) > outageBound {
+		if !a.truth.doubtful.get(name).during(now-outageBound, now) && a.truth.lossless.age(now) > outageBound && !a.isRecentlyDisturbed() {
 			a.violationf("down", "%s is served, and is called down (%s)", name, t.Code)
 		}
 	}
@@ -292,8 +313,8 @@ var (
 	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and has not rejoined|` +
 		`has not sent a heartbeat)|no heartbeats (?:are arriving|arrive) from (node\d)|` +
 		`picket is not running on (node\d)|start picket on (node\d)`)
-	claimsRunsOn  = regexp.MustCompile(`\b(db|web|mail|ftp) (?:failed and |is now |is )?(?:runs|running) on (node\d)`)
-	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:is|are) running again`)
+	claimsRunsOn  = regexp.MustCompile(`\b((?:db|web|mail|ftp)(?:-new)?) (?:failed and |is now |is )?(?:runs|running) on (node\d)`)
+	claimsRunning = regexp.MustCompile(`\b((?:db|web|mail|ftp)(?:-new)?) (?:is|are) running again`)
 )
 
 // TestJudgeRecognizesClaims checks that the judge's patterns still match the messages in the reason catalogue,
@@ -368,6 +389,13 @@ func (j *statusJudge) mentionsClaim(text string) bool {
 	return found
 }
 
+// isMeasurable reports whether picket can know the length of an outage. In a lasting world it cannot if the group has never been served
+// under its name, if it has been running without its standbys or a new resource, or if it has several causes or the configuration has changed since.
+func (j *statusJudge) isMeasurable(name ids.Group, from, to time.Duration) bool {
+	return j.disturbances == nil || j.truth.reachable.get(name).during(from-time.Second, from) && !j.truth.incomplete.get(name).during(from, to) &&
+		len(slices.DeleteFunc(slices.Clone(*j.disturbances), func(at time.Duration) bool { return at < from-j.w.timing().Lease })) <= 1
+}
+
 // checkDowntime compares each outage that has ended with the time during which clients had no service.
 func (a *statusAnswer) checkDowntime() {
 	n := a.asked
@@ -380,7 +408,7 @@ func (a *statusAnswer) checkDowntime() {
 	for _, r := range list {
 		name, end := ids.Group(r.Group), r.Time.Sub(a.epoch)
 		actual := a.truth.down.get(name).lastBefore(end)
-		if actual.from < n.completeSince || a.truth.unwanted.get(name).during(actual.from, end) {
+		if actual.from < n.completeSince || a.truth.unwanted.get(name).during(actual.from, end) || !a.isMeasurable(name, actual.from, end) {
 			continue
 		}
 		a.seen["downtime"]++

@@ -74,7 +74,9 @@ func newStatusNode(p *process, worldMu *sync.Mutex, peers func(*process) *status
 		Log:        n.events,
 		Looks:      func(context.Context) (none status.ReplicaProgressByNode) { return none },
 	}, n.calls)
-	go func() { _ = leaderless.Run(ctx) }() // It returns only when ctx is canceled.
+	for _, run := range []func(context.Context) error{leaderless.Run, n.status.Run} {
+		go func() { _ = run(ctx) }() // It returns only when ctx is canceled.
+	}
 	return n
 }
 
@@ -92,6 +94,9 @@ func (n *statusNode) Leader() ids.Node                { return n.p.raft.leader }
 func (n *statusNode) View(context.Context) (core.View, error) {
 	n.worldMu.Lock()
 	defer n.worldMu.Unlock()
+	if !n.p.isResponsive() {
+		return core.View{}, errNoAnswer
+	}
 	return n.p.core.View(), nil
 }
 
@@ -179,7 +184,7 @@ func (r statusRaft) VerifyLeader(context.Context) error {
 			acks++
 		}
 	}
-	if r.s.role != leaderRole || !r.s.isQuorum(acks) {
+	if r.s.role != leaderRole || r.s.p.isTooStalledToLead() || !r.s.isQuorum(acks) {
 		return errNoAnswer
 	}
 	return nil

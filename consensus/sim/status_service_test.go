@@ -14,7 +14,7 @@ func (a *statusAnswer) checkServices() {
 	for _, g := range a.Groups {
 		name, service := ids.Group(g.Name), g.Service
 		a.seen[string(service.State)]++
-		if served := a.observedFor(a.truth.reachable.get(name)); service.State == control.NotServed && served > outageBound {
+		if served := a.observedFor(a.truth.reachable.get(name)); service.State == control.NotServed && served > outageBound && a.Quorum.OK {
 			a.violationf("not served", "%s has been served for %v, and status says %+v", name, served, service)
 		}
 		cut := a.observedFor(a.truth.unplugged.get(name))

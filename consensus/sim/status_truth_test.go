@@ -65,13 +65,14 @@ type direction struct{ from, to ids.Node }
 
 // groundTruth is the history of a world, taken from its machines and its network and never from picket's reports.
 type groundTruth struct {
-	// down records when no running machine has all resources of the group.
+	// down records when the group serves no client.
 	down timelines[ids.Group]
+	// incomplete records when that is so although its database and all other resources run, or while a new resource is missing.
+	incomplete timelines[ids.Group]
 	// doubtful records when the group is down or being stopped, or its node has a fault that other nodes cannot
 	// distinguish from a crash.
 	doubtful timelines[ids.Group]
-	// reachable records when the group runs on a node with a carrier, and its health check works. unplugged records when
-	// it runs on a node without a carrier.
+	// reachable records when the group serves clients, and its health check works. unplugged records when its owner has no carrier.
 	reachable, unplugged timelines[ids.Group]
 	// unwanted records when an operator has stopped the group.
 	unwanted timelines[ids.Group]
@@ -87,7 +88,7 @@ type groundTruth struct {
 }
 
 func newGroundTruth() *groundTruth {
-	return &groundTruth{down: timelines[ids.Group]{}, doubtful: timelines[ids.Group]{}, audible: timelines[direction]{},
+	return &groundTruth{down: timelines[ids.Group]{}, incomplete: timelines[ids.Group]{}, doubtful: timelines[ids.Group]{}, audible: timelines[direction]{},
 		inaudible: timelines[direction]{}, isolated: timelines[ids.Node]{}, responsive: timelines[ids.Node]{},
 		unwanted: timelines[ids.Group]{}, reachable: timelines[ids.Group]{}, unplugged: timelines[ids.Group]{}}
 }
@@ -98,22 +99,22 @@ func (t *groundTruth) record(w *World) {
 	var impaired []*machine
 	for _, from := range w.machines {
 		sends := from.proc != nil && !from.proc.paused && from.isOn() && !from.frozen
-		isolated, healthy := true, from.proc.isResponsive() && !from.tcpBlocked && !from.isDiskStalled()
+		isolated, healthy := true, from.proc.isResponsive() && !from.isSick() && !from.isDiskStalled()
 		for _, to := range w.machines {
 			if to == from {
 				continue
 			}
 			some, reliably := false, false
 			for i := range from.nics {
-				open := sends && w.canSend(from, to, i)
+				open := sends && w.canSend(from, to, i) && !from.udp.out && !to.udp.in
 				some = some || open
 				reliably = reliably || open && lossless && from.nics[i].loss+to.nics[i].loss == 0
 			}
 			// A heartbeat counts only if it is fresh and echoes a recent one of the receiver.
-			reliably = reliably && w.canConnect(from, to) && from.proc.isResponsive() && to.proc.isResponsive()
+			reliably = reliably && w.canConnect(from, to) && from.udp == to.udp && !from.udp.in && distance(from, to) < w.timing().Interval/2 && from.proc.isResponsive() && to.proc.isResponsive()
 			t.audible.get(direction{from.name, to.name}).record(w.now, reliably)
 			t.inaudible.get(direction{from.name, to.name}).record(w.now, !some)
-			isolated, healthy = isolated && !some, healthy && (reliably || !to.isOn())
+			isolated, healthy = isolated && !some && !(sends && w.canConnect(from, to)), healthy && (reliably || !to.isOn())
 		}
 		t.isolated.get(from.name).record(w.now, isolated)
 		t.responsive.get(from.name).record(w.now, from.proc.isResponsive())
@@ -121,32 +122,58 @@ func (t *groundTruth) record(w *World) {
 			impaired = append(impaired, from)
 		}
 	}
+	for name, down := range t.down {
+		if w.ledger.head.Config.Group(name) == nil {
+			t.unwanted.get(name).record(w.now, true)
+			t.reachable.get(name).record(w.now, false)
+			down.record(w.now, false)
+		}
+	}
 	for i := range w.ledger.head.Config.Groups {
 		g := &w.ledger.head.Config.Groups[i]
-		m := w.servingMachine(g)
-		if m != nil && m.clientFaults.unreachable {
-			m = nil
+		m, owner, isChanging := w.servingMachine(g), w.machine(w.ledger.head.Group(g.Name).Owner.Node), w.runsEarlierDefinition(g)
+		isRunning := func(r state.ResourceConfig) bool {
+			return owner != nil && owner.running[r.ID] != nil && !owner.running[r.ID].hung
 		}
-		t.unwanted.get(g.Name).record(w.now, w.ledger.head.Group(g.Name).Stopped)
-		t.down.get(g.Name).record(w.now, m == nil)
-		t.reachable.get(g.Name).record(w.now, m != nil && !m.nics[0].noCarrier && m.opFaults["monitor "+string(g.Name)] == "")
-		t.unplugged.get(g.Name).record(w.now, m != nil && m.nics[0].noCarrier)
-		t.doubtful.get(g.Name).record(w.now, m == nil || slices.Contains(impaired, m) || m.isDisrupting(g.Name))
+		t.unwanted.get(g.Name).record(w.now, w.isStoppedByOperator(g))
+		t.down.get(g.Name).record(w.now, m == nil && !isChanging)
+		t.incomplete.get(g.Name).record(w.now, m == nil && g.Resource(dataResource) != nil && !slices.ContainsFunc(g.Resources,
+			func(r state.ResourceConfig) bool { return !isRunning(r) }) || m == nil && len(w.ledger.head.Group(g.Name).Added) > 0)
+		isWorking := w.isServed(g) && !isChanging && !m.isDisrupting(g.Name) && !w.hasMarginalLatency() &&
+			(g.Resource(dataResource) == nil || w.now-w.clients.lastAcknowledgedAt < time.Second/2)
+		t.reachable.get(g.Name).record(w.now, isWorking)
+		t.unplugged.get(g.Name).record(w.now, owner != nil && owner.nics[0].noCarrier)
+		t.doubtful.get(g.Name).record(w.now, !isWorking || slices.Contains(impaired, m))
 	}
 }
 
-// isDisrupting reports whether a machine with a running daemon cannot check a group, has begun to stop it, or is marked for
+// hasMarginalLatency reports whether an owner may be unable to tell whether its addresses were extended in time.
+func (w *World) hasMarginalLatency() bool {
+	return slices.ContainsFunc(w.machines, func(m *machine) bool { return 2*m.latency > w.timing().GrantLatency })
+}
+
+// isStoppedByOperator reports whether an operator has stopped the group, or one without which it must not run.
+func (w *World) isStoppedByOperator(gc *state.GroupConfig) bool {
+	return w.ledger.head.Group(gc.Name).Stopped || slices.ContainsFunc(slices.Concat(gc.With, gc.After), func(name ids.Group) bool {
+		return w.isStoppedByOperator(w.ledger.head.Config.Group(name))
+	})
+}
+
+// runsEarlierDefinition reports whether a machine still runs the group under its former name, or runs a resource that the group has lost.
+// Whether clients are served then depends on which definition they expect.
+func (w *World) runsEarlierDefinition(gc *state.GroupConfig) bool {
+	for _, m := range w.machines {
+		for id, run := range m.running {
+			if (run.group == gc.Name) != (gc.Resource(id) != nil) && m.isReachable() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isDisrupting reports whether a machine cannot check a group, has begun to stop it, or is marked for
 // fencing. Status reports such a group as down, although some or all of it may still run.
 func (m *machine) isDisrupting(group ids.Group) bool {
-	return m.opFaults["monitor "+string(group)] != "" || m.proc.audit.stopRequested[group] || m.w.ledger.head.IsMarkedForFencing(m.name, m.boot)
-}
-
-// servingMachine returns the running machine that has all resources of a group, or nil.
-func (w *World) servingMachine(g *state.GroupConfig) *machine {
-	for _, m := range w.machines {
-		if m.isOn() && !m.frozen && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return m.running[r.ID] == nil }) {
-			return m
-		}
-	}
-	return nil
+	return m.opFaults["monitor "+string(group)] != "" || m.proc != nil && m.proc.audit.stopRequested[group] || m.w.ledger.head.IsMarkedForFencing(m.name, m.boot)
 }

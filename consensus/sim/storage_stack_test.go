@@ -99,12 +99,7 @@ func (w *World) changedStacks(i int, change func(a, b *stack)) state.Config {
 }
 
 func (w *lastingWorld) changeStacks(*machine, *state.GroupConfig) {
-	c := w.changedStacks(w.rng.IntN(2), stackChanges[w.rng.IntN(len(stackChanges))].do)
-	if w.chance(70) {
-		w.applyConfig(c)
-		return
-	}
-	w.applyUnconfirmed(c, state.MinConfirmWithin)
+	w.applyOrTry(w.changedStacks(w.rng.IntN(2), stackChanges[w.rng.IntN(len(stackChanges))].do))
 }
 
 // TestStackAvailability checks the safety and availability rules for storage stacks whose disks change, amid all other events

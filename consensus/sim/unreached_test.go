@@ -28,11 +28,7 @@ func newWorldWithStoppedDB(o Options) *World {
 }
 
 // hangLogOfNode1 stalls the disk of node1, which keeps renewing its lease.
-func (w *World) hangLogOfNode1(d time.Duration) {
-	m := w.machine("node1")
-	w.stallDisk(m, d)
-	m.diskFaults.keepsLeader = true
-}
+func (w *World) hangLogOfNode1(d time.Duration) { w.stallDisk(w.machine("node1"), d) }
 
 // expectRunningElsewhere checks that db runs on a node other than node1 within the given time.
 func (w *World) expectRunningElsewhere(within time.Duration) {
@@ -113,9 +109,6 @@ func TestUnreachedOwner(t *testing.T) {
 		"the disk hangs and the leader reloads": func(w *World) {
 			w.hangLogOfNode1(time.Hour)
 			w.after(2*time.Second, w.machine("node3").reloadDaemon)
-		},
-		"renewals are relayed": func(w *World) {
-			w.setBlocked("node3", "node1", true)
 		},
 	} {
 		for kind, o := range map[string]Options{
@@ -224,9 +217,6 @@ func TestUnreachedSeeds(t *testing.T) {
 		o := SeedOptions(seed * uint64(numClasses))
 		o.Class, o.Log, o.Groups = classes[seed%uint64(len(classes))], true, max(o.Groups, 2)
 		w := newWorld(seed, o)
-		for _, m := range w.machines {
-			m.diskFaults.keepsLeader = true
-		}
 		var hangAroundMove func()
 		hangAroundMove = func() {
 			if w.healed {
@@ -247,4 +237,29 @@ func TestUnreachedSeeds(t *testing.T) {
 		}
 		return w.reportViolations(t, seed)
 	})
+}
+
+// TestPairWithHungFollower checks that a pair continues if its follower's disk hangs while it has every committed entry.
+func TestPairWithHungFollower(t *testing.T) {
+	w := newWorld(1, Options{Groups: 1, Sound: true, Pair: defaultStore})
+	w.start()
+	w.run(20 * time.Second)
+	w.randomOtherMachine(w.leader().m).setDiskFaults(diskFaults{writeTime: hungWriteTime})
+	w.submitOperatorCommand(state.GroupMode{Group: "db", Stopped: true, Operator: "root"})
+	w.runUntil("the group is stopped", func() bool { return w.ledger.head.Group("db").Epoch == 0 })
+	w.reportViolations(t, 1)
+}
+
+// TestUnreachedOwnerIsTold checks that an owner whose disk hangs gives up a group that needs fencing, although it cannot be fenced.
+func TestUnreachedOwnerIsTold(t *testing.T) {
+	w := newWorld(1, Options{Groups: 1, Sound: true, NoFence: true})
+	w.start()
+	w.run(10 * time.Second)
+	w.machine("node1").setDiskFaults(diskFaults{writeTime: hungWriteTime})
+	w.run(5 * time.Second)
+	w.submitOperatorCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
+	if w.expectRunningElsewhere(15 * time.Second); len(w.ledger.head.Fences) > 0 {
+		w.violationf("node1 is marked for fencing")
+	}
+	w.reportViolations(t, 1)
 }

@@ -52,3 +52,17 @@ func TestManyGroups(t *testing.T) {
 		t.Logf("seed %d: %v in all, %d entries", seed, w.now, w.stats.Entries)
 	}
 }
+
+// TestStarvedClusterConverges boots machines that are too slow to stop all of their groups at once within the timeout.
+func TestStarvedClusterConverges(t *testing.T) {
+	w := newWorld(1, Options{Many: 250, Effort: 100 * time.Millisecond, Profile: "default", Stop: 20 * time.Second})
+	w.gentle = true
+	w.start()
+	for w.now < 5*time.Minute && !w.isHealthy() {
+		w.run(time.Second)
+	}
+	if !w.isHealthy() {
+		w.violationf("after %v, many000 is %s", w.now, w.describePlan("many000"))
+	}
+	w.reportViolations(t, 1)
+}

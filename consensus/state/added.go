@@ -15,6 +15,9 @@ type AddedResource struct {
 	// ReplacedAt is the index of the entry that added the resource, if that entry also removed one with a similar purpose
 	// (format 10). Clients then lack something that they had until this resource has started.
 	ReplacedAt uint64 `json:"replaced_at,omitempty"`
+	// FailedOn lists the nodes on which such a replacement has failed to start since the last cleanup (format 11). The group tries each of
+	// the others once.
+	FailedOn []ids.Node `json:"failed_on,omitempty"`
 }
 
 // FindAdded returns the element of g.Added for the given resource, or nil.
@@ -25,6 +28,14 @@ func (g *Group) FindAdded(id ids.Resource) *AddedResource {
 		}
 	}
 	return nil
+}
+
+// retryReplacementsOn forgets that replacements have failed on node n, or on any node if n is "".
+func (g *Group) retryReplacementsOn(n ids.Node) {
+	g.Added = slices.Clone(g.Added)
+	for i := range g.Added {
+		g.Added[i].FailedOn = nilIfEmpty(slices.DeleteFunc(slices.Clone(g.Added[i].FailedOn), func(x ids.Node) bool { return n == "" || x == n }))
+	}
 }
 
 // clearFailuresOfChanged clears the failures of resources that a new configuration changes or removes, because
@@ -47,7 +58,7 @@ func (c applyContext) clearFailuresOfChanged(g *Group, old, now *GroupConfig) {
 	)
 	for i := range g.Added {
 		if changed(g.Added[i].Resource) {
-			g.Added[i].Why = ""
+			g.Added[i].Why, g.Added[i].FailedOn = "", nil
 		}
 	}
 }

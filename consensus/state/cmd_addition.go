@@ -23,13 +23,19 @@ func (cmd Addition) apply(c applyContext) Result {
 	if r := c.requireOwner(cmd.Group, cmd.Inc, cmd.Epoch); !r.OK() {
 		return r
 	}
-	if c.s.Group(cmd.Group).ReflectsAddition(cmd) {
+	if cmd.isReflected(c.s, c.s.Group(cmd.Group)) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
 	g := c.mutableGroup(cmd.Group)
 	g.Added = slices.Clone(g.Added)
 	if cmd.Why != "" {
-		g.FindAdded(cmd.Resource).Why = clip(cmd.Why)
+		a := g.FindAdded(cmd.Resource)
+		if a.Why = clip(cmd.Why); cmd.addsFailedNode(c.s, a) {
+			a.FailedOn = append(slices.Clone(a.FailedOn), cmd.Inc.Node)
+			if g.MoveTo == cmd.Inc.Node { // As after a failed start, a move is attempted only once.
+				g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
+			}
+		}
 		return Result{}
 	}
 	g.Added = nilIfEmpty(slices.DeleteFunc(g.Added, func(a AddedResource) bool { return a.Resource == cmd.Resource }))
@@ -50,14 +56,17 @@ func (cmd Addition) event(*State, uint64) Event {
 
 var _ ownerReport = Addition{}
 
-func (cmd Addition) ownership() ownershipRef             { return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
-func (cmd Addition) isReflected(_ *State, g *Group) bool { return g.ReflectsAddition(cmd) }
+func (cmd Addition) ownership() ownershipRef { return ownershipRef{cmd.Group, cmd.Inc, cmd.Epoch, 0} }
 
 func (cmd Addition) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
 
-// ReflectsAddition reports whether applying cmd would change nothing in g, because g already records the
-// outcome or no longer lists the resource as added.
-func (g *Group) ReflectsAddition(cmd Addition) bool {
+// isReflected reports whether applying cmd would change nothing in g, because g already records the outcome or no longer lists the
+// resource as added.
+func (cmd Addition) isReflected(s *State, g *Group) bool {
 	a := g.FindAdded(cmd.Resource)
-	return a == nil || (cmd.Why != "" && a.Why == clip(cmd.Why))
+	return a == nil || cmd.Why != "" && a.Why == clip(cmd.Why) && !cmd.addsFailedNode(s, a)
+}
+
+func (cmd Addition) addsFailedNode(s *State, a *AddedResource) bool {
+	return s.Has(RuleReplacementTriesNodes) && a.ReplacedAt != 0 && !slices.Contains(a.FailedOn, cmd.Inc.Node)
 }

@@ -19,6 +19,7 @@ func (cmd Cleanup) apply(c applyContext) Result {
 	g.clearEvictionsFrom("")
 	g.Failures = nil
 	g.ClientFailures = ClientFailures{}
+	g.retryReplacementsOn("")
 	g.MoveTo = ""
 	g.MoveTerm = OverrideExpiry{}
 	g.Bans = nil

@@ -20,7 +20,8 @@ func (cmd GroupManage) apply(c applyContext) Result {
 		return r
 	}
 	g := c.mutableGroup(cmd.Group)
-	if g == nil || c.s.Config.Group(cmd.Group) == nil {
+	// A group that was removed while it was unmanaged could otherwise never fail over or have its owner fenced.
+	if g == nil || c.s.Config.Group(cmd.Group) == nil && (cmd.Unmanaged || !c.has(RuleManageRemovedGroup)) {
 		return refuse(reason.RefusedUnknown, "what", "group", "name", string(cmd.Group))
 	}
 	if g.Unmanaged, g.UnmanagedTerm = cmd.Unmanaged, c.overrideExpiry(cmd.For); !cmd.Unmanaged {

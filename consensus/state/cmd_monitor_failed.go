@@ -107,7 +107,3 @@ func (cmd MonitorFailed) isReflected(s *State, g *Group) bool {
 }
 
 func (cmd MonitorFailed) withIncarnation(inc ids.Incarnation) Command { cmd.Inc = inc; return cmd }
-
-// isRedundant always returns false. Every report is appended to the log, where N determines whether it is
-// counted.
-func (MonitorFailed) isRedundant(*State) bool { return false }

@@ -57,6 +57,7 @@ func (cmd Move) apply(c applyContext) Result {
 	g.Failures = slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == cmd.To })
 	if cmd.To != "" {
 		g.clearEvictionsFrom(cmd.To)
+		g.retryReplacementsOn(cmd.To)
 		g.ClientFailures.retain(func(n ids.Node) bool { return n != cmd.To })
 	}
 	return Result{}

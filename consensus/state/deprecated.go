@@ -229,11 +229,6 @@ func (c Claim) Against(o Claim) bool { return c.ConflictsWith(o) }
 // Deprecated: Use [ConflictingClaim] instead.
 func Clash(a *ResourceConfig, b *ResourceConfig) string { return ConflictingClaim(a, b) }
 
-// Tells is the former name of [Group.ReflectsAddition].
-//
-// Deprecated: Use [Group.ReflectsAddition] instead.
-func (g *Group) Tells(cmd Addition) bool { return g.ReflectsAddition(cmd) }
-
 // Added is the former name of [AddedResource].
 //
 // Deprecated: Use [AddedResource] instead.

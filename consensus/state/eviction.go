@@ -34,6 +34,13 @@ func (c applyContext) recordEviction(g *Group, why reason.Reason) {
 	case reason.NoCarrier, reason.NicGone, reason.NicUnheard, reason.ReachesLess, reason.NoRoom, reason.MonitorFailed,
 		reason.LeaseLost, reason.ProvenOff, reason.ProvenRebooted, reason.ProvenWatchdog, reason.ProvenHuman, reason.ProvenLapsed,
 		reason.ProvenDetached:
+	case reason.OrderOverdue, reason.GroupSilenced:
+		if !c.has(RuleMissedDeadlinesEvict) {
+			return
+		}
+		if g.MoveTo == g.Owner.Node { // The move would bring the group straight back.
+			g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
+		}
 	default:
 		return // The move was requested, or the group follows another group.
 	}

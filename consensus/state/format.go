@@ -219,8 +219,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		if hasLongMonitorTimeout(&c.Groups[i]) {
 			needs(RuleLongHealthChecks, "a health check that may take longer than half of the stop_timeout")
 		}
-		if c.Groups[i].ClientCheck != nil {
+		if x := c.Groups[i].ClientCheck; x != nil {
 			needs(RuleClientCheck, "client_check")
+			needs(Rule(x.Probe.Format), "a client_check with "+x.Probe.Kind)
 		}
 		if len(c.Groups[i].Async) > 0 {
 			needs(RuleAsyncNodes, "async_nodes")

@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 	"time"
+
+	"github.com/picket-ha/picket/consensus/lease"
 )
 
 // ProofKind is the way in which the cluster learns that the former owner of a resource can do no more harm.
@@ -119,3 +121,6 @@ func combinedProof(list []ResourceConfig) RequiredProof {
 	}
 	return combined
 }
+
+// ServingWindow returns how long after a renewal the group's resources may still serve clients. Lifetime must be set.
+func (p RequiredProof) ServingWindow() time.Duration { return lease.ServingWindow(p.Lifetime) }

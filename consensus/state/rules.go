@@ -262,4 +262,14 @@ const (
 	RuleStalledStandbys Rule = 11
 	// RuleFirstStartAwaitsStopped makes the first grant wait for every stopped replica, which has not examined its data.
 	RuleFirstStartAwaitsStopped Rule = 11
+	// RuleManageRemovedGroup lets an operator manage a group again that the configuration no longer has.
+	RuleManageRemovedGroup Rule = 11
+	// RuleLoginCheck allows checks that log in to PostgreSQL.
+	RuleLoginCheck Rule = 11
+	// RuleNotices lets the leader tell an owner that does not store the log to stop a group, and lets owners report their clients.
+	RuleNotices Rule = 11
+	// RuleMissedDeadlinesEvict delays the failback to a node that has lost a group by missing a deadline.
+	RuleMissedDeadlinesEvict Rule = 11
+	// RuleReplacementTriesNodes records the nodes on which a resource that replaces another has failed to start.
+	RuleReplacementTriesNodes Rule = 11
 )

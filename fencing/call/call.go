@@ -73,10 +73,9 @@ type Device struct {
 	// because it is already off, the device has checked the real state.
 	Awake bool
 	// Unsure is true if the device may have restarted recently and may therefore report a running machine as
-	// off. In that case, a machine for which HeardLately is true is powered off immediately, and if Restarted
-	// is also true, the machine is reported as having been on. Any other machine may already be booting, so it
+	// off. In that case, a machine for which HeardLately is true is powered off immediately. Any other machine may already be booting, so it
 	// is left alone until the device knows its state: powering it off would not confirm the fence any sooner
-	// than its new boot does.
+	// than its new boot does. If Restarted is true, a machine that is powered off is reported as having been on.
 	Unsure, Restarted, HeardLately bool
 	// HibernationAt, unless it is zero, is the earliest time at which the machine could have finished hibernating. A machine
 	// that first reads as off after that time is reported as having been off, so that it is not powered on again.

@@ -67,7 +67,7 @@ func (d *Device) switchPower(ctx context.Context, a *attempt, s Session, gate fe
 		d.finishWithSuccess(a, 0)
 		return
 	}
-	isPresumedOn := d.Unsure && d.Restarted && (d.HibernationAt.IsZero() || time.Now().Before(d.HibernationAt))
+	isPresumedOn := d.Restarted && (d.HibernationAt.IsZero() || time.Now().Before(d.HibernationAt))
 	a.update(func() {
 		a.powerStart = time.Time{} // measure from the first command instead
 		a.report.AlreadyOff = !on && a.report.Op == fencing.OpOff && !isPresumedOn

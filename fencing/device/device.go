@@ -93,7 +93,8 @@ type Params struct {
 	// restart.
 	Takeover, SeenOn, Awake bool
 	// Unsure is true if neither SeenOn nor Awake is, so that the device may report a running machine as off.
-	// Restarted is true if the device recently failed to answer and is therefore taken to have restarted.
+	// Restarted is true if the device recently failed to answer, has not shown since that it knows the power state, and is therefore
+	// taken to have restarted.
 	// HeardLately is true if the machine was sending heartbeats a moment ago. Otherwise, power may just have
 	// returned to both the device and the machine, and the machine may be booting.
 	Unsure, Restarted, HeardLately bool

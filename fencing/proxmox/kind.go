@@ -168,7 +168,7 @@ func New(o Options, trusted bool, params device.Params) Device {
 	if len(addrs) > 1 { // messages have space for only one address
 		p.server.Address = addrs[0] + " and others"
 	}
-	params.SeenOn = true // Proxmox runs the machine itself, so its status is never stale
+	params.SeenOn, params.Restarted = true, false // Proxmox runs the machine itself, so its status is never stale
 	d := call.New(p.server, params)
 	d.Limit = max(d.Limit, params.Timeout)
 	return Device{d, o}

@@ -83,6 +83,8 @@ func helperProgram() func([]string) error {
 		return echoMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-echo-http":
 		return httpProberMain
+	case len(os.Args) > 1 && os.Args[1] == "bench-silent":
+		return silentServerMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-sweep":
 		return sweepMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-hand":

@@ -60,8 +60,8 @@ type comparedLab struct {
 	lastOverlap int64    // harness time of the latest request to which several nodes replied
 }
 
-// measure fills in the case's result.
-func (c *comparedCase) measure(b *testing.B, dir string) (err error) {
+// inLab calls f with a ready cluster of the case.
+func (c *comparedCase) inLab(b *testing.B, dir string, f func(*comparedLab) error) (err error) {
 	ctx := b.Context()
 	l := &comparedLab{manager: c.manager, result: &c.Result, arp: fileTail{path: filepath.Join(dir, "records", "arp.jsonl")}}
 	bootLock.RLock()
@@ -88,6 +88,11 @@ func (c *comparedCase) measure(b *testing.B, dir string) (err error) {
 	if err := harness.PrioritizeOverDaemons("bench-echo"); err != nil {
 		return err
 	}
+	return f(l)
+}
+
+// measure fills in the case's result.
+func (c *comparedCase) measure(ctx context.Context, l *comparedLab) error {
 	c.Outages = map[comparison.Event][]float64{}
 	events := []comparison.Event{comparison.Switchover, comparison.PowerCut}
 	if c.leaderCuts {

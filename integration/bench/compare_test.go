@@ -131,7 +131,7 @@ func (c *comparedCase) run(b *testing.B) {
 	began := time.Now()
 	dir, err := os.MkdirTemp("", "picket-bench-")
 	if err == nil {
-		err = c.measure(b, dir)
+		err = c.inLab(b, dir, func(l *comparedLab) error { return c.measure(b.Context(), l) })
 	}
 	switch {
 	case errors.Is(err, netlab.ErrUnsupported):

@@ -132,8 +132,8 @@ func TestTCPBlockedInOneDirection(t *testing.T) {
 	})
 }
 
-// TestLeaderWithoutHeartbeats checks that a leader whose firewall drops heartbeats is replaced without an outage, so that a
-// group can still move between the other nodes.
+// TestLeaderWithoutHeartbeats checks that a leader whose firewall drops heartbeats causes no outage, and that a group can still
+// move between the other nodes.
 func TestLeaderWithoutHeartbeats(t *testing.T) {
 	tc := newCluster(t)
 	for _, hook := range []string{"input", "output"} {
@@ -142,7 +142,7 @@ func TestLeaderWithoutHeartbeats(t *testing.T) {
 			spare := slices.DeleteFunc(s.otherMembers(), isNode(leader))[0]
 			s.runOn(leader, "nft", "add table inet beats; add chain inet beats c { type filter hook "+hook+" priority 0; }; "+
 				"add rule inet beats c udp dport 6940 drop")
-			s.awaitStatus("another node leads", func(st cluster.Status) bool { return st.Leader == s.owner || st.Leader == spare })
+			s.awaitStatus("the firewall is reported", func(st cluster.Status) bool { return hasCondition(st, "LINK_UDP_BLOCKED") })
 			s.assertNoOutage()
 			s.retryPicket(spare, "group", "move", cluster.WebGroup, "--to", spare)
 			s.awaitWebOwner(isNode(spare))

@@ -48,6 +48,9 @@ type namespace struct {
 	ownAddrs addressCache // only the addresses that are not virtual IPs
 	changes  changeCounter
 
+	tcpSockets sharedQuery[map[netip.Addr][]tcpSocket]
+	departed   departedConnections
+
 	// changeMu is held while addresses are changed or listed. The kernel interrupts a dump on every change, so
 	// a dump that competes with a thousand starts might never complete.
 	changeMu oldestFirstMutex
@@ -136,7 +139,7 @@ func openNamespace() (*namespace, error) {
 		return nil, errors.Join(err, s.closeHandles())
 	}
 	s.cache.read, s.cache.isExpensive = s.listAddrs, isLongList
-	s.ownAddrs.read = s.listOwnAddrs
+	s.ownAddrs.read, s.tcpSockets.read = s.listOwnAddrs, s.listSockets
 	namespaces[key] = s
 	return s, nil
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/launcher"
 )
 
 // backlogThreshold is the number of bytes that must be waiting in a service's output pipe before the pipe is
@@ -30,7 +32,7 @@ func (sv *Supervisor) drainOrphanedOutput(pid int) {
 			sv.drainedPipes[pipe] = true
 			sv.mu.Unlock()
 			go func() {
-				_, _ = io.Copy(io.Discard, f) // This returns when the last writer has exited.
+				launcher.CopyOutput(io.Discard, f) // This returns when the last writer has exited.
 				_ = f.Close()
 				sv.mu.Lock()
 				defer sv.mu.Unlock()

@@ -9,6 +9,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/meter"
 )
 
 const (
@@ -79,7 +81,8 @@ type Supervisor struct {
 	// inheritedKeepers are the PIDs of keepers that this process started before a reload replaced the daemon in
 	// place. They are still its children, and nothing else reaps them.
 	inheritedKeepers []int
-	lastArguments    sync.Map // maps the path of an argument's file to its last contents
+	lastArguments    sync.Map      // maps the path of an argument's file to its last contents
+	stallLimit       time.Duration // replaces defaultStallLimit in tests
 
 	mu           sync.Mutex
 	states       map[ids.Resource]*resourceState // guarded by mu
@@ -182,7 +185,16 @@ func (sv *Supervisor) Containment() string {
 // If the program does not exit in time, its process group is sent SIGTERM and then SIGKILL. If it survives that
 // because it hangs in the kernel, it keeps blocking the resource: no other job of the same class (service or
 // probe) starts until it has exited.
+//
+// If ctx has no deadline, the program's time is over once it has done no work for defaultStallLimit, so no wait is unlimited.
 func (sv *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
+	if _, ok := ctx.Deadline(); !ok {
+		return sv.RunWhileWorking(ctx, j, cmp.Or(sv.stallLimit, defaultStallLimit), func() bool { return false })
+	}
+	return sv.run(ctx, j)
+}
+
+func (sv *Supervisor) run(ctx context.Context, j Job) (Outcome, error) {
 	j, err := sv.withFileArgs(j)
 	if err != nil {
 		return Outcome{}, err
@@ -237,7 +249,7 @@ func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 			defer cancel()
 			_ = sv.terminateTimedOut(grace, j, r) // A program that survives keeps blocking the resource.
 			err = fmt.Errorf("%s: %w", j.Action, resources.ErrSuperseded)
-		case j.Service && errors.Is(ctx.Err(), context.Canceled):
+		case j.Service && errors.Is(ctx.Err(), context.Canceled) && !errors.Is(context.Cause(ctx), meter.ErrStalled):
 			// The daemon is shutting down. The action keeps running, and the next daemon process waits for it.
 			err = fmt.Errorf("%s continues while picket is stopped", j.Action)
 		default:

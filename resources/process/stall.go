@@ -12,6 +12,9 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
+// defaultStallLimit is how long a program whose caller has set no limit may do no work.
+const defaultStallLimit = 10 * time.Minute
+
 // RunWhileProgressing is like Run for a probe whose duration depends on an amount of data. It terminates the program if that has
 // read and written nothing for the given limit. The processes that the program starts do not count, because one that streams
 // changes would hide that the copy itself has stalled.
@@ -23,7 +26,7 @@ func (sv *Supervisor) RunWhileProgressing(ctx context.Context, j Job, limit time
 // [meter.Working]), and so does a true result of hasProgressed.
 func (sv *Supervisor) RunWhileWorking(ctx context.Context, j Job, limit time.Duration, hasProgressed func() bool) (Outcome, error) {
 	return sv.runUntilStalled(ctx, j, limit, hasProgressed, meter.Working(func() (pids []int, err error) {
-		list, err := sv.listProcs(j.Resource, classProbe)
+		list, err := sv.listProcs(j.Resource, j.class())
 		for _, p := range list {
 			pids = append(pids, p.PID)
 		}
@@ -33,7 +36,7 @@ func (sv *Supervisor) RunWhileWorking(ctx context.Context, j Job, limit time.Dur
 
 func (sv *Supervisor) runUntilStalled(ctx context.Context, j Job, limit time.Duration, tests ...func() bool) (out Outcome, err error) {
 	err = meter.RunUntilStalled(ctx, limit, func(ctx context.Context) (err error) {
-		out, err = sv.Run(ctx, j)
+		out, err = sv.run(ctx, j)
 		return err
 	}, tests...)
 	if errors.Is(err, meter.ErrStalled) {

@@ -34,3 +34,19 @@ func TestRunWhileProgressing(t *testing.T) {
 		})
 	}
 }
+
+// TestRunWithoutDeadlineIsBounded checks that a caller cannot wait forever by omitting a deadline.
+func TestRunWithoutDeadlineIsBounded(t *testing.T) {
+	t.Parallel()
+	sv, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("unbounded-", os.Getpid()), NoCgroup: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	sv.stallLimit = time.Second
+	for _, isService := range []bool{false, true} {
+		_, err = sv.Run(t.Context(), Job{Resource: "db", Action: "wait", Service: isService, Path: "/bin/sleep", Args: []string{"3600"}})
+		if err == nil || !strings.Contains(err.Error(), "no progress") {
+			t.Errorf("service %t: got %v", isService, err)
+		}
+	}
+}

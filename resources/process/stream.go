@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/launcher"
 )
 
 // maxFinalRead is the most output, in bytes, that is read after a program has exited.
@@ -20,8 +21,7 @@ type outputStream struct {
 	fd         int
 	reader     *os.File
 	childEnd   *os.File
-	mu         sync.Mutex
-	tail       tailBuffer
+	tail       tailBuffer // belongs to the reader until readerDone is closed
 	readerDone chan struct{}
 }
 
@@ -51,16 +51,7 @@ func newOutputStream(keep int) (*outputStream, error) {
 	}
 	go func() {
 		defer close(s.readerDone)
-		buf := make([]byte, 8192)
-		for {
-			n, err := s.reader.Read(buf)
-			s.mu.Lock()
-			_, _ = s.tail.Write(buf[:max(n, 0)]) // Write never fails.
-			s.mu.Unlock()
-			if err != nil {
-				return
-			}
-		}
+		launcher.CopyOutput(&s.tail, s.reader)
 	}()
 	return s, nil
 }

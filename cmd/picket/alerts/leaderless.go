@@ -91,7 +91,7 @@ func (r *Notifier) raiseLeaderlessAlert(ctx context.Context, s *state.State, see
 	if err != nil || v.Leader != seen.leader || seen.mutedFor() < noLeaderAlertDelay+time.Duration(turnOf(v))*turnDelay {
 		return
 	}
-	items, down := r.unloggedItems(ctx, v)
+	items, down := r.unloggedItems(ctx, v, seen.isStuck())
 	if len(items) == 0 || !r.updateLeaderlessItems(s, items, down) {
 		return
 	}

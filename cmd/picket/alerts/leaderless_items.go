@@ -15,7 +15,7 @@ import (
 
 // unloggedItems returns what a node reports when no leader can, and the groups that are not known to be served. The caller
 // must not hold r.mu, because rendering a status calls Conditions.
-func (r *Notifier) unloggedItems(ctx context.Context, v core.View) (items []state.AlertItem, down []ids.Group) {
+func (r *Notifier) unloggedItems(ctx context.Context, v core.View, isStuck bool) (items []state.AlertItem, down []ids.Group) {
 	if why, ok := r.Defects.Recent(taskCompose, steadyAfter); ok {
 		return []state.AlertItem{defectItem(why)}, nil
 	}
@@ -28,7 +28,13 @@ func (r *Notifier) unloggedItems(ctx context.Context, v core.View) (items []stat
 			st = fromLeader
 		}
 	}
-	return mutedLeaderItems(&v.State, &st)
+	if items, down = mutedLeaderItems(&v.State, &st); len(items) == 0 && isStuck {
+		// The status depends on the log. It cannot show that a database waits for a standby that nobody can remove.
+		if items, down = leaderlessItems(&v.State, &st); len(items) > 0 {
+			items[0].Parts.Why = append(items[0].Parts.Why, "the leader cannot write to the Raft log, so nothing can fail over")
+		}
+	}
+	return items, down
 }
 
 // defectItem reports that this node cannot tell whether there is an outage. It uses nothing of the status, which may be what fails.

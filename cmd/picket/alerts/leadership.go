@@ -58,12 +58,14 @@ func (l *leadership) isSteady() bool {
 	return l.leader != "" && l.observedAt >= max(l.steadyAt, l.stuckUntil)
 }
 
+func (l *leadership) isStuck() bool { return l.observedAt < l.stuckUntil }
+
 // mutedFor returns for how long no leader has been able to report, or 0 if the current one can be expected to.
 func (l *leadership) mutedFor() time.Duration {
 	switch {
 	case l.leader == "":
 		return l.leaderlessFor
-	case l.elections >= flappingElections || l.observedAt < l.stuckUntil:
+	case l.elections >= flappingElections || l.isStuck():
 		return l.unsteadyFor
 	}
 	return 0

@@ -121,6 +121,7 @@ func specimens() []specimen {
 			"  ca_file: /etc/picket/ca.pem", "  server_name: www.example.org", "  cert_file: /etc/picket/c.pem", "  key_file: /etc/picket/c.key",
 			"  headers:", "    X-Site:", "      file: /etc/picket/site"),
 		checkSpecimen("- http: https://127.0.0.1/health", "  insecure: true", "  user: monitor", "  password_file: /etc/picket/web"),
+		checkSpecimen("- postgresql_login: 127.0.0.1:5432", "  user: shop", "  password_file: /etc/picket/shop.password", "  database: shop", "  query: select 1"),
 		checkSpecimen("- tcp: 127.0.0.1:6379", "  send: PING", "  expect: PONG", "  name: redis", "  interval: 1s", "  timeout: 1s", "  rise: 1",
 			"  fall: 2", "  on_fail: move", "  service: web", "  start_timeout: 10s"),
 		checkSpecimen("- command: /usr/bin/pg_isready", "  user: postgres", "  clone: true"),

@@ -40,12 +40,14 @@ const checkAddressHint = "the whole address is the value of 'http' (a URL) or of
 
 // probeHints holds the advice for keys that the checks of other programs have.
 var probeHints = map[string]string{
-	"monitor":  "the schedule of a check has the keys 'interval' and 'timeout'",
-	"body":     "the key for the body of a request is 'send', and the key for text in the response is 'expect'",
-	"retries":  "the key for the number of failed probes in a row is 'fall'",
-	"password": "an HTTP check reads its password from the file that 'password_file' names",
-	"type":     "remove it, because the key that holds the address, 'http' or 'tcp', selects the kind",
-	"host":     checkAddressHint, "address": checkAddressHint, "port": checkAddressHint, "path": checkAddressHint,
+	"monitor":    "the schedule of a check has the keys 'interval' and 'timeout'",
+	"body":       "the key for the body of a request is 'send', and the key for text in the response is 'expect'",
+	"postgresql": "the key for a check that logs in to PostgreSQL is 'postgresql_login'",
+	"dbname":     "the key for the name of the database is 'database'",
+	"retries":    "the key for the number of failed probes in a row is 'fall'",
+	"password":   "a check reads its password from the file that 'password_file' names",
+	"type":       "remove it, because the key that holds the address, 'http' or 'tcp', selects the kind",
+	"host":       checkAddressHint, "address": checkAddressHint, "port": checkAddressHint, "path": checkAddressHint,
 }
 
 func newCheckSyntax(list []kind.Kind, common []string, example, twoKindsAdvice string, hints map[string]string) checkSyntax {
@@ -70,7 +72,7 @@ var checkSyntaxOfEntries = newCheckSyntax(kinds.Checks, commonCheckKeys, checkEx
 var checkKindNames, checkKeys = checkSyntaxOfEntries.kindNames, checkSyntaxOfEntries.keys
 
 // checkOnlyKeys are the keys that indicate a check wherever they appear.
-var checkOnlyKeys = []string{"http", "tcp", "command", "method", "status", "headers", "send", "expect_regex", "redirects", "server_name",
+var checkOnlyKeys = []string{"http", "tcp", "postgresql_login", "command", "method", "status", "headers", "send", "expect_regex", "redirects", "server_name",
 	"cert_file", "key_file", "rise", "fall", "precondition"}
 
 func isCheckKind(key string) bool { return slices.Contains(checkKindNames, key) }

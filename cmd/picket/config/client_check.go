@@ -22,9 +22,9 @@ var clientCheckSyntax = newCheckSyntax(
 	slices.DeleteFunc(slices.Clone(kinds.Checks), func(k kind.Kind) bool { return k.Name == "command" }),
 	[]string{"grace"}, "'client_check: {http: http://192.168.60.200/health}'", "keep only one of them",
 	map[string]string{
-		"command":       "a client check can use only 'http' or 'tcp'",
+		"command":       "a client check can use only 'http', 'tcp' or 'postgresql_login'",
 		"on_fail":       "a failed client check always moves the group",
-		"args":          "a client check can use only 'http' or 'tcp'",
+		"args":          "a client check can use only 'http', 'tcp' or 'postgresql_login'",
 		"name":          "remove it, because a group has only one client check",
 		"start_timeout": "the key for the time that a service may take to become reachable is 'grace'",
 	})

@@ -79,6 +79,17 @@ func probeJSONProperties() map[string]jsonProperties {
 		"tcp": mergeKeys(schedule, exchange, jsonProperties{
 			"tcp": jsonPattern("The host and port to connect to.", `.:[0-9]+$`, "HOST:PORT, such as 127.0.0.1:6379"),
 		}),
+		"postgresql_login": mergeKeys(schedule, jsonProperties{
+			"postgresql_login": jsonPattern("The host and port of the PostgreSQL server to log in to.", `.:[0-9]+$`, "HOST:PORT, such as 192.168.60.210:5432"),
+			"user":             jsonText("The role that logs in."),
+			"password_file":    jsonPath("A file that contains the role's password. It must have mode 0600."),
+			"database":         jsonText("The database to connect to. The default is the name of the role."),
+			"query":            jsonText("The statement to run. The default is 'select 1'."),
+			"expect":           exchange["expect"],
+			"expect_regex":     exchange["expect_regex"],
+			"ca_file":          jsonPath("A PEM file with the CA certificates to trust. It makes TLS mandatory."),
+			"server_name":      jsonText("The name that the server's certificate must have. The default is the host."),
+		}),
 		"command": mergeKeys(schedule, jsonProperties{
 			"command": argumentsJSONSchema("A shell command, or a list of a program and its arguments. It must exit with 0 if the service is healthy.", 1),
 			"user":    jsonText("The user who runs the command, as USER or USER:GROUP. The default is root."),

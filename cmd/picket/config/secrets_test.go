@@ -19,7 +19,7 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 		ip interface announce bgp_socket dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		drbd postgresql max_loss min_standbys data_dir config_dir bin_dir may_differ program rcd severity groups link keepalive from server tls format
 		tcp method status expect_regex redirects server_name cert_file interval rise fall disk lvm pgbouncer databases pause_timeout max_pause
-		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)
+		postgresql_login database query expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)
 	examples := map[string][]string{
 		"ipmitool":         {"-I lanplus -H h -U a -f /canary", "-I lanplus -H h -U a -P canary", "-I lanplus -H h -k canary"},
 		"libvirt":          {"qemu+ssh://h/system?keyfile=/canary", "qemu+ssh://a:canary@h/system"},

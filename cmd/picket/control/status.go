@@ -456,7 +456,7 @@ type GroupStatus struct {
 
 // ClientCheckStatus is the state of a client check, in which the other nodes probe a group's service address.
 type ClientCheckStatus struct {
-	// Kind is "http" or "tcp". Target is the host that is probed, followed by an optional port and path.
+	// Kind is "http", "tcp" or "postgresql_login". Target is the host that is probed, followed by an optional port and path.
 	Kind   string `json:"kind"`
 	Target string `json:"target"`
 	// Moves is how often the check has moved the group since that count was last reset. At MoveLimit, it no longer

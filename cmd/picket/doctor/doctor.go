@@ -189,6 +189,8 @@ type DiskFacts struct {
 	// the duration of each test write
 	Fsync      []time.Duration
 	FsyncError string
+	// RefusesWrites is true if the disk is the cause of FsyncError.
+	RefusesWrites bool
 }
 
 // FenceFacts describes how one node in the cluster configuration can be fenced.

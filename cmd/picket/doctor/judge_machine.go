@@ -114,8 +114,11 @@ func (j *checker) checkFsync() {
 	case d == nil:
 		j.reportSkipped(j.facts.NoDisk)
 		return
+	case d.RefusesWrites:
+		j.report(d.Path, Bad, d.FsyncError, "check dmesg and df, then repair the disk or free up space")
+		return
 	case d.FsyncError != "":
-		j.reportSkipped(d.FsyncError)
+		j.reportSkipped(d.FsyncError + "; run the command as root")
 		return
 	case len(d.Fsync) == 0:
 		j.reportSkipped("fsync latency was not measured")

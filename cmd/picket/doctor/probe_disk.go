@@ -42,7 +42,7 @@ func probeDisk(dir string) (*DiskFacts, string) {
 		d.Kind = fmt.Sprintf("file system %#x", uint32(s.Type))
 	}
 	if err := d.measureFsync(); err != nil {
-		d.FsyncError = fmt.Sprintf("cannot measure fsync latency: %v; run the command as root", err)
+		d.FsyncError, d.RefusesWrites = fmt.Sprintf("cannot measure fsync latency: %v", err), !os.IsPermission(err)
 	}
 	return d, ""
 }

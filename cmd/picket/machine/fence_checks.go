@@ -51,7 +51,7 @@ type deviceRecord struct {
 	lastResponse    time.Time // time of the last successful login
 	// whether the device reported "on" in this boot and has since responded without a gap of powerReadingTTL
 	tracksPower    bool
-	lastFailure    time.Time   // time of the last failed login
+	lastFailure    time.Time   // time of the last check or power attempt that reached no device
 	timeouts       int         // checks that timed out while the device was responding; each doubles the timeout of later checks
 	refusals       int         // logins refused since the last success
 	nextLogin      time.Time   // earliest time of the next login after a refusal
@@ -125,7 +125,8 @@ func (rec *deviceRecord) paramsWithHistory(options string, params device.Params)
 		params.Awake = !rec.respondingSince.IsZero() && time.Since(rec.respondingSince) >= device.AwakeFor || rec.tracksPower && time.Since(rec.lastResponse) < powerReadingTTL
 	}
 	params.Unsure = !params.SeenOn && !params.Awake
-	params.Restarted = rec.options == options && !rec.lastFailure.IsZero() && time.Since(rec.lastFailure) < device.AwakeFor
+	params.Restarted = rec.options == options && !rec.lastFailure.IsZero() && time.Since(rec.lastFailure) < device.AwakeFor &&
+		(params.Unsure || rec.lastFailure.After(rec.lastOn))
 	return params
 }
 

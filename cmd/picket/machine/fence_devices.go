@@ -322,8 +322,18 @@ func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gat
 			d.recordRefusedLogin(p, r)
 		}
 	}
+	d.recordSilence(p.Node, p.Device.ID, r)
 	d.opts.Fenced(p.Node, p.Device.ID, r)
 	return r
+}
+
+// recordSilence notes that an attempt has not reached its device, which may therefore be restarting together with the machine.
+func (d *FenceDevices) recordSilence(node ids.Node, id string, r fencing.Report) {
+	if r.Sent == 0 && r.OffReadings == 0 && (r.Outcome == fencing.OutcomeFailed || r.Outcome == fencing.OutcomeExpired) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.recordFor(node, id).lastFailure = time.Now()
+	}
 }
 
 // WaitForSessionsClosed blocks until all device sessions are closed. Call it after FenceOptions.Context is done. On a nil

@@ -84,7 +84,7 @@ func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 		Boot:        n.Up.Boot,
 		Lived:       d.seenAliveFunc(node),
 	})
-	if e.params.Unsure && e.params.Restarted {
+	if e.params.Restarted {
 		return // The meaning of an off reading then depends on the age of the last heartbeat, which only the power request knows.
 	}
 	ctx, cancel := context.WithCancel(d.opts.Context)
@@ -130,6 +130,7 @@ func (d *FenceDevices) runEarlyLogin(ctx context.Context, node ids.Node, e *earl
 		}
 		return requestGate(ctx)
 	})
+	d.recordSilence(node, e.device.ID, e.report)
 	close(e.done)
 	d.mu.Lock()
 	if rec := d.recordFor(node, e.device.ID); rec.early == e {

@@ -46,12 +46,15 @@ func (r *Resources) stop(ctx context.Context, x *instance, req resources.Request
 	ownStopper, ok := x.resource.(resources.OwnStopper)
 	cleaner, cleans := x.resource.(resources.Cleaner)
 	pauser, pauses := x.resource.(resources.Pauser)
+	leaver, leaves := x.resource.(resources.Leaver)
 	var err error
 	switch {
 	case req.Handover && pauses:
 		pauser.Pause(ctx)
 	case req.Right == resources.RightListed && cleans:
 		err = cleaner.CleanUp(ctx)
+	case req.Right == resources.RightOwner && leaves && !req.Restart:
+		err = leaver.Leave(ctx)
 	case req.Right == resources.RightOwner || req.Right == resources.RightListed && !ok:
 		err = x.resource.Stop(ctx)
 	case ok:

@@ -157,6 +157,8 @@ func unitOverrideNotes(plan unitfiles.Plan) (notes []string) {
 // systemctl runs systemctl with args. It retries until ctx is canceled if the connection to systemd fails, as
 // it does while systemd is restarting itself.
 func systemctl(ctx context.Context, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
 	for {
 		out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()
 		if err == nil {

@@ -64,7 +64,7 @@ func (n *Node) foreignResourceConditions() []plan.Condition {
 // has stopped responding.
 func (n *Node) stallConditions() []plan.Condition {
 	var out []plan.Condition
-	if d := n.raft.StoreStall(); d >= status.StoreStallThreshold {
+	if d := max(n.raft.StoreStall(), n.files.trial.pendingFor()); d >= status.StoreStallThreshold {
 		why := reason.New(reason.DiskHangs, "node", string(n.self), "dir", n.opt.StateDir, "age", d.Round(time.Second).String())
 		out = append(out, plan.Condition{Subject: string(n.self), Reason: why})
 	}

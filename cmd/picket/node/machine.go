@@ -67,6 +67,7 @@ type machineParts struct {
 	silenced         *machine.SilencedPrimaries // nil in a shadow cluster
 	realResources    *machine.Resources         // nil in a shadow cluster
 	failedActions    *machine.FailedActions     // nil in a shadow cluster
+	connections      *machine.Connections       // nil in a shadow cluster
 	inherited        []core.RunEntry            // the groups that an earlier process may have left running
 	wasKilled        bool                       // whether a deadline has killed the previous process
 	repairs          *status.Repairs
@@ -106,7 +107,7 @@ func (n *Node) createMachineComponents() {
 		}
 		o.Deadlines, o.ServiceDeadlines, o.Silenced = n.deadlines, n.serviceDeadlines, n.silenced
 		r := machine.NewResources(o)
-		n.failedActions = r.FailedActions
+		n.failedActions, n.connections = r.FailedActions, machine.NewConnections(n.handlers, n.log)
 		r.Inherit(n.inherited)
 		r.Lend = n.resourceReplicas.OwnerResource
 		n.resources, n.inspector, n.runProgram, n.duplicates, n.realResources = r, r, r.RunProgram, r.Copies, r

@@ -336,6 +336,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 		runReporter("shadow comparison", n.shadow.Run)
 	} else { // A shadow cluster sends no alerts, because its Raft log records fencing that did not happen.
 		run("alerts", n.alerts.Run)
+		runReporter("connections of clients", func(ctx context.Context) error { return n.connections.Run(ctx, n.cluster) })
 		runReporter("notification of status scripts", n.alerts.RunStatusScripts)
 	}
 	run("fence device checks", n.fences.RunHealthChecks)
@@ -400,7 +401,7 @@ func (n *Node) savePeers() {
 }
 
 // diskCheckInterval is the time between two checks of the disk that holds the Raft log.
-const diskCheckInterval = 5 * time.Second
+const diskCheckInterval = 10 * time.Second
 
 // reportAndReserveDiskSpace reports to the core whether the Raft log's disk is low on space or full, and reserves space for the
 // log while there is some.

@@ -29,7 +29,7 @@ type stateFiles struct {
 	log         *slog.Logger
 	mu          sync.Mutex
 	writeFailed map[string]bool // files whose last write failed
-	diskFull    bool            // result of the last CheckDiskSpace
+	trial       diskTrial
 }
 
 // newStateFiles returns a stateFiles for dir. It does not write anything.
@@ -97,7 +97,7 @@ func checkWritable(path string) error {
 	if info, err := os.Stat(path); err == nil && !info.IsDir() {
 		return nil
 	}
-	err = writeTrialFile(path)
+	err = writeTrialFile(path, trialWriteSize)
 	if err == nil {
 		return nil
 	}
@@ -105,7 +105,7 @@ func checkWritable(path string) error {
 }
 
 // writeTrialFile writes to a file without a name in dir, so it leaves the directory unchanged.
-func writeTrialFile(dir string) error {
+func writeTrialFile(dir string, size int) error {
 	f, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		if f, err = os.CreateTemp(dir, "trial"); err == nil {
@@ -116,7 +116,7 @@ func writeTrialFile(dir string) error {
 		return err
 	}
 	defer f.Close()
-	if _, err := f.Write(make([]byte, trialWriteSize)); err != nil {
+	if _, err := f.Write(make([]byte, size)); err != nil {
 		return err
 	}
 	return f.Sync()

@@ -163,7 +163,7 @@ func (w *simCluster) facts() plan.Facts {
 	}
 	for _, g := range w.state.Groups {
 		if g.Phase == state.PhaseRevoked && w.machines[g.Owner.Node].stopHangs {
-			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: g.Name, Age: time.Hour})
+			f.Orders = append(f.Orders, plan.OrderFact{Group: g.Name, Age: time.Hour})
 		}
 	}
 	return f

@@ -143,7 +143,7 @@ func hasSameVerdicts(a, b plan.Plan) bool {
 // matter are reflected in the plan's verdicts.
 func withoutAges(f plan.Facts) plan.Facts {
 	f.Settled, f.Uptime, f.Pause, f.SincePause, f.Doings, f.Unserved = 0, 0, 0, 0, nil, nil
-	f.Nodes, f.Devices, f.Fences, f.Revokes = slices.Clone(f.Nodes), slices.Clone(f.Devices), slices.Clone(f.Fences), nil
+	f.Nodes, f.Devices, f.Fences, f.Orders = slices.Clone(f.Nodes), slices.Clone(f.Devices), slices.Clone(f.Fences), nil
 	for i := range f.Nodes {
 		f.Nodes[i].Age, f.Nodes[i].TickAge, f.Nodes[i].Well = 0, min(f.Nodes[i].TickAge, 0), 0
 	}

@@ -62,10 +62,6 @@ func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCo
 		p = withLinkFaults(p, conditions)
 	case t.Code == reason.AddedFailed:
 		t.For = max(t.For, longestAge(conditions, t.Code, t.Groups))
-	case t.Code == reason.VoterDown:
-		if blocked := blockedHeartbeats(conditions, v.Leader, t.Node); len(blocked.Causes) > 0 {
-			t.Summary, p = "", blocked
-		}
 	case t.Code == reason.WaitsForNewer:
 		if root := plan.RootCauseGroup(v.Plan, t.Groups[0]); root != nil && root.Reason.Code == t.Code {
 			nodes := strings.Split(root.Reason.Get("nodes"), ", ")
@@ -93,18 +89,6 @@ func longestAge(conditions []timedCondition, code reason.Code, groups []ids.Grou
 		}
 	}
 	return longest
-}
-
-// blockedHeartbeats returns the problem of a leader that misses the heartbeats of a node which it still reaches over TCP. That node
-// is not down, and the firewall may just as well be the leader's. The problem has no causes if no such link is known.
-func blockedHeartbeats(conditions []timedCondition, leader, node ids.Node) reason.Problem {
-	p := reason.Problem{Code: reason.VoterDown}
-	for _, c := range conditions {
-		if why := c.Reason; why.Code == reason.LinkUDPBlocked && why.Get("self") == string(leader) && why.Get("node") == string(node) {
-			p.Causes, p.Remedy = append(p.Causes, why.Cause()), append(p.Remedy, why.Remedy()...)
-		}
-	}
-	return p
 }
 
 // withLinkFaults adds the link faults of the nodes whose replicas are behind. Their remedy comes first, because a replica may catch up

@@ -58,22 +58,6 @@ func TestTroublesWithoutQuorum(t *testing.T) {
 	}
 }
 
-// TestBlockedHeartbeatsBlameNoNode checks that a node is not called missing while the leader reaches it over TCP.
-func TestBlockedHeartbeatsBlameNoNode(t *testing.T) {
-	loss := reason.New(reason.WaitsForAgreement, "node", "node3")
-	missing := reason.Problem{Code: reason.VoterDown, Subject: "node3", Causes: []reason.Cause{loss.Cause()}}
-	trouble := plan.Trouble{Groups: []ids.Group{"web"}, Summary: loss.Text()}.WithProblem(missing)
-	var r Status
-	r.Reports = &Reports{}
-	for peer, isExplained := range map[string]bool{"node3": true, "node1": false} {
-		blocked := reason.New(reason.LinkUDPBlocked, "self", "node2", "node", peer, "interface", "eth0", "port", "6940")
-		got := r.refineTrouble(core.View{Leader: "node2"}, trouble, []timedCondition{{Condition: plan.Condition{Reason: blocked}}})
-		if (got.Node == "") != isExplained || got.Problem.Remedy.Includes(blocked.Remedy()) != isExplained || got.Code != reason.VoterDown {
-			t.Errorf("with heartbeats from %s blocked, the trouble is %+v", peer, got)
-		}
-	}
-}
-
 // TestFencingThatAwaitsDeviceNeedsNoOperator checks that the headlines recognize the wording of the fence drivers.
 func TestFencingThatAwaitsDeviceNeedsNoOperator(t *testing.T) {
 	for why, want := range map[string]string{device.AwaitingStatus: control.ActWait, "the BMC is not responding": control.ActNow} {

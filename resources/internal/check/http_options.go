@@ -92,10 +92,7 @@ func (o *httpOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
 	case "ca_file":
 		o.CAFile = readPath(e, f, "/etc/picket/web-ca.pem")
 	case "server_name":
-		var ok bool
-		if o.ServerName, ok = e.Text(f, "server_name", "the name in the server's certificate, such as www.example.org"); ok && !isHost(o.ServerName) {
-			e.Fail(f.Val, "write the name in the server's certificate, such as www.example.org", "'server_name' is not a host name")
-		}
+		o.ServerName = readServerName(e, f)
 	case "cert_file":
 		o.CertFile = readPath(e, f, "/etc/picket/client.pem")
 	case "key_file":

@@ -30,6 +30,7 @@ var Kinds = []kind.Kind{
 	newKind[httpOptions]("http", "method", "status", "headers", "send", "expect", "expect_regex", "user", "password_file", "redirects",
 		"ca_file", "server_name", "cert_file", "key_file", "insecure"),
 	newKind[tcpOptions]("tcp", "send", "expect", "expect_regex"),
+	newKind[loginOptions](loginKind, "user", "password_file", "database", "query", "expect", "expect_regex", "ca_file", "server_name"),
 	newKind[commandOptions]("command", "user"),
 }
 
@@ -62,6 +63,8 @@ func newKind[T any, P options[T]](name string, keys ...string) kind.Kind {
 				c.ID, c.Other = ids.Resource(name+":"+o.target()), state.NewOther(name, o)
 				if cmd, ok := any(o).(*commandOptions); ok && len(cmd.FileArgs) > 0 {
 					c.Other.Format = state.RuleArgumentFiles.Format()
+				} else if name == loginKind {
+					c.Other.Format = state.RuleLoginCheck.Format()
 				}
 			}
 		},
@@ -122,6 +125,15 @@ func readPath(e *clusterfile.Entry, f clusterfile.Field, example string) string 
 	if ok && (!filepath.IsAbs(s) || len(s) > maxTextBytes) {
 		// The value is not quoted, because it may be the secret that belongs into the file.
 		e.Fail(f.Pos(), "write the full path, such as "+example, "'%s' is not an absolute path", f.Name)
+	}
+	return s
+}
+
+func readServerName(e *clusterfile.Entry, f clusterfile.Field) string {
+	const example = "the name in the server's certificate, such as www.example.org"
+	s, ok := e.Text(f, f.Name, example)
+	if ok && !isHost(s) {
+		e.Fail(f.Val, "write "+example, "'server_name' is not a host name")
 	}
 	return s
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// exchange holds the settings that HTTP and TCP checks share: what to send, and what the reply must contain.
+// exchange holds the settings that the checks of a network service share: what to send, and what the reply must contain.
 type exchange struct {
 	Send   string `json:"send,omitempty"`
 	Expect string `json:"expect,omitempty"`

@@ -21,8 +21,6 @@ import (
 // maxTCPReplyBytes is how much of a reply is searched for the expected text.
 const maxTCPReplyBytes = 16 << 10
 
-const addressExample = `HOST:PORT, such as 127.0.0.1:6379 or "[::1]:6379"`
-
 type tcpOptions struct {
 	Address string `json:"tcp"`
 	exchange
@@ -33,19 +31,23 @@ func (o *tcpOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
 		o.exchange.readField(e, f)
 		return
 	}
-	s, ok := e.Text(f, "tcp", addressExample)
-	if !ok {
-		return
-	}
+	o.Address = readAddress(e, f, "6379")
+}
+
+// readAddress reads a host and a port. Messages use the given port in their examples.
+func readAddress(e *clusterfile.Entry, f clusterfile.Field, examplePort string) string {
+	example := fmt.Sprintf(`HOST:PORT, such as 127.0.0.1:%[1]s or "[::1]:%[1]s"`, examplePort)
+	s, ok := e.Text(f, f.Name, example)
 	switch host, port, err := net.SplitHostPort(s); {
+	case !ok:
 	case isPort(s):
-		e.Fail(f.Val, "write 127.0.0.1:"+s, "'tcp' has a port, but no host")
+		e.Fail(f.Val, "write 127.0.0.1:"+s, "'%s' has a port, but no host", f.Name)
 	case err != nil || !isHost(host):
-		e.Fail(f.Val, "write "+addressExample, "'tcp' must be a host and a port")
+		e.Fail(f.Val, "write "+example, "'%s' must be a host and a port", f.Name)
 	case !isPort(port):
-		e.Fail(f.Val, "write "+addressExample, "the port of 'tcp' must be a number from 1 to 65535")
+		e.Fail(f.Val, "write "+example, "the port of '%s' must be a number from 1 to 65535", f.Name)
 	}
-	o.Address = s
+	return s
 }
 
 var hostNamePattern = lazyregexp.New(`^[\w.-]{1,253}$`)

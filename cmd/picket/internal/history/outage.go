@@ -37,6 +37,9 @@ func failureOutage(e *control.Event, conf *state.Config) outage {
 		return resourceFailureOutage(e, conf)
 	case r.Code == reason.ClientCheckFailed:
 		return clientCheckOutage(e, conf)
+	case r.Code == reason.GroupSilenced: // The kernel removes an address up to a second after its lifetime.
+		at := e.Time.Add(-durationArg(e, "ago"))
+		return outage{earliest: at, latest: at.Add(time.Second), why: r.Text(), cause: r}
 	case r.Code == reason.NoCarrier: // The kernel reports carrier loss immediately, so the time is exact.
 		return outage{earliest: e.Time, latest: e.Time, why: r.Text(), cause: r, moved: true}
 	}

@@ -1,0 +1,45 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// This file keeps an overloaded cluster from repeating the burst that has cost it its leases. Each lost lease releases all groups of a
+// node, and granting them again at once would delay the renewals as before.
+
+// overloadLimit returns how many groups may be starting, and how many per-group entries may be in flight. It returns 0, which means the
+// usual limits, unless many groups are down after a lost lease and the log is slow.
+func (d *leader) overloadLimit() int {
+	if d.commitLatency <= d.timing.Renew/maxFastInFlight || len(d.times.outage) <= fewGroups {
+		return 0
+	}
+	hasLostLease := func(g state.Group) bool { return g.Epoch == 0 && !g.Stopped && g.Why.Code == reason.LeaseLost }
+	if !slices.ContainsFunc(d.st.Groups, hasLostLease) {
+		return 0
+	}
+	return int(max(2, d.timing.Renew/d.commitLatency))
+}
+
+// limitForOverload passes the result of overloadLimit to the queue. A start that takes longer than a lease is waiting for its own resource.
+func (d *leader) limitForOverload() {
+	q := d.queue
+	if q.overloadLimit = d.overloadLimit(); q.overloadLimit == 0 {
+		return
+	}
+	q.grantsLeft = q.overloadLimit
+	for i := range d.st.Groups {
+		g := &d.st.Groups[i]
+		if q.isInFlight("grant/"+string(g.Name)) || g.Phase == state.PhaseGranted && d.now-d.times.order[g.Name].since < d.timing.Lease {
+			q.grantsLeft--
+		}
+	}
+}
+
+// recordCommitLatency follows a rise of the latency at once, and a fall slowly.
+func (s *shared) recordCommitLatency(took time.Duration) {
+	s.commitLatency = max(took, s.commitLatency-s.commitLatency/8)
+}

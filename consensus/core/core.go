@@ -55,8 +55,6 @@ type Options struct {
 	// Inspects is true if the caller delivers Inspected events while this node is the leader. A failback then
 	// waits for such an event.
 	Inspects bool
-	// ServesHealth is true if load balancers can ask this node's health endpoint.
-	ServesHealth bool
 	// FiltersAddresses is true if the caller performs EnableAddressFilter and SetAddressDeadlines.
 	// InheritsAddressFilter is true if an earlier process of this boot has left the filter installed.
 	FiltersAddresses, InheritsAddressFilter bool
@@ -275,6 +273,8 @@ func (c *Core) handleOtherEvent(ev Event) {
 		c.connectivity.setLocal(e)
 	case ServiceProbed:
 		c.clients.handleProbed(e)
+	case BalancerRefused:
+		c.owner.handleBalancerRefused(e)
 	case DiskSpace:
 		c.handleDiskSpace(e)
 	case StartBlockers:

@@ -6,7 +6,6 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/resources"
 )
 
 // This file times the orders that the owners have yet to carry out (rule 35). Package plan lists them, and has their deadlines.
@@ -75,11 +74,8 @@ func (d *leader) recordProgress(r Renew) {
 			}
 		})
 	}
-	for _, x := range r.Doings {
-		if x.Left == 0 || x.Op != string(resources.OpStart) && x.Op != string(resources.OpStop) {
-			continue
-		}
-		update(x.Group, func(t *orderTimer, g *state.Group) {
+	for _, name := range r.Working {
+		update(name, func(t *orderTimer, g *state.Group) {
 			if t.workedAt = d.now; g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted {
 				t.since = d.now
 			}

@@ -49,6 +49,8 @@ type Renew struct {
 	Applied uint64          `json:"applied"`
 	// Advances lists the stops that have been given more time. Leaders of older versions ignore it.
 	Advances []StopProgress `json:"advances,omitempty"`
+	// Working lists the groups in which the owner is doing something whose timeout it enforces itself. Older owners do not send it.
+	Working []ids.Group `json:"working,omitempty"`
 	// Doings lists the groups whose actual state differs from what the log shows. Leaders of older versions
 	// ignore it.
 	Doings []plan.GroupActivity `json:"doings,omitempty"`

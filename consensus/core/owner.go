@@ -253,6 +253,7 @@ func (o *owner) renewLease() {
 		Renewal:  o.lease.BeginRenewal(o.now),
 		Applied:  o.st.Index,
 		Advances: o.stopProgress(),
+		Working:  o.workingGroups(),
 		Doings:   activities,
 	}}})
 	o.announceUnansweredChecks(activities)
@@ -310,9 +311,9 @@ func (o *owner) stepGroup(l *localGroup) {
 	case phase == resources.PhaseRunning:
 		l.leftover = false
 		delete(o.timedOutStarts, l.name)
-		if _, hasProblem := l.runner.Problem(o.now); g.Phase == state.PhaseGranted {
+		if g.Phase == state.PhaseGranted {
 			o.reports.enqueue("started/"+string(l.name), state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch})
-		} else if !hasProblem && g.RestartAt != 0 && g.RestartAt == l.lastRestart && o.st.Has(state.RuleRestartEnd) {
+		} else if l.hasRestarted(g) && !l.mayBeFailing(g) && o.st.Has(state.RuleRestartEnd) {
 			o.reports.enqueue("started/"+string(l.name),
 				state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch, Restart: g.RestartAt})
 		}

@@ -55,7 +55,7 @@ func (o *owner) activities() []plan.GroupActivity {
 			Incomplete:   l.firstStoppedAt != 0,
 		}
 		if g := o.st.Group(l.name); x.Op == resources.OpMonitor && o.st.ClientCheckRun(l.name) != 0 {
-			d.Tolerated = !l.runner.MayBeFailing(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore })
+			d.Tolerated = !l.mayBeFailing(g)
 		}
 		// A group that an earlier process left running keeps serving while it is being adopted.
 		isAdopting := l.leftover && !l.isRecoveringByAdoption()
@@ -72,6 +72,28 @@ func (o *owner) activities() []plan.GroupActivity {
 		out = append(out, d)
 	}
 	return out
+}
+
+// workingGroups returns Renew.Working. The end of a restart is reported only once the health checks have passed.
+func (o *owner) workingGroups() (names []ids.Group) {
+	for _, l := range o.sortedGroups() {
+		g, phase := o.groupInLog(l), l.runner.Phase()
+		awaitsChecks := g != nil && l.hasRestarted(g) && l.mayBeFailing(g) && !l.hasFailedResource(g)
+		if phase == resources.PhaseStarting || phase == resources.PhaseStopping || l.runner.Busy() || awaitsChecks {
+			names = append(names, l.name)
+		}
+	}
+	return names
+}
+
+// hasRestarted reports whether this owner has acted on the restart that the log still shows as pending.
+func (l *localGroup) hasRestarted(g *state.Group) bool {
+	return g.RestartAt != 0 && g.RestartAt == l.lastRestart
+}
+
+// mayBeFailing is like hasFailedResource, and also counts health checks that have yet to reach a verdict.
+func (l *localGroup) mayBeFailing(g *state.Group) bool {
+	return l.runner.MayBeFailing(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore })
 }
 
 // unmanagedOutage reports an unmanaged group that the log shows as running, although nothing will start what it lacks. That happens if

@@ -59,6 +59,11 @@ func (g ServedGroup) Serves(now time.Duration) bool {
 	return g.Status == ServiceAvailable && now < g.Until
 }
 
+// IsWithheld reports whether the group is healthy, but its lease has run out when the clock reads now.
+func (g ServedGroup) IsWithheld(now time.Duration) bool {
+	return g.Status == ServiceAvailable && g.Until != 0 && now >= g.Until
+}
+
 // IsUndecided reports whether the group may be healthy, but this process has yet to adopt it or to get its first lease.
 func (g ServedGroup) IsUndecided() bool {
 	return g.Status == ServiceAdopting || g.Status == ServiceAvailable && g.Until == 0
@@ -80,6 +85,8 @@ type servingState struct {
 	drain time.Duration
 	// drainUntil is when the latest connection drain ends. It is zero if there is none to wait for.
 	drainUntil time.Duration
+	// refusedAt is the time of the latest BalancerRefused, or zero.
+	refusedAt time.Duration
 }
 
 // servingCache holds what owner.serving needs in order to allocate only after a change.
@@ -131,13 +138,25 @@ func (o *owner) servedGroup(l *localGroup) ServedGroup {
 	return g
 }
 
-// withheldFor returns how long the health endpoint has kept a healthy group from the load balancers for lack of a usable lease, or 0.
+// BalancerRefused is an event that reports that the health endpoint has refused a check for a group that IsWithheld.
+type BalancerRefused struct{ Group ids.Group }
+
+func (BalancerRefused) event() {}
+
+func (o *owner) handleBalancerRefused(e BalancerRefused) {
+	if l := o.byName[e.Group]; l != nil {
+		l.serving.refusedAt = o.now
+	}
+}
+
+// withheldFor returns how long the health endpoint has kept a healthy group from the load balancers for lack of a usable lease. It
+// returns 0 if none has asked since, because the clients of such a group do not depend on the endpoint.
 func (o *owner) withheldFor(l *localGroup) time.Duration {
-	if !o.opt.ServesHealth || l.serving.status != ServiceAvailable {
+	if l.serving.refusedAt == 0 {
 		return 0
 	}
-	if until := o.servedGroup(l).Until; until != 0 {
-		return max(0, o.now-until)
+	if g := o.servedGroup(l); g.IsWithheld(l.serving.refusedAt) {
+		return o.now - g.Until
 	}
 	return 0
 }

@@ -145,9 +145,10 @@ func missedDeadline(s *state.State, f *Facts, g *state.Group) reason.Reason {
 		if o.limit != nil {
 			limit = o.limit
 		}
-		// An older owner that does not store the log cannot be told to stop in another way, so it gets the whole stop timeout.
-		canBeTold := g.Phase != state.PhaseRevoked || s.Node(g.Owner.Node).Supports(state.RuleNotices)
-		if age > limit(s, g)+t.OwnerLostTimeout() || index > x.Applied && idle > t.Lease && o.isUrgent(g) && canBeTold {
+		// An older owner reports no progress, and cannot be told to stop unless it stores the log. It gets the whole stop timeout.
+		isCurrent, isStop := s.Node(g.Owner.Node).Supports(state.RuleNotices), g.Phase == state.PhaseRevoked
+		isUnfinished := age > limit(s, g)+t.OwnerLostTimeout() && (isCurrent || isStop || index > x.Applied)
+		if isUnfinished || index > x.Applied && idle > t.Lease && o.isUrgent(g) && (isCurrent || !isStop) {
 			why := "it has reported no result"
 			if index > x.Applied {
 				why = "it has not stored that Raft log entry"
@@ -181,7 +182,14 @@ func withOwnerRemedy(s *state.State, f *Facts, g *state.Group, why reason.Reason
 // overdueReleaseReason returns the reason to revoke a group whose owner has missed a deadline, or the zero Reason. The group stays if
 // no other node would get it, because the owner may still recover.
 func (p *placement) overdueReleaseReason(s state.State, f Facts, v nodeViews) reason.Reason {
-	if why := missedDeadline(&s, &f, p.group); !why.IsZero() && isWorthTryingElsewhere(s, f, v, p.group, p.group.Owner.Node) {
+	g := p.group
+	why := missedDeadline(&s, &f, g)
+	if why.IsZero() {
+		return why
+	}
+	a := f.activity(g)
+	isDown := g.Phase == state.PhaseGranted || a != nil && a.Failed || f.outage(g).Failed
+	if isDown && isWorthTryingElsewhere(s, f, v, g, g.Owner.Node) || hasFailoverTarget(s, f, v, g) {
 		return why
 	}
 	return reason.Reason{}

@@ -39,17 +39,18 @@ type process struct {
 	lastToken      uint64
 	filter         core.AddressFilterState
 	// serviceDeadlines holds the deadlines that the core has set, with or without a filter.
-	serviceDeadlines map[ids.Resource]time.Duration
-	silenced         []core.Primary // the primaries that it has cut off from their clients
-	ops              map[opID]*operation
-	claims           map[uint64]*pendingClaim
-	audit            processAudit
-	serving          *core.Serving // what the health endpoint answers from; nil before the first step
-	watchdog         *watchdogLoop
-	startedAt        time.Duration // virtual time
-	runningSince     time.Duration // virtual time since which the process has run without interruption
-	wakeAt           time.Duration // when the core is next woken (machine's clock), or 0
-	inspections      int           // number of calls of inspect
+	serviceDeadlines  map[ids.Resource]time.Duration
+	silenced          []core.Primary // the primaries that it has cut off from their clients
+	ops               map[opID]*operation
+	claims            map[uint64]*pendingClaim
+	audit             processAudit
+	serving           *core.Serving // what the health endpoint answers from; nil before the first step
+	nextBalancerCheck time.Duration
+	watchdog          *watchdogLoop
+	startedAt         time.Duration // virtual time
+	runningSince      time.Duration // virtual time since which the process has run without interruption
+	wakeAt            time.Duration // when the core is next woken (machine's clock), or 0
+	inspections       int           // number of calls of inspect
 }
 
 type heartbeatPath struct {
@@ -119,7 +120,6 @@ func (m *machine) startDaemon() {
 	p.core = core.New(
 		core.Options{
 			Inspects:     m.w.opt.Inspects,
-			ServesHealth: w.opt.Balancers,
 			Self:         m.name,
 			Boot:         m.boot,
 			Session:      p.session,

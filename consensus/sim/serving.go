@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -15,11 +16,20 @@ func (m *machine) answers200(g ids.Group) bool {
 	return m.isOn() && m.proc != nil && m.proc.serving != nil && m.proc.serving.Group(g).Serves(m.clock())
 }
 
-// publishServing gives the process's health endpoint the result of the latest step, as the driver does.
+// publishServing gives the process's health endpoint the result of the latest step, as the driver does. The load
+// balancers check it once a second.
 func (p *process) publishServing() {
 	if s := p.core.Serving(); s != p.serving {
 		p.serving = s
 		p.m.w.checkAnswers(p.m)
+	}
+	if w := p.m.w; w.opt.Balancers && w.now >= p.nextBalancerCheck {
+		p.nextBalancerCheck = w.now + time.Second
+		for _, g := range p.serving.Groups {
+			if g.IsWithheld(p.m.clock()) {
+				p.after(0, func() { p.step(core.BalancerRefused{Group: g.Name}) })
+			}
+		}
 	}
 }
 

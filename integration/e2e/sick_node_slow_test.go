@@ -16,19 +16,23 @@ import (
 
 // injectIntoDaemon makes a system call of a node's daemon fail or hang, as strace(1) describes it, until heal is called.
 func (s *scenario) injectIntoDaemon(node, call, fault string) (heal func()) {
+	return s.inject(node, call, fault, fmt.Sprint(s.daemonPID(node)))
+}
+
+// inject is like injectIntoDaemon for the given processes, whose IDs are valid only on the node.
+func (s *scenario) inject(node, call, fault string, pids ...string) (heal func()) {
 	if _, err := exec.LookPath("strace"); err != nil {
 		s.Skip(err)
 	}
-	pid := fmt.Sprint(s.daemonPID(node)) // It is valid only on the node.
 	ctx, cancel := context.WithCancel(s.ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = s.Lab.Run(ctx, node, "strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace="+call, "-e", "inject="+call+":"+fault, "-p", pid)
+		_, _ = s.Lab.Run(ctx, node, "strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace="+call, "-e", "inject="+call+":"+fault, "-p", strings.Join(pids, ","))
 	}()
 	heal = func() { cancel(); <-done }
 	s.Cleanup(heal)
-	s.retryShell(node, "! grep -q '^TracerPid:.0$' /proc/"+pid+"/task/*/status")
+	s.retryShell(node, "! grep -q '^TracerPid:.0$' /proc/"+pids[0]+"/task/*/status")
 	return heal
 }
 
@@ -130,5 +134,28 @@ func TestPostgreSQLClients(t *testing.T) {
 		s.Logf("moved: %t\n%s", isOver(st), s.eventLog())
 		s.runOn(old, "nft", "delete table inet db")
 		s.runPicket(old, "group", "cleanup", "db")
+	})
+}
+
+// TestSickPrimary checks that commits resume if a primary that answers queries cannot write its WAL, or cannot send it over one link.
+func TestSickPrimary(t *testing.T) {
+	db := newReplicatedDBCluster(t)
+	db.runDBScenario("large-packets-are-lost", func(s *dbScenario) {
+		link := netlab.LinkPublic
+		if !strings.HasPrefix(s.query(s.primary, "select min(client_addr::text) from pg_stat_replication"), dbAddress[:strings.LastIndex(dbAddress, ".")]) {
+			link = netlab.LinkHeartbeat
+		}
+		s.must(s.Lab.Impair(s.ctx, s.primary, netlab.Cut{Link: link, What: netlab.FaultLargePackets, Amount: 1400}))
+		s.query(s.primary, "set synchronous_commit = local; create table large as select generate_series(1, 5000)")
+		s.awaitQueryResult("select count(*) from pg_stat_replication where flush_lsn >= '"+s.query(s.primary, "select pg_current_wal_flush_lsn()")+"'", "2")
+		s.awaitWrites()
+		s.must(s.Lab.Heal(s.ctx, s.primary, link))
+	})
+	db.runDBScenario("disk-hangs", func(s *dbScenario) {
+		pids := s.runScript(s.primary, `p=$(head -n 1 $D/postmaster.pid); echo $p; pgrep -P $p`)
+		heal := s.inject(s.primary, "fsync,fdatasync", "delay_enter=400s", strings.Fields(pids)...)
+		s.awaitEvent("a write to pg_wal has taken more than")
+		heal()
+		s.awaitWrites()
 	})
 }

@@ -136,12 +136,39 @@ func (c *Clients) Wake() error {
 		}
 	}
 	var err error
+	var woken []Connection
 	for from, list := range due {
 		if len(list) > 0 {
 			err = errors.Join(err, c.ns.runInside(func() error { return sendStrayACKs(from, list) }))
+			woken = append(woken, list...)
 		}
 	}
-	return err
+	if len(woken) == 0 {
+		return nil
+	}
+	return errors.Join(err, c.resetLocalClients(woken))
+}
+
+// resetLocalClients resets the former clients on this node, whose answer may follow a cached IPv6 route to the previous node.
+func (c *Clients) resetLocalClients(list []Connection) error {
+	all, err := c.ns.listSockets()
+	if err != nil {
+		return err
+	}
+	open := map[Connection]tcpSocket{}
+	for _, sockets := range all {
+		for _, s := range sockets {
+			open[s.connection()] = s
+		}
+	}
+	var stale []tcpSocket
+	for _, x := range list {
+		_, works := open[x]
+		if client, ok := open[Connection{x.Remote, x.Local}]; ok && !works {
+			stale = append(stale, client)
+		}
+	}
+	return c.ns.abortSockets(stale)
 }
 
 // sendStrayACKs sends an acknowledgment on each connection of the address from, unless this node no longer has that.

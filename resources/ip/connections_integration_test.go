@@ -22,6 +22,10 @@ type waitingClient struct {
 
 // forEachFamily runs test for IPv4, for IPv4 on an IPv6 socket, and for IPv6.
 func forEachFamily(t *testing.T, test func(*testing.T, waitingClient)) {
+	forEachFamilyFrom(t, func(l *lab) *testNode { return l.client }, test)
+}
+
+func forEachFamilyFrom(t *testing.T, client func(*lab) *testNode, test func(*testing.T, waitingClient)) {
 	for _, c := range [][2]string{{"tcp4", "192.168.60.200/24"}, {"tcp", "192.168.60.200/24"}, {"tcp6", "fd00:60::200/64"}} {
 		t.Run(c[0], func(t *testing.T) {
 			w := waitingClient{lab: newLab6(t), opt: Options{Prefix: netip.MustParsePrefix(c[1])}}
@@ -30,7 +34,7 @@ func forEachFamily(t *testing.T, test func(*testing.T, waitingClient)) {
 			var l net.Listener
 			w.n1.runInside(func() (err error) { l, err = net.Listen(c[0], ":5432"); return err })
 			defer l.Close()
-			w.lab.client.runInside(func() (err error) {
+			client(w.lab).runInside(func() (err error) {
 				w.client, err = (&net.Dialer{KeepAlive: -1}).Dial("tcp", netip.AddrPortFrom(w.opt.Prefix.Addr(), 5432).String())
 				return err
 			})
@@ -92,7 +96,7 @@ func TestLeaveResetsConnections(t *testing.T) {
 }
 
 func TestFailoverWakesClients(t *testing.T) {
-	forEachFamily(t, func(t *testing.T, w waitingClient) {
+	test := func(t *testing.T, w waitingClient) {
 		list, err := w.n1.openClients().List()
 		w.n1.must(err)
 		next := w.n2.openClients()
@@ -102,7 +106,9 @@ func TestFailoverWakesClients(t *testing.T) {
 		if !w.wakeUntilReset(next) {
 			t.Errorf("the client of %v still waits", list)
 		}
-	})
+	}
+	t.Run("other machine", func(t *testing.T) { forEachFamily(t, test) })
+	t.Run("next node", func(t *testing.T) { forEachFamilyFrom(t, func(l *lab) *testNode { return l.n2 }, test) })
 }
 
 // TestRestartKeepsConnections also checks that waking a client does not harm a connection that works.

@@ -40,8 +40,9 @@ type Database struct {
 	validHBA            atomic.Pointer[string] // the last text of pg_hba.conf that the server has parsed without an error
 	promotionCheckpoint *task[int64]           // the first checkpoint after a promotion
 	lastProbeAt         time.Time              // when Monitor last opened a new connection
-	monitorFailed       bool                   // the latest health check failed
-	stoppedAt           state.Position         // see StopPosition
+	flush               flushWatch
+	monitorFailed       bool           // the latest health check failed
+	stoppedAt           state.Position // see StopPosition
 	subscriptions       subscriptionKeeper
 }
 

@@ -311,7 +311,7 @@ func (d *Database) checkPrimary(ctx context.Context) error {
 	if !exists(filepath.Join(d.dataDir, "global/pg_control")) {
 		return fmt.Errorf("%s contains no database", d.dataDir)
 	}
-	r, err := d.query(ctx, "select pg_is_in_recovery()")
+	r, err := d.query(ctx, "select pg_is_in_recovery(), "+positionWhileFlushing)
 	if err == nil && time.Since(d.lastProbeAt) > probeInterval {
 		c, e := d.connect(ctx)
 		if err = e; err == nil {
@@ -323,7 +323,7 @@ func (d *Database) checkPrimary(ctx context.Context) error {
 	case err == nil && r[0][0] == "t", sqlState(err) == "57P03" && d.control.state == "in archive recovery":
 		return cmp.Or(d.standby.primaryExitErr, errors.New("the server crashed or was restarted and is now read-only"))
 	case err == nil:
-		return nil
+		return d.flush.check(r[0][1], time.Now())
 	case sqlState(err) == "53300": // too_many_connections
 		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
 	case d.standby.primaryExitErr != nil:
@@ -363,6 +363,7 @@ func (d *Database) Checks(context.Context) (every, timeout time.Duration) {
 // resetPrimaryState discards the state that is kept for a primary, and stops its background tasks.
 func (d *Database) resetPrimaryState() {
 	d.inSync.reset()
+	d.flush = flushWatch{}
 	d.commits.stopWatcher()
 	d.promotionCheckpoint.stop()
 	d.subscriptions.reset()

@@ -167,13 +167,25 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 		return &o, nil
 	}
 	o.unreachableReason = "port " + o.Port + " of " + string(v.Owner) + " is not reachable over any link"
-	for _, a := range v.Node(v.Owner).Addrs {
-		err := o.tryConnection(ctx, a.String(), "replication=true")
-		if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
+	addrs := v.Node(v.Owner).Addrs
+	for i, a := range addrs {
+		end, _ := ctx.Deadline()
+		ctx, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(len(addrs)-i))
+		defer cancel()
+		c, err := o.connect(ctx, a.String(), "replication=true")
+		if err == nil {
+			isSound := len(addrs) == 1 || carriesLargePackets(ctx, c)
+			_ = c.Close(ctx)
+			if isSound || o.host == "" {
+				o.host, o.unreachableReason = a.String(), ""
+			}
+			if isSound {
+				break
+			}
+		} else if o.host != "" {
+			continue
+		} else if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 			o.unreachableReason = string(v.Owner) + " reports: " + e.Message
-		} else if err == nil {
-			o.host, o.unreachableReason = a.String(), ""
-			break
 		} else if e, ok := errors.AsType[*net.OpError](err); (!ok || e.Op != "dial") && ctx.Err() == nil {
 			o.unreachableReason = "cannot verify the server at " + a.String() + ": " + process.SanitizeLine(neterr.StripVaryingDetails(cmp.Or(errors.Unwrap(err), err)).Error())
 		}
@@ -181,11 +193,28 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 	return &o, nil
 }
 
-// tryConnection opens and closes a connection to the primary at the given address. target ends the connection string.
+// carriesLargePackets asks for a reply of about 30 KiB. A link with a wrong MTU allows a login, but no replication.
+func carriesLargePackets(ctx context.Context, c *pgconn.PgConn) bool {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	err := c.Exec(ctx, "SHOW ALL").Close()
+	return err == nil || sqlState(err) != ""
+}
+
+// tryConnection opens and closes a connection to the primary.
 func (o *primaryInfo) tryConnection(ctx context.Context, host, target string) error {
-	conf, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=%s password=none %s", host, parseInt(o.Port), remoteRole, target))
+	c, err := o.connect(ctx, host, target)
 	if err != nil {
 		return err
+	}
+	return c.Close(ctx)
+}
+
+// connect opens a connection to the primary at the given address. target ends the connection string.
+func (o *primaryInfo) connect(ctx context.Context, host, target string) (*pgconn.PgConn, error) {
+	conf, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=%s password=none %s", host, parseInt(o.Port), remoteRole, target))
+	if err != nil {
+		return nil, err
 	}
 	conf.RequireAuth = "!password,!md5" // An impostor could ask for the password itself.
 	if o.ChannelBinding != "" {
@@ -198,11 +227,7 @@ func (o *primaryInfo) tryConnection(ctx context.Context, host, target string) er
 		}
 		return c, dialErr
 	}
-	c, err := pgconn.ConnectConfig(ctx, conf)
-	if err != nil {
-		return err
-	}
-	return c.Close(ctx)
+	return pgconn.ConnectConfig(ctx, conf)
 }
 
 // Server settings for connections to the primary. A WAL sender that is terminated sends its last message with a blocking

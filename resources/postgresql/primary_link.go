@@ -51,8 +51,10 @@ func (l *primaryLink) poll(d *dbServer, v resources.View, streaming bool) (fresh
 	}
 	if l.request == nil && v.Owner != v.Self && owner.Up && owner.Copy.Primary && time.Since(l.requestedAt) >= every*4/5 {
 		l.requestedAt = time.Now()
+		self := v.Node(v.Self)
+		mayNeedOtherLink := !streaming || len(owner.Addrs) > 1 && !self.Async && (self.Stalled || !self.Complete)
 		l.request = startTask(d.cluster, func(ctx context.Context) (*primaryInfo, error) {
-			return fetchPrimaryInfo(ctx, d.cluster, v, !streaming)
+			return fetchPrimaryInfo(ctx, d.cluster, v, mayNeedOtherLink)
 		})
 	}
 	return fresh && l.info != nil

@@ -32,6 +32,8 @@ func (r *Notifier) unloggedItems(ctx context.Context, v core.View, isStuck bool)
 		// The status depends on the log. It cannot show that a database waits for a standby that nobody can remove.
 		if items, down = leaderlessItems(&v.State, &st); len(items) > 0 {
 			items[0].Parts.Why = append(items[0].Parts.Why, "the leader cannot write to the Raft log, so nothing can fail over")
+		} else if len(st.Conditions) == 0 {
+			items = []state.AlertItem{defectItem(reason.New(reason.LeaderCommitStalled))}
 		}
 	}
 	return items, down

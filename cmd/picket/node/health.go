@@ -14,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/health"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources/deadline"
 )
@@ -36,6 +37,7 @@ func (n *Node) createHealthEndpoint() {
 		Clock:   BootClock,
 		State:   n.replica.State,
 		Replica: func(id ids.Resource) health.Replica { return n.resourceReplicas.Health(id) },
+		Refused: func(e core.BalancerRefused) { n.driver.TryPost(e) },
 		WriteBefore: func(at time.Duration, c net.Conn, b []byte) bool {
 			err := deadline.WriteConn(at, c, b)
 			return err == nil || errors.Is(err, io.ErrShortWrite)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -131,6 +132,13 @@ func (p loginProber) probe(ctx context.Context, timeout time.Duration) error {
 
 // describeError returns the error of a probe whose step has failed. A fault of the check itself must not move the database.
 func (p loginProber) describeError(ctx context.Context, timeout time.Duration, step string, err error, password string) error {
+	// A login is tried with and without TLS, and a server may admit only one of the two.
+	if attempts, ok := errors.AsType[joinedErrors](err); ok {
+		if i := slices.IndexFunc(attempts.Unwrap(), isFaultOfCheck); i >= 0 {
+			err = attempts.Unwrap()[i]
+		}
+	}
+	isOwnFault := isFaultOfCheck(err)
 	refusal, isRefused := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case !isRefused && strings.Contains(err.Error(), "authentication method requirement"):
@@ -142,9 +150,21 @@ func (p loginProber) describeError(ctx context.Context, timeout time.Duration, s
 	if step == "login" || strings.HasPrefix(refusal.Code, "42") { // Other messages may quote data.
 		err = fmt.Errorf("%w: %s", err, sanitize(refusal.Message, password))
 	}
-	// These are invalid_password, which PgBouncer reports without that code, a wrong statement or missing privilege, and too_many_connections.
-	if refusal.Code == "28P01" || strings.HasSuffix(refusal.Message, "authentication failed") || strings.HasPrefix(refusal.Code, "42") || refusal.Code == "53300" {
+	if isOwnFault {
 		return unavailableError{err}
 	}
 	return err
+}
+
+type joinedErrors interface {
+	error
+	Unwrap() []error
+}
+
+// isFaultOfCheck reports whether the server has refused the check for a reason that no other node would remove: invalid_password, which
+// PgBouncer reports without that code, invalid_catalog_name, too_many_connections, a wrong statement or a missing privilege.
+func isFaultOfCheck(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (slices.Contains([]string{"28P01", "3D000", "53300"}, e.Code) || strings.HasSuffix(e.Message, "authentication failed") ||
+		strings.HasPrefix(e.Code, "42"))
 }

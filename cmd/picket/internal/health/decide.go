@@ -45,7 +45,9 @@ type verdict struct {
 	undecided bool
 	// awaitsReplicas is true if a negative answer may only mean that this process has not checked its replicas yet.
 	awaitsReplicas bool
-	refusal        *refusal
+	// withheld is the group that was refused only because its lease has run out, if any.
+	withheld ids.Group
+	refusal  *refusal
 }
 
 // decide answers a check. A group that does not exist gets the same answer as one that runs elsewhere, so that the endpoint
@@ -77,6 +79,8 @@ func decide(f facts, c check) verdict {
 		return verdict{ok: true}
 	case c.roles&roleReplica != 0 && g.Owner.Node != f.self && f.hasRunningReplicas(conf) && f.isReplica(conf, c):
 		return verdict{ok: true}
+	case c.roles&roleActive != 0 && served.IsWithheld(f.now):
+		return verdict{withheld: c.group, awaitsReplicas: true}
 	}
 	return verdict{
 		undecided:      c.roles&roleActive != 0 && served.IsUndecided(),

@@ -53,6 +53,8 @@ type Options struct {
 	Clock   func() time.Duration
 	State   func() state.State
 	Replica func(ids.Resource) Replica
+	// Refused, if set, is told of each check that fails only for lack of a lease. It must not block.
+	Refused func(core.BalancerRefused)
 	// WriteBefore writes b to c before the time at, and reports whether it tried to. It writes nothing after that time.
 	WriteBefore func(at time.Duration, c net.Conn, b []byte) (tried bool)
 }
@@ -124,6 +126,9 @@ func (e *Endpoint) serveConn(ctx context.Context, c net.Conn) {
 	v := verdict{refusal: refused}
 	if refused == nil {
 		v = e.awaitVerdict(ctx, chk)
+	}
+	if v.withheld != "" && e.opts.Refused != nil {
+		e.opts.Refused(core.BalancerRefused{Group: v.withheld})
 	}
 	switch {
 	case v.refusal != nil:

@@ -240,7 +240,7 @@ func (c *Core) handleOtherEvent(ev Event) {
 	case RaftUnresponsive:
 		c.peers.setUnresponsive(e.Nodes)
 	case RaftUncommitted:
-		c.peers.uncommitted, c.peers.uncommittedSince = e.Index, c.now
+		c.peers.setUncommitted(e.Index)
 	case RaftResponsive:
 		c.peers.setResponsive(e.Nodes)
 	case RaftAnswered:

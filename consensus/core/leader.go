@@ -215,7 +215,7 @@ const (
 
 // minDecisionGap returns the minimum time between two decisions.
 func (d *leader) minDecisionGap() time.Duration {
-	if limit := d.queue.overloadLimit; limit > 0 && limit < maxInFlight {
+	if d.queue.isThrottled() {
 		return min(d.commitLatency, bulkReplanInterval)
 	}
 	resources := 0

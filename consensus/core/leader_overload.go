@@ -39,6 +39,11 @@ func (d *leader) limitForOverload() {
 	}
 }
 
+// isThrottled reports whether an overload keeps the queue below its usual limit.
+func (q *proposalQueue) isThrottled() bool {
+	return q.overloadLimit > 0 && q.overloadLimit < maxInFlight
+}
+
 // recordCommitLatency follows a rise of the latency at once, and a fall slowly.
 func (s *shared) recordCommitLatency(took time.Duration) {
 	s.commitLatency = max(took, s.commitLatency-s.commitLatency/8)

@@ -80,6 +80,8 @@ func (p *peers) discountPauseFromProgress(shift func(time.Duration) time.Duratio
 	}
 }
 
+func (p *peers) setUncommitted(index uint64) { p.uncommitted, p.uncommittedSince = index, p.now }
+
 // setUnresponsive records which nodes do not answer Raft messages.
 func (p *peers) setUnresponsive(list []ids.Node) {
 	for n := range p.unresponsiveSince {

@@ -31,26 +31,27 @@ func (v View) DecideDrain(q plan.DrainRequest, probe uint64) plan.DrainDecision 
 // reports whether it has asked for that. It waits until the groups have moved, because a transfer would delay them.
 //
 // A successor that is less fit than this node is accepted only while a requester is waiting for the drain. Such a
-// successor might hand the leadership back.
+// successor might hand the leadership back. One that is cut off from another voter is never accepted.
 func (d *leader) stepDownIfDrained() bool {
 	if !d.st.Drain.Excludes(d.opt.Self) || d.st.Drain.Returned || d.stage != lifeUp || len(d.st.OwningBoots(d.opt.Self)) > 0 ||
 		slices.ContainsFunc(d.plan.Groups, d.delaysDrain) {
 		return false
 	}
-	var fit []ids.Node
-	anyVoter := false
+	var fit, usable []ids.Node
 	for i := range d.st.Nodes {
 		n := &d.st.Nodes[i]
 		if d.isFitSuccessor(n) {
 			fit = append(fit, n.Name)
 		}
-		anyVoter = anyVoter || n.Name != d.opt.Self && d.isVoter(n.Name) && d.peers.isReplicating(n.Name) && !d.peers.isLeaving(n.Name)
+		if n.Name != d.opt.Self && d.isVoter(n.Name) && d.peers.isReplicating(n.Name) && !d.peers.isLeaving(n.Name) && !d.isBridgeFor(n.Name) {
+			usable = append(usable, n.Name)
+		}
 	}
 	switch {
 	case len(fit) > 0:
 		d.stepDown(RankSuccessors(d.st, fit)[0])
-	case anyVoter && !d.st.Drain.IsCompleted():
-		d.stepDown("")
+	case len(usable) > 0 && !d.st.Drain.IsCompleted():
+		d.stepDown(RankSuccessors(d.st, usable)[0])
 	default:
 		return false
 	}

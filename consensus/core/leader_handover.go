@@ -145,17 +145,16 @@ func (d *leader) isFitSuccessor(n *state.Node) bool {
 		!d.isWithinTransferLag(p.Beat.Applied), !d.peers.isReplicating(n.Name), d.peers.isRefusingConnections(n.Name):
 		return false
 	}
-	for _, s := range p.Beat.Silent {
-		if s == d.opt.Self || (d.isVoter(s) && d.peers.isReachable(s)) {
-			return false
-		}
-	}
-	for _, voter := range d.voters() { // A cut in one direction shows only at its far end.
-		if unheard := d.peers.view(voter).Beat.Silent; d.peers.isReachable(voter) && slices.Contains(unheard, n.Name) && !slices.Contains(unheard, d.opt.Self) {
-			return false
-		}
-	}
-	return d.countDeadLinks(p.Beat.Links) <= d.countDeadLinks(d.peers.links())
+	return !slices.Contains(p.Beat.Silent, d.opt.Self) && !d.isBridgeFor(n.Name) && d.countDeadLinks(p.Beat.Links) <= d.countDeadLinks(d.peers.links())
+}
+
+// isBridgeFor reports whether n is cut off from a voter that this node can reach. A cut in one direction shows only at its far end.
+func (d *leader) isBridgeFor(n ids.Node) bool {
+	return slices.ContainsFunc(d.voters(), func(voter ids.Node) bool {
+		unheard := d.peers.view(voter).Beat.Silent
+		return voter != d.opt.Self && d.peers.isReachable(voter) &&
+			(slices.Contains(d.peers.view(n).Beat.Silent, voter) || slices.Contains(unheard, n) && !slices.Contains(unheard, d.opt.Self))
+	})
 }
 
 func (d *leader) countDeadLinks(links []heartbeat.LinkView) int {

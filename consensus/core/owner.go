@@ -194,7 +194,7 @@ func (o *owner) adoptGrant(g *state.Group) {
 	e := runEntryFor(g)
 	e.Dropped = nil // These belong to a configuration under which this node started nothing.
 	l := newLocalGroup(e, o.now, false)
-	l.heldAt = g.HeldAt
+	l.heldAt, l.wasFoundStopped = g.HeldAt, g.Phase == state.PhaseStarted
 	o.put(l)
 	o.prepareGrantedGroup(g)
 	o.disks.requestDiskIdentities(l)
@@ -309,7 +309,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		l.stopReason = o.selfReason(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure())
 		o.stepStop(l, phase)
 	case phase == resources.PhaseRunning:
-		l.leftover = false
+		l.leftover, l.wasFoundStopped = false, false
 		delete(o.timedOutStarts, l.name)
 		if g.Phase == state.PhaseGranted {
 			o.reports.enqueue("started/"+string(l.name), state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch})

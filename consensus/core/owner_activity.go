@@ -47,7 +47,7 @@ func (o *owner) activities() []plan.GroupActivity {
 			Epoch:        l.epoch,
 			Resource:     x.ID,
 			Op:           string(x.Op),
-			Failed:       x.Failed,
+			Failed:       x.Failed || l.wasFoundStopped,
 			Unasked:      x.Unasked,
 			FailedProbes: x.FailedProbes,
 			For:          o.now - x.Since,

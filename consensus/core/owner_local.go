@@ -38,6 +38,8 @@ type localGroup struct {
 	// leftover is true if an earlier process of this boot may have left the group running. It is cleared once
 	// every resource has been adopted or a stop has begun.
 	leftover bool
+	// wasFoundStopped is true until a group runs that an earlier process has stopped without the log showing it.
+	wasFoundStopped bool
 	// observedOutage is the failure that a leftover group had when it became managed again, or nil.
 	observedOutage *resources.Problem
 	// grace is how long the record allows the group to run without a lease grant. It is zero for a group that

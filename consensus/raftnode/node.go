@@ -118,6 +118,9 @@ func (n *Node) Bootstrapped() bool {
 // Leader returns the leader that this node knows of, or "" if there is none, and the current term.
 func (n *Node) Leader() (ids.Node, uint64) {
 	_, id := n.raft.LeaderWithID()
+	if n.StoreStall() > 0 && ids.Node(id) != n.opts.Name && n.Unheard() > n.trans.timing.Load().Lease {
+		id = "" // The loop that would forget a silent leader is waiting for the disk.
+	}
 	return ids.Node(id), n.raft.CurrentTerm()
 }
 

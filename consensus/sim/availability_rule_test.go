@@ -188,7 +188,7 @@ func (j *availabilityJudge) canEndOwnership(g *state.Group) bool {
 		return true
 	case m.takesPart(): // It resets itself if there is no fence device.
 		return j.mayFenceForFailedStop(m, g)
-	case m.canReport() && m.boot == g.Owner.Boot:
+	case m.mayReport() && m.boot == g.Owner.Boot && isStuck:
 		return canBeFenced && j.mayFenceForFailedStop(m, g)
 	}
 	return canBeFenced

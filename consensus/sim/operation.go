@@ -38,6 +38,9 @@ func (p *process) beginOp(a core.Run, mode string) *operation {
 		}
 		p.after(0, func() { old.finish(fmt.Sprintf("%s of %s was ended", old.run.Request.Op, old.run.Request.Resource)) })
 	}
+	if key := (failedOp{resources.OpStop, string(a.Request.Group)}); mode == "hang" && a.Request.Op == resources.OpStop {
+		p.m.failedOps[key] = max(p.m.failedOps[key], 1) // It may never finish.
+	}
 	op := &operation{p: p, run: a, mode: mode}
 	p.ops[opID{a.Serial, a.Request.Seq}] = op
 	return op

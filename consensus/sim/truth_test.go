@@ -108,7 +108,10 @@ func (m *machine) canContinueAlone() bool {
 }
 
 // canReport reports whether the machine's daemon can talk to a quorum, even if its disk hangs or its network is slow.
-func (m *machine) canReport() bool {
-	return m.takesPart() || m.runsDaemon() && !m.diskFaults.unwritable && !m.w.dropsHeartbeats() &&
+func (m *machine) canReport() bool { return m.takesPart() || m.mayReport() && !m.w.dropsHeartbeats() }
+
+// mayReport is like canReport, but leaves open whether that still works while heartbeats are dropped.
+func (m *machine) mayReport() bool {
+	return m.runsDaemon() && !m.diskFaults.unwritable &&
 		!slices.ContainsFunc(m.w.machines, func(o *machine) bool { return o.takesPart() && !m.w.canConnect(m, o) })
 }

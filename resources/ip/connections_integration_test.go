@@ -66,7 +66,7 @@ func (w waitingClient) wakeUntilReset(c *Clients) bool {
 	for range wakeRounds {
 		w.n1.must(c.Wake())
 		if err := read(w.client, 600*time.Millisecond); !errors.Is(err, os.ErrDeadlineExceeded) {
-			return errors.Is(err, syscall.ECONNRESET)
+			return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ECONNABORTED) // The latter if it is on the same node.
 		}
 	}
 	return false
@@ -108,7 +108,9 @@ func TestFailoverWakesClients(t *testing.T) {
 		}
 	}
 	t.Run("other machine", func(t *testing.T) { forEachFamily(t, test) })
-	t.Run("next node", func(t *testing.T) { forEachFamilyFrom(t, func(l *lab) *testNode { return l.n2 }, test) })
+	t.Run("next node", func(t *testing.T) {
+		forEachFamilyFrom(t, func(l *lab) *testNode { l.n2.addAddr("eth0", "192.168.60.12/24", ""); return l.n2 }, test)
+	})
 }
 
 // TestRestartKeepsConnections also checks that waking a client does not harm a connection that works.

@@ -115,7 +115,7 @@ func (j *checker) checkFsync() {
 		j.reportSkipped(j.facts.NoDisk)
 		return
 	case d.RefusesWrites:
-		j.report(d.Path, Bad, d.FsyncError, "check dmesg and df, then repair the disk or free up space")
+		j.report(d.Path, Bad, d.FsyncError, "repair the disk or free up space; the kernel log may name the cause")
 		return
 	case d.FsyncError != "":
 		j.reportSkipped(d.FsyncError + "; run the command as root")

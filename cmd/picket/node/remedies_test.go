@@ -64,7 +64,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.FenceUnproven, reason.FilesRewritten, reason.ForeignCluster, reason.GroupBanned, reason.GroupFailed, reason.GroupHalted,
 		reason.CopyBehind, reason.CopyFirst, reason.DataUnknown, reason.RefusedLoss, reason.RefusedNoLoss, reason.SecondPrimary, reason.WaitsForNewer,
 		reason.GroupStartFalse, reason.NeedsStartFalse, reason.RefusedStartFalse,
-		reason.GroupStopped, reason.GroupUnmanaged, reason.LastResort, reason.LeaderDeaf, reason.LinksRefused, reason.LinkNoAddress,
+		reason.GroupStopped, reason.GroupUnmanaged, reason.LastResort, reason.LeaderDeaf, reason.LeaderNoHeartbeats, reason.LinksRefused, reason.LinkNoAddress,
 		reason.ConfigOutdated, reason.ConfigUnsafe, reason.RunningGroupRemoved, reason.ListenerFails, reason.TimingPending,
 		reason.ConfigUnconfirmed, reason.ConfigRolledBack, reason.ConfigRollbackBlocked, reason.RefusedUnconfirmed, reason.RefusedRolledBack,
 		reason.NodeDrained, reason.DrainHeld, reason.DrainHeldLong, reason.DrainSuspended, reason.DrainUnsafe, reason.DrainReturning, reason.DrainEnded,
@@ -86,6 +86,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.DatabaseLinksClosed, reason.DatabaseListensEverywhere, reason.DatabaseNotListening,
 		reason.DatabaseNodesDiffer, reason.DatabaseRestartPending, reason.DatabaseArchiveGap, reason.DatabaseRestored, reason.NoStandbyProof,
 		reason.ClientCheckFailedHere, reason.ClientCheckExhausted, reason.ClientCheckBlocked, reason.ClientLinkMTU,
+		reason.GroupSilenced, reason.LeaderSlow, reason.OrderOverdue,
 		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,
 	},
 	// Each of these commands is in reviewedShellCommands.
@@ -116,7 +117,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogNotDisarmed, reason.WebCertNotRenewed, reason.WitnessFileFailed, reason.WitnessFileRestored,
 	},
 	"words, which stop nothing that serves": {
-		reason.CheckOutdated, reason.CleanupBlocksRejoin, reason.WaitsForFence, reason.ReportingFailed,
+		reason.CheckOutdated, reason.CleanupBlocksRejoin, reason.WaitsForFence, reason.ReportingFailed, reason.ReplacementFailed,
 		reason.AddedFailed, reason.CannotStartThere, reason.CarrierWaits, reason.CatchingUp,
 		reason.CopyAils, reason.CopyFailed, reason.RefusedEverywhere, reason.CertNotRenewed, reason.DaemonFails, reason.FailedFence, reason.FailedIgnored,
 		reason.FenceContradicted, reason.FenceIdentity, reason.FenceNoExecutor, reason.FilesGone,

@@ -326,6 +326,7 @@ groups:
       - {command: [/nonexistent/redis-cli, -a, ` + a.plainCanary("check redis-cli -a", exposedInConfig) + `], clone: true}
       - {http: "https://127.0.0.1:9", cert_file: ` + a.dir + `/none.pem, key_file: ` + a.secretFile(a.privateKeyCanary("check key_file")) + `, clone: true}
       - {tcp: "127.0.0.1:9", clone: true}
+      - {postgresql_login: "127.0.0.1:9", user: shop, password_file: ` + line("login password_file") + `, clone: true}
       - {command: [/etc/init.d/reader, {file: ` + line("check {file}") + `}], clone: true}
       - {command: [/etc/init.d/talker, --password, ` + a.plainCanary("check --password", exposedInConfig) + `], clone: true}
   copies: # these kinds take no secret in the cluster file

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -229,23 +230,45 @@ func (d *leader) recordRoundTime(began time.Duration) {
 }
 
 // stepDownIfDistant gives up the leadership if every round has been slow for a whole lease and a group is not running properly. The lease
-// grants of such a leader come too late to extend an address. The other nodes may be no better, so each attempt doubles the wait. One
-// of two nodes measures the link instead, and continues with the witness vote if that is too slow.
+// grants of such a leader come too late to extend an address. The other nodes may be no better, so the wait keeps growing. One
+// of two nodes first measures the link, and continues with the witness vote if that is too slow and it can get the vote.
 func (d *leader) stepDownIfDistant() bool {
 	isTroubled := func(g plan.GroupView) bool {
 		return !g.Is(state.GroupRunning, state.GroupStopped, state.GroupUnmanaged)
 	}
 	isSilenced := func(x plan.GroupActivity) bool { return x.Op == plan.OpExtend }
-	if d.slowRoundsSince == 0 || !d.elapsedOrWake(d.slowRoundsSince, d.timing.Lease<<min(d.slowYields, 8)) ||
+	if d.slowRoundsSince == 0 || !d.elapsedOrWake(d.slowRoundsSince, d.timing.Lease<<min(d.slowYields/2, 8)) ||
 		!slices.ContainsFunc(d.plan.Groups, isTroubled) && !slices.ContainsFunc(d.planFacts.Doings, isSilenced) {
 		return false
 	}
 	d.slowRoundsSince, d.slowYields = 0, d.slowYields+1
-	if len(d.voters()) < 3 {
+	if len(d.voters()) < 3 && (d.slowYields == 1 || d.witness.holds(d.vote) || d.vote.Epoch == 0) {
 		d.peers.poll(d.partner(), d.timing.Interval)
 		return false
 	}
 	d.journalSelf(0, d.selfReason(reason.LeaderSlow, "limit", formatMillis(d.timing.GrantLatency)))
+	d.emit(StepDown{})
+	return true
+}
+
+// stepDownIfDeaf gives up the leadership of three or more voters if the followers answer Raft, but none of them has sent a heartbeat
+// or answered a Poll for two leases. Such a leader grants nothing.
+func (d *leader) stepDownIfDeaf() bool {
+	voters, unheard := d.voters(), 0
+	for _, n := range voters {
+		if n != d.opt.Self && d.peers.isSilent(n) {
+			unheard++
+		}
+	}
+	if len(voters) < 3 || unheard < len(voters)-1 {
+		d.deafSince = 0
+		return false
+	}
+	if d.deafSince = cmp.Or(d.deafSince, d.now); !d.elapsedOrWake(max(d.deafSince, d.readyAt), 2*d.timing.Lease) {
+		return false
+	}
+	d.deafSince = 0
+	d.journalSelf(0, d.selfReason(reason.LeaderNoHeartbeats, "to", "another node"))
 	d.emit(StepDown{})
 	return true
 }

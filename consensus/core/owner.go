@@ -148,7 +148,7 @@ func (o *owner) syncWithLog() {
 		case l.state == localStray:
 		case mine && mustStop(g) && g.Owner == o.inc && l.state == localActive:
 			o.beginOrderedStop(l, g.Why)
-		case mine:
+		case mine, l.keep.inEffect && o.inc.Gen == 0: // Without quorum, a new process has only its record.
 		case l.isStopped():
 			o.removeGroup(name)
 			if l.recorded {

@@ -31,7 +31,11 @@ func (o *owner) activities() []plan.GroupActivity {
 			continue
 		}
 		age := min(max(o.silencedFor(l), o.withheldFor(l)), o.now-l.startedAt) // A start has extended everything.
-		if age > minReportedSilence && l.state == localActive && (!ok || x.Op == resources.OpMonitor && !x.Failed) {
+		isAdopting := l.leftover && !l.isRecoveringByAdoption()                // Such a group keeps serving.
+		if isAdopting && l.serving.lifetime > 0 && hasExpiringResource(l) {
+			age = max(age, o.now-max(l.grantedAt, l.extendedAt)-l.serving.lifetime)
+		}
+		if age > minReportedSilence && l.state == localActive && (!ok || (x.Op == resources.OpMonitor || isAdopting) && !x.Failed) {
 			out = append(out, plan.GroupActivity{Group: l.name, Epoch: l.epoch, Resource: l.held[0].ID, Op: plan.OpExtend, Failed: true, For: age})
 			continue
 		}
@@ -57,8 +61,6 @@ func (o *owner) activities() []plan.GroupActivity {
 		if g := o.st.Group(l.name); x.Op == resources.OpMonitor && o.st.ClientCheckRun(l.name) != 0 {
 			d.Tolerated = !l.mayBeFailing(g)
 		}
-		// A group that an earlier process left running keeps serving while it is being adopted.
-		isAdopting := l.leftover && !l.isRecoveringByAdoption()
 		if isAdopting && l.runner.Phase() == resources.PhaseStopped {
 			d.Op = string(resources.OpMonitor) // In an unmanaged group, a failed adoption of an address counts as a failed health check.
 		} else if isAdopting && x.Op != resources.OpStop {

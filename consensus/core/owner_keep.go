@@ -109,7 +109,10 @@ func (o *owner) groupInLog(l *localGroup) *state.Group {
 func (o *owner) tendKeptGroup(l *localGroup, phase resources.Phase) bool {
 	k := &l.keep
 	switch {
-	case !k.inEffect || k.unmanaged:
+	case k.unmanaged:
+	case !k.inEffect: // A quorum whose disks hang grants leases, but cannot order a restart.
+		since, isPending := o.reports.pendingSince("monitor/" + string(l.name))
+		return l.mayBeKept() && phase == resources.PhaseRunning && isPending && o.elapsedOrWake(since, o.timing.OwnerLostTimeout()) && o.restartFailedResource(l)
 	case phase == resources.PhaseStopped && l.leftover:
 		l.startedAt = o.now
 		l.syncAddedResources(o.groupInLog(l))

@@ -52,6 +52,14 @@ func (r *reportQueue) pendingCmd(key string) state.Command {
 	return nil
 }
 
+// pendingSince returns when the event of the pending report with the given key began.
+func (r *reportQueue) pendingSince(key string) (time.Duration, bool) {
+	if rep := r.pending[key]; rep != nil {
+		return rep.eventAt, true
+	}
+	return 0, false
+}
+
 func (r *reportQueue) drop(key string) { delete(r.pending, key) }
 
 // markAllDue makes every pending report due immediately, for a new leader.

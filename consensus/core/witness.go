@@ -91,10 +91,11 @@ func (v *witnessVoter) step() {
 	}
 }
 
-// isLinkTooSlow reports whether a lease grant that needs the partner comes too late to extend an address. This node then takes the vote
-// if it leads, and keeps it.
+// isLinkTooSlow reports whether the partner's answers come too late to sustain a leader or to extend an address. This node then takes
+// the vote if it leads, and keeps it.
 func (v *witnessVoter) isLinkTooSlow() bool {
-	return 2*v.peers.roundTrip(v.partner()) > lease.ExtensionWindow(v.timing.AddressLifetime())-extensionMargin &&
+	took := v.peers.roundTrip(v.partner())
+	return took > v.timing.RaftLease*3/4 || 2*took > lease.ExtensionWindow(v.timing.AddressLifetime())-extensionMargin &&
 		slices.ContainsFunc(v.st.Config.Groups, func(gc state.GroupConfig) bool { return gc.Proof().Lifetime > 0 })
 }
 

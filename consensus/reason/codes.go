@@ -373,7 +373,6 @@ const (
 	KeyRotating    Code = "KEY_ROTATING"
 
 	LeaderSlow Code = "LEADER_SLOW"
-	// LeaderNoHeartbeats is reported only by nodes that run the previous release.
 	LeaderNoHeartbeats Code = "LEADER_NO_HEARTBEATS"
 
 	CertRenewed    Code = "CERT_RENEWED"

@@ -132,7 +132,8 @@ func (j *alertJudge) checkPages(group ids.Group) {
 			count++
 		}
 		isOpen = isOpen || j.firingUntil[p.incident].After(time.Now())
-		if p.at == now && (j.disturbances == nil || strings.Contains(p.text, string(group))) && !j.truth.doubtful.get(group).during(now-time.Minute, now) {
+		headline, _, _ := strings.Cut(p.text, "\n")
+		if p.at == now && (j.disturbances == nil || strings.Contains(headline, string(group))) && !j.truth.doubtful.get(group).during(now-time.Minute, now) {
 			j.reportOnce("FALSE PAGE", "%s is served: %s", group, p.text)
 		}
 	}

@@ -100,7 +100,7 @@ var availabilityMutants = []mutant{
 	{"availability: a kept group stops without quorum", []sourceEdit{
 		{"core/owner_keep.go", "if !l.mayBeKept() || o.hasLostOwnership(l) {", "if true {"}}, caughtByAvailability},
 	{"availability: a kept group is not restarted without quorum", []sourceEdit{
-		{"core/owner_keep.go", "case !k.inEffect || k.unmanaged:", "case true || k.unmanaged:"}}, caughtByAvailability},
+		{"core/owner_keep.go", "case k.unmanaged:", "case true:"}}, caughtByAvailability},
 	{"availability: a kept group fails over by expiry before its owner knows", []sourceEdit{
 		{"state/keep.go", "		g.MayBeKept = true\n	}", "		g.MayBeKept = true\n	} else {\n		g.MayBeKept = false\n	}"}}, caughtByAvailability},
 }

@@ -206,7 +206,8 @@ func (a *statusAnswer) checkQuorum() {
 	if a.State == control.StateOK && a.Source != control.SourceLeader {
 		a.violationf("unconfirmed", "no leader has confirmed this answer, whose source is %q", a.Source)
 	}
-	if len(a.w.machines) > 2 && q.OK && q.Voters > 1 && a.observedFor(a.truth.isolated.get(a.author.m.name)) > a.hearingBound() &&
+	isOutdated := a.author.m.diskFaults.writeTime > 0 // A simulated leader handles its followers' responses only after its write.
+	if len(a.w.machines) > 2 && q.OK && q.Voters > 1 && !isOutdated && a.observedFor(a.truth.isolated.get(a.author.m.name)) > a.hearingBound() &&
 		!slices.ContainsFunc(a.w.machines, func(m *machine) bool {
 			return m != a.author.m && a.observedFor(a.truth.inaudible.get(direction{m.name, a.author.m.name})) <= a.hearingBound()
 		}) {
@@ -251,7 +252,7 @@ func (a *statusAnswer) checkGroups() {
 		} else if waits.during(now-standbyTimeout-outageBound, now) {
 			learned = false
 		}
-		if owner := a.w.machine(ids.Node(g.Owner)); owner != nil && owner.tcpBlocked { // A new leader waits for its renewal.
+		if owner := a.w.machine(ids.Node(g.Owner)); owner != nil && owner.isSick() { // The leader waits for its first renewal.
 			learned = learned && a.observedFor(outage) > a.w.timing().Lease+a.hearingBound()
 		}
 		if g.Wanted == "started" && g.State != "unmanaged" && !admitted && down > outageBound && learned {

@@ -147,6 +147,7 @@ func New(opts Options, calls cluster.CallMux) *Notifier {
 	calls.Handle(callFailures, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.pendingFailures()) })
 	calls.Handle(callKeepalives, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.ownKeepalives()) })
 	calls.Handle(callPaged, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.ownPages()) })
+	calls.Handle(callSteady, func(context.Context, cluster.Call) ([]byte, error) { return r.answerIfSteady(), nil })
 	calls.Handle(callStuck, func(context.Context, cluster.Call) ([]byte, error) {
 		r.markLeaderStuck()
 		return nil, nil
@@ -176,6 +177,7 @@ func (r *Notifier) resetLeaderState() {
 // Run composes and delivers alerts while this node is the leader, and reports the absence of a leader on any
 // node. It returns when ctx is done.
 func (r *Notifier) Run(ctx context.Context) error {
+	upToDateAt := r.Clock() // when this node last did what its role requires
 	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
 		s := r.knownState()
 		if len(s.Config.Alerts) > 0 {
@@ -185,6 +187,7 @@ func (r *Notifier) Run(ctx context.Context) error {
 			if r.term != 0 {
 				r.resetLeaderState()
 			}
+			upToDateAt = r.Clock()
 			return idlePollInterval
 		}
 		hasPolled := false
@@ -192,7 +195,11 @@ func (r *Notifier) Run(ctx context.Context) error {
 			r.markLeaderStuck()
 		}
 		if hasPolled {
+			upToDateAt = r.Clock()
 			return leaderPollInterval
+		}
+		if r.Clock()-upToDateAt > steadyAfter {
+			r.markLeaderStuck() // Raft goes on naming a deposed leader whose disk hangs.
 		}
 		return idlePollInterval
 	})

@@ -88,8 +88,13 @@ func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
 func (r *Notifier) raiseLeaderlessAlert(ctx context.Context, s *state.State, seen leadership) {
 	v, err := r.Look(ctx)
 	v.State = *s
-	if err != nil || v.Leader != seen.leader || seen.mutedFor() < noLeaderAlertDelay+time.Duration(turnOf(v))*turnDelay {
+	if err != nil || v.Leader != seen.leader && !seen.isStuck() || seen.mutedFor() < noLeaderAlertDelay+time.Duration(turnOf(v))*turnDelay {
 		return
+	}
+	if v.Leader == "" || seen.leader == r.Self() {
+		if len(r.callOthers(ctx, s, callSteady)) > 0 {
+			return // Only this node is left out, which that leader reports.
+		}
 	}
 	items, down := r.unloggedItems(ctx, v, seen.isStuck())
 	if len(items) == 0 || !r.updateLeaderlessItems(s, items, down) {

@@ -20,6 +20,8 @@ const (
 	flappingElections = 3
 	// callStuck is the RPC method with which a leader tells the other nodes that it cannot record an alert.
 	callStuck = "alerts-stuck"
+	// callSteady is the RPC method to which only a steady leader gives a response that is not empty.
+	callSteady = "alerts-steady"
 )
 
 // leadership is what a node has observed of the leaders' ability to report. Its counters run until a leader is steady, so a
@@ -75,6 +77,16 @@ func (r *Notifier) markLeaderStuck() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.leadership.stuckUntil = r.Clock() + steadyAfter
+}
+
+// answerIfSteady returns the response to callSteady.
+func (r *Notifier) answerIfSteady() []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.leadership.leader == r.Self() && r.leadership.isSteady() {
+		return []byte("true")
+	}
+	return nil
 }
 
 // proposeOrReportStuck appends a command to the Raft log. If that fails although this node remains the leader, it tells

@@ -133,16 +133,20 @@ func (d *leader) isIdleCandidate(n *state.Node) bool {
 	return len(d.st.OwningBoots(n.Name)) == 0 && !isStopping && d.st.Drain.Node != n.Name && d.isFitSuccessor(n)
 }
 
-// isFitSuccessor reports whether n could lead as well as this node. It must be a voter that is up and caught
-// up, must receive heartbeats from this node and from every voter that this node can reach, and must have no
-// more dead links and no less disk space for its log.
+// isFitSuccessor reports whether n is a capable successor that has no less disk space for its log than this node.
 func (d *leader) isFitSuccessor(n *state.Node) bool {
+	disk := d.peers.diskSpaceOf(n.Name)
+	return (!disk.Short || d.disk.Short) && (!disk.Full || d.disk.Full) && d.isCapableSuccessor(n)
+}
+
+// isCapableSuccessor reports whether n is a voter that is up and caught up, receives heartbeats from this node and from every voter
+// that this node can reach, and has no more dead links.
+func (d *leader) isCapableSuccessor(n *state.Node) bool {
 	p := d.peers.view(n.Name)
 	switch {
 	case n.Name == d.opt.Self || !d.isVoter(n.Name) || n.Up.Gen == 0 || n.Leaving || n.Left,
 		!p.Ever || p.Silent || p.Beat.Leaving || p.Beat.Boot != n.Up.Boot || p.Beat.Gen != n.Up.Gen,
 		d.st.IsMarkedForFencing(n.Name, n.Up.Boot),
-		p.Beat.DiskShort && !d.disk.Short, p.Beat.DiskFull && !d.disk.Full,
 		!d.isWithinTransferLag(p.Beat.Applied), !d.peers.isReplicating(n.Name), d.peers.isRefusingConnections(n.Name):
 		return false
 	}
@@ -168,7 +172,7 @@ func (d *leader) countDeadLinks(links []heartbeat.LinkView) int {
 	return n
 }
 
-// successorBridgingCut returns a fit successor that exchanges heartbeats with a node that this one cannot reach, and that node. Both
+// successorBridgingCut returns a capable successor that exchanges heartbeats with a node that this one cannot reach, and that node. Both
 // results are empty if there is none.
 //
 // If that node is an owner, it cannot renew its lease with this leader, so its services would stop and its machine would be fenced. The
@@ -194,7 +198,7 @@ func (d *leader) successorBridgingCut() (to, peer ids.Node) {
 		for j := range d.st.Nodes {
 			o := &d.st.Nodes[j]
 			other := d.peers.view(o.Name)
-			if o != n && !slices.Contains(unheard, o.Name) && d.isFitSuccessor(o) && receivesHeartbeatsFrom(other.Beat, n.Name, d.timing.Dead-other.Age) {
+			if o != n && !slices.Contains(unheard, o.Name) && d.isCapableSuccessor(o) && receivesHeartbeatsFrom(other.Beat, n.Name, d.timing.Dead-other.Age) {
 				if d.bridgedPeer != n.Name {
 					d.bridgedPeer, d.bridgedSince = n.Name, d.now
 				}

@@ -190,7 +190,8 @@ func (o *owner) stepAddedResources(l *localGroup, g *state.Group) {
 		l.state != localActive || l.leftover || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt {
 		return
 	}
-	if len(g.Added) < l.runner.AddedCount() { // A resource that has run once becomes a regular part of the group.
+	// A resource that has run once becomes a regular part of the group. One that is only no longer configured stays in an unmanaged group.
+	if _, isMissing := l.missingReplacement(); len(g.Added) < l.runner.AddedCount() && !(isMissing && o.st.IsUnmanaged(g)) {
 		l.syncAddedResources(g)
 	}
 	all := l.runner.Resources()

@@ -134,6 +134,9 @@ func missedDeadline(s *state.State, f *Facts, g *state.Group) reason.Reason {
 	if a := f.activity(g); a != nil && a.Op == OpExtend && g.Phase == state.PhaseStarted && min(a.For, f.Settled) > t.OwnerLostTimeout() {
 		return silencedReason(s, f, g, a)
 	}
+	if why := unattendedFailure(s, f, g); !why.IsZero() {
+		return why
+	}
 	age, idle := min(x.Age, f.Settled), min(x.Idle, f.Settled)
 	for i := 0; i < len(orders) && age > t.Lease; i++ {
 		o := &orders[i]
@@ -153,11 +156,31 @@ func missedDeadline(s *state.State, f *Facts, g *state.Group) reason.Reason {
 			if index > x.Applied {
 				why = "it has not stored that Raft log entry"
 			}
-			return withOwnerRemedy(s, f, g, reason.New(reason.OrderOverdue, "node", string(g.Owner.Node), "what", o.what, "group", string(g.Name),
-				"age", formatDuration(age), "why", why))
+			return overdueReason(s, f, g, o.what, age, why)
 		}
 	}
 	return reason.Reason{}
+}
+
+// unattendedFailure applies if a resource has failed on an owner that does not apply the log, and therefore may not know that it has to
+// act, for example because maintenance mode has ended.
+func unattendedFailure(s *state.State, f *Facts, g *state.Group) reason.Reason {
+	a := f.activity(g)
+	if a == nil || a.Op != "monitor" || !a.Failed || g.Phase != state.PhaseStarted || s.IsUnmanaged(g) || g.OnFail(a.Resource) == state.OnFailIgnore ||
+		g.FindAdded(a.Resource) != nil {
+		return reason.Reason{}
+	}
+	x, _ := f.node(g.Owner.Node)
+	age := min(x.Lag, a.For, f.Settled)
+	if age <= timingOf(*s).OwnerLostTimeout() {
+		return reason.Reason{}
+	}
+	return overdueReason(s, f, g, "restart", age, "it is not storing the Raft log")
+}
+
+func overdueReason(s *state.State, f *Facts, g *state.Group, what string, age time.Duration, why string) reason.Reason {
+	return withOwnerRemedy(s, f, g, reason.New(reason.OrderOverdue, "node", string(g.Owner.Node), "what", what, "group", string(g.Name),
+		"age", formatDuration(age), "why", why))
 }
 
 // silencedReason describes a group whose addresses or services are cut off, although its owner runs it and renews its lease.

@@ -336,7 +336,8 @@ func (p *placement) findReleaseReason(s state.State, f Facts, v nodeViews, reser
 	case p.group.Why.Code == reason.PowerOffRisked && x.excluded.Code == reason.LateAttempt:
 		return x.excluded
 	}
-	if full := x.diskSpaceExclusion(p.group); !full.IsZero() && failurePenalty(p.group, p.best.Node) == 0 {
+	isAlone := f.Vote != nil && f.Vote.Holder == x.node.Name // It keeps the vote only while its peer is not fit.
+	if full := x.diskSpaceExclusion(p.group); !full.IsZero() && failurePenalty(p.group, p.best.Node) == 0 && !isAlone {
 		return full
 	}
 	if why := p.clientCheckReleaseReason(); !why.IsZero() {

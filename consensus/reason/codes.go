@@ -372,7 +372,7 @@ const (
 	LeaderDeaf     Code = "LEADER_DEAF"
 	KeyRotating    Code = "KEY_ROTATING"
 
-	LeaderSlow Code = "LEADER_SLOW"
+	LeaderSlow         Code = "LEADER_SLOW"
 	LeaderNoHeartbeats Code = "LEADER_NO_HEARTBEATS"
 
 	CertRenewed    Code = "CERT_RENEWED"

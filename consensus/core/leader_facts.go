@@ -279,7 +279,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		Cleans:  d.groupsInCleanup(n.Name),
 		Cleanup: d.blockedCleanupOf(n.Name),
 	}
-	f.UnansweredCheck = d.unansweredBeforeSilence(n.Name)
+	f.UnansweredCheck, f.HeardLater = d.unansweredBeforeSilence(n.Name), d.heardLater(n.Name)
 	disk := d.peers.diskSpaceOf(n.Name)
 	f.DiskShort, f.DiskFull = disk.Short, disk.Full
 	f.Others = d.peers.hasRecentOffPathBeat(n.Name)

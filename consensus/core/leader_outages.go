@@ -69,10 +69,27 @@ func (d *leader) updateOutage(g *state.Group, startFailed bool) {
 	d.times.outage[g.Name] = x.withOwnership(g, d.now)
 }
 
+// heardLater returns NodeFact.HeardLater. It is more than a moment only if this node was cut off from n before n failed.
+func (d *leader) heardLater(n ids.Node) (later time.Duration) {
+	own := d.peers.view(n)
+	if !own.Silent || !own.Ever {
+		return 0
+	}
+	for _, voter := range d.voters() {
+		other := d.peers.view(voter)
+		for _, l := range other.Beat.Links {
+			if gap := own.Age - other.Age - l.Age; l.Peer == n && l.Age >= 0 && gap > d.timing.Dead {
+				later = max(later, gap)
+			}
+		}
+	}
+	return later
+}
+
 // sinceSignOfLife returns the time since an owner's latest heartbeat, or since its latest renewal if that is more recent. An
 // owner that only sends heartbeats has stopped its groups at the end of its lease.
 func (d *leader) sinceSignOfLife(owner ids.Incarnation) time.Duration {
-	age := d.peers.view(owner.Node).Quiet
+	age := d.peers.view(owner.Node).Quiet - d.heardLater(owner.Node)
 	if renewed, ok := d.leaseStamps.LeaseAge(d.now, owner.Node, owner.Boot); ok && d.st.GrantsLeasesByRounds() {
 		age = max(min(age, renewed), renewed-d.timing.Lease+d.timing.StopBudget)
 	}

@@ -109,7 +109,7 @@ func (o *owner) unmanagedOutage(l *localGroup) []plan.GroupActivity {
 	if r, isMissing := l.missingReplacement(); l.isStopped() {
 		x.Resource, x.Why = l.held[0].ID, "it was stopped for lack of a lease"
 	} else if isMissing {
-		x.Resource, x.Why = r.ID, "it has replaced another resource, and does not run"
+		x.Resource, x.Incomplete, x.Why = r.ID, true, "it has replaced another resource, and does not run"
 	} else {
 		return nil
 	}

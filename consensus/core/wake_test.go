@@ -34,7 +34,7 @@ func TestWakesInTimeToStop(t *testing.T) {
 // TestAgeFacts checks that ageFacts increases every age in the facts, except those that a heartbeat, a Raft
 // response or an election ends. Left, Detection and Pause are not ages.
 func TestAgeFacts(t *testing.T) {
-	stay := map[string]bool{"Lag": true, "Still": true, "Mute": true, "Wait": true, "Leaderless": true, "UnansweredCheck": true, "Left": true,
+	stay := map[string]bool{"Lag": true, "Still": true, "Mute": true, "Wait": true, "Leaderless": true, "UnansweredCheck": true, "HeardLater": true, "Left": true,
 		"Detection": true, "Pause": true}
 	var fill, check func(v reflect.Value, name string)
 	fill = func(v reflect.Value, _ string) {

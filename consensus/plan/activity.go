@@ -103,7 +103,7 @@ func IsDisplacedByFailure(g *state.Group) bool {
 // checksOldDefinition reports whether d is a health check of a definition that the configuration no longer has. An
 // owner keeps such a definition for as long as the group is unmanaged, so the result does not show whether the service is healthy.
 func (d *GroupActivity) checksOldDefinition(s *state.State, g *state.Group) bool {
-	return d != nil && d.Op == "monitor" && s.IsUnmanaged(g) &&
+	return d != nil && d.Op == "monitor" && !d.Incomplete && s.IsUnmanaged(g) &&
 		slices.ContainsFunc(g.Dropped, func(r state.ResourceConfig) bool { return r.ID == d.Resource })
 }
 

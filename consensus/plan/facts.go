@@ -118,6 +118,8 @@ type NodeFact struct {
 	// UnansweredCheck is how long a health check on a silent node had been without a result when the node's
 	// heartbeats stopped. It affects only reasons.
 	UnansweredCheck time.Duration `json:"unanswered_check,omitempty"`
+	// HeardLater is how much later than the leader another node last heard a silent node. It affects only reasons.
+	HeardLater time.Duration `json:"heard_later,omitempty"`
 	// Well is how long the node has been free of problems that would make a group leave it.
 	Well time.Duration `json:"well,omitempty"`
 	// Leaving is true if the node's daemon is shutting down cleanly.

@@ -242,7 +242,7 @@ func silenceReason(name string, age time.Duration, fact NodeFact) reason.Reason 
 	if fact.Refused {
 		return reason.New(reason.LostDaemon, "node", name, "age", formatDuration(age))
 	}
-	return reason.New(reason.LostSilent, "node", name, "age", formatDuration(age))
+	return reason.New(reason.LostSilent, "node", name, "age", formatDuration(max(age-fact.HeardLater, 0)))
 }
 
 // detectLeaseLoss applies the second part of rule 20: an owner that has stopped renewing its lease is lost even

@@ -32,7 +32,8 @@ type machineHistory struct {
 type ownershipHistory struct {
 	// served lists the resources that the owner last served when it had applied the whole log, and is empty unless it was told to keep them.
 	served string
-	// mayBeGivenUp is set after a shutdown or a failed stop, and after a failed start that a leader could have heard of.
+	// mayBeGivenUp is set after a shutdown or a failed stop, after a failed start that a leader could have heard of, and once the owner
+	// could have heard that it is being fenced.
 	mayBeGivenUp  bool
 	starts, stops int // the owner's failed operations at the previous check
 }
@@ -137,7 +138,7 @@ func (j *availabilityJudge) recordOwnership(gc *state.GroupConfig) {
 	mayBeHeard := slices.ContainsFunc(j.machines, func(o *machine) bool { return o != m && o.proc != nil && j.canConnect(m, o) }) ||
 		m.proc != nil && m.proc.raft.holdsWitnessVote()
 	h.mayBeGivenUp = h.mayBeGivenUp || stops > h.stops || starts > h.starts && (mayBeHeard || j.now-j.disturbedAt < 2*availabilityInterval) ||
-		m.proc != nil && m.proc.terminating
+		m.proc != nil && m.proc.terminating || st.IsMarkedForFencing(m.name, g.Owner.Boot) && slices.ContainsFunc(j.machines, m.hears)
 	h.starts, h.stops = starts, stops
 	// A reset would otherwise excuse the outage that it causes.
 	if m.selfResetBoot == g.Owner.Boot && h.served != "" && !h.mayBeGivenUp && g.Phase == state.PhaseStarted && !st.IsMarkedForFencing(m.name, g.Owner.Boot) {
@@ -151,6 +152,8 @@ func (j *availabilityJudge) recordOwnership(gc *state.GroupConfig) {
 		h.served = describeResources(gc)
 	}
 }
+
+func (m *machine) hears(o *machine) bool { return o != m && o.proc != nil && m.w.canConnect(o, m) }
 
 func describeResources(gc *state.GroupConfig) (text string) {
 	for _, r := range gc.Resources {

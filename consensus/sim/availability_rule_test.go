@@ -125,12 +125,11 @@ func (j *availabilityJudge) findExcuse(gc *state.GroupConfig) excuse {
 	return excuseUnless(slices.ContainsFunc(j.machines, func(m *machine) bool { return j.couldRun(m, gc) }), excuseNoNode)
 }
 
-// isKept reports whether a group with 'on_quorum_loss: keep' has an owner that knows of the setting, could serve it, and has not
-// learned that it is being fenced.
+// isKept reports whether a group with 'on_quorum_loss: keep' has an owner that knows of the setting and could serve it.
 func (j *availabilityJudge) isKept(g *state.Group, gc *state.GroupConfig) bool {
 	m, h := j.machine(g.Owner.Node), j.ownerships[g.Epoch]
 	return g.Phase == state.PhaseStarted && m.runsDaemon() && m.boot == g.Owner.Boot && h.served == describeResources(gc) && !h.mayBeGivenUp &&
-		!m.failsToStart(gc) && !m.cannotStopAnyOf(gc.Resources) && !m.proc.raft.st.IsMarkedForFencing(m.name, m.boot)
+		!m.failsToStart(gc) && !m.cannotStopAnyOf(gc.Resources)
 }
 
 // awaitsHungStart reports whether the owner of g is waiting for a start that hangs. That is indistinguishable from a long recovery, and

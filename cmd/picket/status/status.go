@@ -233,6 +233,7 @@ func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
 		if n := &s.Nodes[i]; !n.SafeToStop && n.NotSafeToStop == nil {
 			setStopUnknown(n, "the leader runs an older version of picket")
 		}
+		s.Nodes[i].Links = []control.LinkStatus{} // A node that lacks the log does not list its peers.
 		for _, o := range own.Nodes {
 			if o.Name == s.Nodes[i].Name {
 				s.Nodes[i].Links = o.Links

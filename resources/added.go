@@ -57,6 +57,11 @@ func (r *Runner) HasUnstopped() bool {
 	return false
 }
 
+// RunsWithout reports whether the given resource was added to the running group and has not started yet.
+func (r *Runner) RunsWithout(id ids.Resource) bool {
+	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.spec.ID == id && !e.dropped && r.groupRunsWithout(e) })
+}
+
 // groupRunsWithout reports whether the group runs without e, and so does not wait for e to start. That includes an
 // entry whose previous revision fails to stop, because such an entry cannot start.
 func (r *Runner) groupRunsWithout(e *entry) bool {

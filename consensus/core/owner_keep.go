@@ -176,7 +176,7 @@ const maxKeptRestartDelay = 20 * time.Second
 func (o *owner) restartFailedResource(l *localGroup) bool {
 	g := o.groupInLog(l)
 	for _, r := range l.runner.Resources() {
-		if r.State != resources.StateFailed || g.OnFail(r.ID) != state.OnFailRestart || g.FindAdded(r.ID) != nil {
+		if r.State != resources.StateFailed || g.OnFail(r.ID) != state.OnFailRestart || l.runner.RunsWithout(r.ID) {
 			continue
 		}
 		if !o.admitKeptRestart(l) {
@@ -184,6 +184,8 @@ func (o *owner) restartFailedResource(l *localGroup) bool {
 		}
 		why := o.selfReason(reason.MonitorFailed, "resource", string(r.ID), "group", string(l.name), "why", r.Err)
 		o.journal("group", 0, why, string(l.name), why.Text()+"; it is restarted there")
+		// The log may still show a resource as new that has run here.
+		l.syncAddedResources(&state.Group{Added: slices.DeleteFunc(slices.Clone(l.added), func(a state.AddedResource) bool { return a.Resource == r.ID })})
 		l.runner.Restart(o.now, r.ID)
 		o.emitRuns(l, l.runner.Tick(o.now))
 		return true

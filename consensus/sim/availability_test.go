@@ -12,7 +12,12 @@ import (
 // TestAvailability checks the availability rule in random worlds that combine every kind of proof with every operator mode, with
 // reloads, renames and rollbacks, and with starts and stops that fail or hang.
 func TestAvailability(t *testing.T) {
-	checkAvailability(t, func(seed uint64) Options { return lastingOptions(seed, 1) })
+	checkAvailability(t, func(seed uint64) Options { return lastingOptions(seed, 1) },
+		100303, // A drained leader handed over to a node that was cut off from the owner.
+		100490, // A follower whose disk hung went on relying on a leader that was gone.
+		102249, // A kept group was forgotten when its start failed after a reload.
+		103017, // A deposed leader whose disk hung did not page.
+		104784) // An owner whose disk hung did not learn that its group was managed again.
 }
 
 // TestConstrainedAvailability adds colocation, ordering, anti-colocation and a group limit to the worlds of TestAvailability.

@@ -115,11 +115,12 @@ func TestPostgreSQLClients(t *testing.T) {
 	db.runDBScenario("lost-hba-rule", func(s *dbScenario) {
 		const hba = "/etc/postgresql/$V/main/pg_hba.conf"
 		old := s.primary
-		s.runScript(old, "sed -i 's/^host shop/#&/' "+hba+"; pg_ctlcluster $V main reload")
+		rules := s.runScript(old, "grep '^host shop' "+hba)
+		s.runScript(old, "sed -i '/^host shop/d' "+hba+"; pg_ctlcluster $V main reload")
 		s.awaitPrimaryLeaves(old)
 		s.awaitEvent("CLIENT_CHECK_FAILED", "pg_hba.conf")
 		for _, n := range db.dbNodes { // The standbys copy the primary's file.
-			s.runScript(n, "sed -i 's/^#host shop/host shop/' "+hba+"; pg_ctlcluster $V main reload || true")
+			s.runScript(n, "echo '"+rules+"' >>"+hba+"; pg_ctlcluster $V main reload || true")
 		}
 		awaitProbes(s, "reachable")
 		s.runPicket(old, "group", "cleanup", "db")
@@ -147,7 +148,7 @@ func TestSickPrimary(t *testing.T) {
 		}
 		s.must(s.Lab.Impair(s.ctx, s.primary, netlab.Cut{Link: link, What: netlab.FaultLargePackets, Amount: 1400}))
 		s.query(s.primary, "set synchronous_commit = local; create table large as select generate_series(1, 5000)")
-		s.awaitQueryResult("select count(*) from pg_stat_replication where flush_lsn >= '"+s.query(s.primary, "select pg_current_wal_flush_lsn()")+"'", "2")
+		s.awaitQueryResult("select bool_and(flush_lsn >= '"+s.query(s.primary, "select pg_current_wal_flush_lsn()")+"') from pg_stat_replication", "t")
 		s.awaitWrites()
 		s.must(s.Lab.Heal(s.ctx, s.primary, link))
 	})

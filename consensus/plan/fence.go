@@ -53,6 +53,8 @@ func fenceIntentOps(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 		why := stopFailureFenceReason(s, f, v, inc)
 		if x.lost && inc.Boot == x.node.Up.Boot {
 			why = x.lostReason
+		} else if !why.IsZero() && x.fact.Silent && x.fact.Refused && inc.Boot == x.fact.Boot {
+			why = silenceReason(string(inc.Node), x.fact.Age, x.fact) // The group is not to blame, so it keeps its one fence.
 		}
 		if why.IsZero() || x.isExemptFromFencing(s, f, v, inc) {
 			continue

@@ -176,7 +176,7 @@ func (f *canonicalizer) writeMachine(m *machine) {
 	for g := range groups {
 		f.tokens = append(f.tokens, newToken(kindEpoch, g, uint64(m.running[g])), newToken(kindEpoch, g, uint64(m.leasedEpochs[g])),
 			newToken(kindEpoch, g, uint64(m.releasedEpochs[g])), newToken(kindEpoch, g, uint64(m.releases[g].epoch)), newToken(kindIndex, i, m.releases[g].gen),
-			newToken(kindEpoch, g, uint64(m.answering[g])))
+			newToken(kindEpoch, g, uint64(m.answering[g])), newToken(kindEpoch, g, uint64(m.declinedEpochs[g])))
 	}
 	for _, v := range m.views {
 		f.tokens = append(f.tokens, newToken(kindIndex, i, v.gen), packFlags(v.revoked[:]...))

@@ -40,6 +40,8 @@ func TestOwnershipMutants(t *testing.T) {
 	for r, opt := range map[Rule]Options{
 		ReleaseAfterStop:       {},
 		NoStartAfterRelease:    {},
+		ReturnOnlyNewGrants:    {From: Scenarios[1:2], StepFilter: []string{"daemon of n1", "n1 an", "notice", "released"}},
+		NoStartAfterReturn:     {From: Scenarios[:1], StepFilter: []string{"n1 a", "n1 st", "notice", "granted to n1", "released"}},
 		FullExpiryWait:         {},
 		WithdrawBeforeRelease:  {},
 		AnswersExpire:          {},

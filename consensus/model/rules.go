@@ -11,6 +11,8 @@ const (
 	// A group has one owner.
 	ReleaseAfterStop      Rule = "an owner releases a group only after all its resources have stopped"
 	NoStartAfterRelease   Rule = "an owner never starts a resource under an epoch that it has released"
+	NoStartAfterReturn    Rule = "an owner never starts a resource under a grant that it has returned before applying it"
+	ReturnOnlyNewGrants   Rule = "an owner returns a grant without a stop only if that is newer than its own announcement"
 	FullExpiryWait        Rule = "the wait for expiry begins when extensions stop"
 	WithdrawBeforeRelease Rule = "an owner answers health checks with 503 before it releases a group"
 	AnswersExpire         Rule = "an owner stops answering 200 for a group that expires before the wait for expiry can end"

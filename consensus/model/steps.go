@@ -148,6 +148,7 @@ func (k *stepGenerator) daemonSteps(w *world, i int) {
 		n.machines[i].applyPendingViews(1)
 		k.yield(step{"%[1]s applies the pending entries", i, ""}, &n)
 	}
+	k.noticeSteps(w, i)
 	v := &m.views[0]
 	if v.gen == 0 {
 		return // A process sends nothing until it has applied its own announcement.
@@ -169,6 +170,22 @@ func (k *stepGenerator) daemonSteps(w *world, i int) {
 	}
 }
 
+// noticeSteps yields the return of each grant that node i's daemon has not applied, on a notice for any reason (rule 35). A notice for an
+// applied grant causes an ordinary stop, which daemonSteps allows at any time.
+func (k *stepGenerator) noticeSteps(w *world, i int) {
+	m := &w.machines[i]
+	for _, v := range m.views[1:] {
+		for g, e := range v.epochs {
+			isNew := uint64(e) > v.gen || !k.enforces(ReturnOnlyNewGrants)
+			if isNew && e != m.views[0].epochs[g] && e > m.declinedEpochs[g] {
+				n := *w
+				n.machines[i].declinedEpochs[g], n.machines[i].releases[g] = e, releaseReport{m.boot, v.gen, e}
+				k.yield(step{"%[1]s returns %[2]s on a notice", i, string(groupNames[g])}, &n)
+			}
+		}
+	}
+}
+
 // startSteps yields the start of each group that the lease of node i's daemon allows.
 func (k *stepGenerator) startSteps(w *world, i int) {
 	m := &w.machines[i]
@@ -185,7 +202,7 @@ func (k *stepGenerator) startSteps(w *world, i int) {
 func (m *machine) mayStart(g int, k *stepGenerator) bool {
 	v, e := &m.views[0], m.views[0].epochs[g]
 	return e != 0 && !v.revoked[g] && (m.leasedEpochs[g] == e || m.hasAnyLease && !k.enforces(LeaseAfterGrant)) &&
-		(m.releasedEpochs[g] != e || !k.enforces(NoStartAfterRelease))
+		(m.releasedEpochs[g] != e || !k.enforces(NoStartAfterRelease)) && (m.declinedEpochs[g] != e || !k.enforces(NoStartAfterReturn))
 }
 
 // leaseStep yields a successful lease renewal by node i. An owner uses a lease only after applying every entry

@@ -75,6 +75,9 @@ func Provenance(command string, began time.Time) string {
 // WriteReport prints a Markdown section and also writes it to NAME.md in dir.
 func WriteReport(dir, name, text string) error {
 	fmt.Print(text)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
 	path := filepath.Join(dir, name+".md")
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		return fmt.Errorf("write the result: %w", err)

@@ -59,7 +59,7 @@ type Resource interface {
 	Describe() string
 }
 
-// Leaver is implemented by a Resource whose clients must be told when it leaves a node.
+// Leaver is implemented by a Resource whose connections must be reset when it leaves a node.
 type Leaver interface {
 	// Leave is called instead of Stop on the active node, unless the resource is only being restarted.
 	Leave(ctx context.Context) error

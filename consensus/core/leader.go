@@ -39,7 +39,7 @@ type termState struct {
 	bridgedSince     time.Duration
 	transferredAt    time.Duration              // when a transfer to a better leader was last requested
 	slowRoundsSince  time.Duration              // since when every round has been slow, or zero
-	deafSince        time.Duration              // since when no follower has been heard, or zero
+	deafSince        time.Duration              // when the heartbeats of all followers had stopped, or zero
 	noticedAt        map[ids.Node]time.Duration // when each node was last sent a Notice
 	pendingRenewals  map[ids.Node]Renew         // renewals that are not part of a round or LeaseTick yet
 	activity         map[ids.Node]activityReport

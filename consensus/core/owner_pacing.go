@@ -125,7 +125,7 @@ func (o *owner) admitMonitor(l *localGroup) bool {
 }
 
 // admitStray reports whether the stop of one more stray may begin now, and if so, counts it. On a slow machine, hundreds of stops that
-// began together would all time out, again and again. A stop that has failed does not hold up the others.
+// began together would all time out repeatedly. A stop that has failed does not hold up the others.
 func (o *owner) admitStray() bool {
 	if o.pacing.straysLeft < 0 {
 		o.pacing.straysLeft = maxStarts

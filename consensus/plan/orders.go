@@ -148,7 +148,7 @@ func missedDeadline(s *state.State, f *Facts, g *state.Group) reason.Reason {
 		if o.limit != nil {
 			limit = o.limit
 		}
-		// An older owner reports no progress, and cannot be told to stop unless it stores the log. It gets the whole stop timeout.
+		// An older owner reports no progress, and learns of a revocation only from the log. It gets the whole stop timeout.
 		isCurrent, isStop := s.Node(g.Owner.Node).Supports(state.RuleNotices), g.Phase == state.PhaseRevoked
 		isUnfinished := age > limit(s, g)+t.OwnerLostTimeout() && (isCurrent || isStop || index > x.Applied)
 		if isUnfinished || index > x.Applied && idle > t.Lease && o.isUrgent(g) && (isCurrent || !isStop) {

@@ -210,6 +210,6 @@ var logCatalogue = []definition{
 		"a virtual IP was already present in an unusable form, and was removed and added again",
 		Remedy{Do("make sure that nothing else configures the address, and that no other machine uses it")}},
 	{VIPUpdateFailed, Warning, NeedsRepair,
-		"a virtual IP could not be announced, its clients could not be told of a move, or one of its kernel settings could not be updated",
+		"a virtual IP could not be announced, its connections could not be reset, or one of its kernel settings could not be updated",
 		Remedy{Do("check the interface and the error in the log message")}},
 }

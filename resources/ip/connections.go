@@ -96,7 +96,7 @@ func (s *namespace) abortSockets(list []tcpSocket) error {
 // Leave implements resources.Leaver. It is like Stop, and resets the connections of the address.
 //
 // A reset can be sent only while the address exists, but a client may connect again before the removal. Those connections are closed
-// afterward, and their clients are told by the next node that has the address.
+// afterward, and the next node that has the address resets their clients.
 func (a *Address) Leave(ctx context.Context) error {
 	leaving := a.currentAnnouncer()
 	if leaving == nil {

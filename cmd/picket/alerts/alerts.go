@@ -199,7 +199,7 @@ func (r *Notifier) Run(ctx context.Context) error {
 			return leaderPollInterval
 		}
 		if r.Clock()-upToDateAt > steadyAfter {
-			r.markLeaderStuck() // Raft goes on naming a deposed leader whose disk hangs.
+			r.markLeaderStuck() // A deposed leader whose disk hangs remains the leader in its own Raft state.
 		}
 		return idlePollInterval
 	})

@@ -53,7 +53,7 @@ type Options struct {
 	Clock   func() time.Duration
 	State   func() state.State
 	Replica func(ids.Resource) Replica
-	// Refused, if set, is told of each check that fails only for lack of a lease. It must not block.
+	// Refused, if set, is called for each check that fails only for lack of a lease. It must not block.
 	Refused func(core.BalancerRefused)
 	// WriteBefore writes b to c before the time at, and reports whether it tried to. It writes nothing after that time.
 	WriteBefore func(at time.Duration, c net.Conn, b []byte) (tried bool)

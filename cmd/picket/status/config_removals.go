@@ -42,22 +42,25 @@ func (r *removalCache) get(s *state.State) []removal {
 
 // findRemovals compares consecutive stored revisions and returns the removals, newest first.
 func findRemovals(s *state.State) (out []removal) {
+	configs := make([]*state.Config, len(s.History))
+	for i, h := range s.History {
+		stored, _ := s.FindRevision(h.Revision)
+		if c, err := config.ParseStoredCluster("", []byte(stored.Source)); err == nil {
+			configs[i] = &c.Config
+		}
+	}
 	for i := len(s.History) - 1; i > 0; i-- {
-		older, _ := s.FindRevision(s.History[i-1].Revision)
-		newer, _ := s.FindRevision(s.History[i].Revision)
-		from, err1 := config.ParseStoredCluster("", []byte(older.Source))
-		to, err2 := config.ParseStoredCluster("", []byte(newer.Source))
-		if err1 != nil || err2 != nil {
+		if configs[i-1] == nil || configs[i] == nil {
 			continue // The text of the revision is no longer stored.
 		}
-		missing := slices.DeleteFunc(config.RemovedGroupsAndResources(&from.Config, &to.Config), func(t config.Thing) bool {
+		missing := slices.DeleteFunc(config.RemovedGroupsAndResources(configs[i-1], configs[i]), func(t config.Thing) bool {
 			g := s.Config.Group(t.Group)
 			restored := g != nil && (t.Resource == "" ||
 				slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.ID == t.Resource }))
 			return restored || slices.ContainsFunc(out, func(o removal) bool { return slices.Contains(o.items, t) })
 		})
 		if len(missing) > 0 {
-			out = append(out, removal{revision: newer, previous: older.Revision, items: missing})
+			out = append(out, removal{revision: s.History[i], previous: s.History[i-1].Revision, items: missing})
 		}
 	}
 	return out

@@ -243,3 +243,23 @@ func TestLeaderlessTime(t *testing.T) {
 		t.Errorf("the new leader reports %v without a leader, want 3s", got)
 	}
 }
+
+// TestLeaderWithoutAnyPeerStepsDown covers followers of the previous release behind a firewall that blocks UDP. They answer Raft, so
+// the leader stays in office, but they answer no Poll.
+func TestLeaderWithoutAnyPeerStepsDown(t *testing.T) {
+	for _, c := range []struct {
+		heard []ids.Node
+		want  bool
+	}{{[]ids.Node{"n2"}, false}, {nil, true}} {
+		b := newOwningLeader(t)
+		lease := b.s.Config.Timing.Lease
+		b.advance(2*lease, c.heard...)
+		if to, _ := b.takeTransfers(); slices.Contains(to, "") {
+			t.Errorf("with heartbeats from %v, the leader stepped down within two leases", c.heard)
+		}
+		b.advance(2*lease, c.heard...)
+		if to, _ := b.takeTransfers(); slices.Contains(to, "") != c.want {
+			t.Errorf("with heartbeats from %v, the transfers are %q; stepping down should be %t", c.heard, to, c.want)
+		}
+	}
+}

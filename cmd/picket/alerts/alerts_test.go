@@ -351,6 +351,44 @@ func TestLeaderlessAlert(t *testing.T) {
 	})
 }
 
+// TestSteadyLeaderReportsInstead checks that a node without a leader sends no alert while another node answers as a steady leader.
+func TestSteadyLeaderReportsInstead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newHarness(t)
+		s := d.c.State()
+		s.Nodes = append(slices.Clone(s.Nodes), state.Node{Name: "n2", Role: state.Member})
+		d.c.SetState(s)
+		var isPeerSteady atomic.Bool
+		d.c.Answer = func(_ ids.Node, method string, _ []byte) ([]byte, error) {
+			if method == callSteady && isPeerSteady.Load() {
+				return []byte("true"), nil
+			}
+			return nil, nil
+		}
+		defer startLoop(t, d.Run)()
+		time.Sleep(steadyAfter / 2)
+		if d.answerIfSteady() != nil {
+			t.Error("a new leader answers as a steady one")
+		}
+		time.Sleep(steadyAfter)
+		if d.answerIfSteady() == nil {
+			t.Error("a steady leader does not answer")
+		}
+		isPeerSteady.Store(true)
+		d.setConditions(reason.NoQuorum)
+		d.c.leaderless.Store(true)
+		time.Sleep(10 * time.Minute)
+		if got := d.takeRuns(); got != "" || d.answerIfSteady() != nil {
+			t.Errorf("the node that is left out sent %q and answers %q", got, d.answerIfSteady())
+		}
+		isPeerSteady.Store(false)
+		time.Sleep(time.Minute)
+		if got := d.takeRuns(); got != "ann first: NO_QUORUM; bob first: NO_QUORUM" {
+			t.Errorf("without any leader, the node sent %q", got)
+		}
+	})
+}
+
 // TestTurns checks that a node waits only for the nodes before it that are sending heartbeats.
 func TestTurns(t *testing.T) {
 	v := core.View{

@@ -173,7 +173,7 @@ func (d *leader) step() {
 		d.replanAt = min(d.replanAt, d.now+d.planLifetime())
 		d.reachedOrWakeAt(d.replanAt)
 	}
-	if d.hasReleases && !d.needsReplan && d.elapsedOrWake(d.continuedAt, gapPerGroup*time.Duration(len(d.st.Groups))) {
+	if d.hasReleases && !d.needsReplan && !d.queue.isThrottled() && d.elapsedOrWake(d.continuedAt, gapPerGroup*time.Duration(len(d.st.Groups))) {
 		d.replanAt = min(d.replanAt, d.earliestWakeOf(d.continueBulkMove))
 	}
 	d.proposeFollowUps()

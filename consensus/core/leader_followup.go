@@ -23,11 +23,11 @@ func mayFreeGroups(cmd state.Command) bool {
 // grants of a fenced node's groups. They are then written, replicated and committed together.
 //
 // This is safe because the log preserves their order, and state.Apply refuses a follow-up if the entry that it
-// depends on is missing. The optimization is skipped while many entries are in flight, because they are batched
-// anyway and the extra decision would cost more than it saves.
+// depends on is missing. The optimization is skipped while many entries are in flight or the cluster is overloaded,
+// because the extra decision would then cost more than it saves.
 func (d *leader) proposeFollowUps() {
 	pending := d.queue.takeGroupFreeingCommands()
-	if len(pending) == 0 || d.queue.isAtGroupEntryLimit() {
+	if len(pending) == 0 || d.queue.isAtGroupEntryLimit() || d.queue.isThrottled() {
 		return
 	}
 	s, f := d.st, d.facts()

@@ -12,16 +12,22 @@ import (
 // node, and granting them again at once would delay the renewals as before.
 
 // overloadLimit returns how many groups may be starting, and how many per-group entries may be in flight. It returns 0, which means the
-// usual limits, unless many groups are down after a lost lease and the log is slow.
+// usual limits, unless the log is slow and the cluster is recovering from a lost lease.
 func (d *leader) overloadLimit() int {
-	if d.commitLatency <= d.timing.Renew/maxFastInFlight || len(d.times.outage) <= fewGroups {
-		return 0
-	}
-	hasLostLease := func(g state.Group) bool { return g.Epoch == 0 && !g.Stopped && g.Why.Code == reason.LeaseLost }
-	if !slices.ContainsFunc(d.st.Groups, hasLostLease) {
+	if d.commitLatency <= d.timing.Renew/maxFastInFlight || !d.isRecoveringFromLostLease() {
 		return 0
 	}
 	return int(max(2, d.timing.Renew/d.commitLatency))
+}
+
+// isRecoveringFromLostLease reports whether many groups are down after a lost lease. A limit that has begun lasts until the last group
+// runs, because even the last few would be a burst.
+func (d *leader) isRecoveringFromLostLease() bool {
+	if d.queue.overloadLimit > 0 {
+		return len(d.times.outage) > 0
+	}
+	hasLostLease := func(g state.Group) bool { return g.Epoch == 0 && !g.Stopped && g.Why.Code == reason.LeaseLost }
+	return len(d.times.outage) > fewGroups && slices.ContainsFunc(d.st.Groups, hasLostLease)
 }
 
 // limitForOverload passes the result of overloadLimit to the queue. A start that takes longer than a lease is waiting for its own resource.

@@ -185,6 +185,7 @@ func (d *leader) facts() plan.Facts {
 		Diverged:   d.checksums.divergedNodes(),
 		Skipped:    d.checksums.recentlySkippedEntry(),
 	}
+	f.BridgesCut = len(d.st.Replicas) > 0 && d.bridgesCut()
 	if d.resumedAt > d.readyAt {
 		f.Pause, f.SincePause = d.pause, d.now-d.resumedAt
 	}

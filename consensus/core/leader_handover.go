@@ -162,6 +162,11 @@ func (d *leader) isBridgeFor(n ids.Node) bool {
 	})
 }
 
+// bridgesCut reports whether this node can reach two voters that are cut off from each other.
+func (d *leader) bridgesCut() bool {
+	return slices.ContainsFunc(d.voters(), func(n ids.Node) bool { return n != d.opt.Self && d.peers.isReachable(n) && d.isBridgeFor(n) })
+}
+
 func (d *leader) countDeadLinks(links []heartbeat.LinkView) int {
 	n := 0
 	for _, l := range links {

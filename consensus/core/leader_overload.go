@@ -23,7 +23,7 @@ func (d *leader) overloadLimit() int {
 // isRecoveringFromLostLease reports whether many groups are down after a lost lease. A limit that has begun lasts until the last group
 // runs, because even the last few would be a burst.
 func (d *leader) isRecoveringFromLostLease() bool {
-	if d.queue.overloadLimit > 0 {
+	if d.queue.hasOverloadLimit() {
 		return len(d.times.outage) > 0
 	}
 	hasLostLease := func(g state.Group) bool { return g.Epoch == 0 && !g.Stopped && g.Why.Code == reason.LeaseLost }
@@ -45,9 +45,11 @@ func (d *leader) limitForOverload() {
 	}
 }
 
+func (q *proposalQueue) hasOverloadLimit() bool { return q.overloadLimit > 0 }
+
 // isThrottled reports whether an overload keeps the queue below its usual limit.
 func (q *proposalQueue) isThrottled() bool {
-	return q.overloadLimit > 0 && q.overloadLimit < maxInFlight
+	return q.hasOverloadLimit() && q.overloadLimit < maxInFlight
 }
 
 // recordCommitLatency follows a rise of the latency at once, and a fall slowly.

@@ -51,6 +51,8 @@ type Facts struct {
 	ClientChecks []ClientCheckFact `json:"client_checks,omitempty"`
 	// Failures holds the ages of the failures that exclude a node from a group.
 	Failures []FailureFact `json:"failures,omitempty"`
+	// BridgesCut is true if the leader reaches two voters that are cut off from each other. It is set only if there are replicas.
+	BridgesCut bool `json:"bridges_cut,omitempty"`
 	// Deaf lists the pairs of nodes that cannot communicate with each other.
 	Deaf []BlockedPeerFact `json:"deaf,omitempty"`
 	// Endings holds the ages of the state's pending expiries, of the drain lock, and of the entry from which a

@@ -155,8 +155,9 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	})
 	order = moveToFront(order, p.promisedNode())
 	order = moveToFront(order, p.moveTarget())
-	if !p.missingResource.IsZero() {
-		return order // A node whose drain is suspended is still better than the owner.
+	hasFailedReplacement := p.group.Epoch == 0 && slices.ContainsFunc(order, func(n ids.Node) bool { return p.failedReplacement(n) != nil })
+	if !p.missingResource.IsZero() || hasFailedReplacement {
+		return order // A node whose drain is suspended is still better than one that cannot start a resource.
 	}
 	return moveToBack(order, s.Drain.Node) // Even if its drain is suspended, it may go down at any time.
 }

@@ -49,7 +49,7 @@ func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) s
 	switch policy := stopFailurePolicy(&s, g); {
 	case policy == state.OnStopFailBlock:
 		return "the group's on_stop_fail setting is block"
-	case losesQuorumWithout(v, g.Owner.Node):
+	case losesQuorumWithout(v, g.Owner.Node) || isPrimaryBridgingCut(f, g):
 		return "the cluster would lose quorum"
 	case policy == state.OnStopFailFence:
 		return ""
@@ -69,6 +69,12 @@ func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) s
 		}
 	}
 	return ""
+}
+
+// isPrimaryBridgingCut reports whether the standbys can fence the owner of g, which is the leader, while two other nodes cannot reach each
+// other. No other leader might then be able to reach the standbys.
+func isPrimaryBridgingCut(f Facts, g *state.Group) bool {
+	return g.Proof().Kind == state.ProofReplication && g.Owner.Node == f.Self && f.BridgesCut
 }
 
 // describeStrandedGroup explains why the running group g must not lose its node. Only an operator can know that the cause of an

@@ -17,7 +17,10 @@ func TestAvailability(t *testing.T) {
 		100490, // A follower whose disk hung went on relying on a leader that was gone.
 		102249, // A kept group was forgotten when its start failed after a reload.
 		103017, // A deposed leader whose disk hung did not page.
-		104784) // An owner whose disk hung did not learn that its group was managed again.
+		104784, // An owner whose disk hung did not learn that its group was managed again.
+		202333, // A primary that could not be stopped was the only node that reached both others.
+		203147, // The page of a leader whose disk hangs left out a database that waited for its standby.
+		203312) // A group was granted in a loop to the node on which its replacement had failed, because the other node was drained.
 }
 
 // TestConstrainedAvailability adds colocation, ordering, anti-colocation and a group limit to the worlds of TestAvailability.

@@ -412,6 +412,9 @@ func (a *statusAnswer) checkDowntime() {
 		if actual.from < n.completeSince || a.truth.unwanted.get(name).during(actual.from, end) || !a.isMeasurable(name, actual.from, end) {
 			continue
 		}
+		if g := a.w.ledger.head.Group(name); a.disturbances != nil && g != nil && g.Epoch != 0 && !a.w.machine(g.Owner.Node).isReachable() {
+			continue // The new owner is cut off from the clients, which only a client check could show.
+		}
 		a.seen["downtime"]++
 		least, most := time.Duration(r.DownMS)*time.Millisecond, time.Duration(r.MostMS)*time.Millisecond
 		tooShort := most >= 0 && max(least, most) < actual.to-actual.from-downtimeError

@@ -28,13 +28,17 @@ func (r *Notifier) unloggedItems(ctx context.Context, v core.View, isStuck bool)
 			st = fromLeader
 		}
 	}
-	if items, down = mutedLeaderItems(&v.State, &st); len(items) == 0 && isStuck {
-		// The status depends on the log. It cannot show that a database waits for a standby that nobody can remove.
-		if items, down = leaderlessItems(&v.State, &st); len(items) > 0 {
-			items[0].Parts.Why = append(items[0].Parts.Why, "the leader cannot write to the Raft log, so nothing can fail over")
-		} else if len(st.Conditions) == 0 {
-			items = []state.AlertItem{defectItem(reason.New(reason.LeaderCommitStalled))}
-		}
+	items, down = mutedLeaderItems(&v.State, &st)
+	if !isStuck {
+		return items, down
+	}
+	// The status depends on the log. It cannot show that a database waits for a standby that nobody can remove.
+	if len(items) > 0 {
+		items[0].Groups = withWantedGroups(items[0].Groups, &v.State)
+	} else if items, down = leaderlessItems(&v.State, &st); len(items) > 0 {
+		items[0].Parts.Why = append(items[0].Parts.Why, "the leader cannot write to the Raft log, so nothing can fail over")
+	} else if len(st.Conditions) == 0 {
+		items = []state.AlertItem{defectItem(reason.New(reason.LeaderCommitStalled))}
 	}
 	return items, down
 }
@@ -76,16 +80,24 @@ func leaderlessItems(s *state.State, st *control.Status) (items []state.AlertIte
 		i.Parts.Why = slices.Insert(i.Parts.Why, 0, st.Node+" has lost contact with the main site, which may still be serving, "+
 			"so check that before you promote a replica")
 	}
+	i.Groups = withWantedGroups(i.Groups, s)
 	for n := range s.Groups {
 		g := &s.Groups[n]
-		if !g.Stopped && !slices.Contains(i.Groups, g.Name) {
-			i.Groups = append(i.Groups, g.Name)
-		}
 		if t := st.TroubleOf(string(g.Name)); t != nil && t.IsOutage() {
 			down = append(down, g.Name)
 		}
 	}
 	return []state.AlertItem{i}, down
+}
+
+// withWantedGroups returns groups followed by the other groups that should be running.
+func withWantedGroups(groups []ids.Group, s *state.State) []ids.Group {
+	for n := range s.Groups {
+		if g := &s.Groups[n]; !g.Stopped && !slices.Contains(groups, g.Name) {
+			groups = append(groups, g.Name)
+		}
+	}
+	return groups
 }
 
 // leaderRestoredItem returns the resolution of the given items, of which there are none if another process sent the alert.

@@ -125,7 +125,7 @@ func (j *alertJudge) checkPages(group ids.Group) {
 	down, count, isOpen := j.truth.down.get(group).age(now), 0, false
 	for _, p := range j.pages {
 		// A node that lacks the log pages under a group's former name.
-		if !slices.ContainsFunc(p.groups, func(g string) bool { return strings.TrimSuffix(g, "-new") == strings.TrimSuffix(string(group), "-new") }) {
+		if !slices.ContainsFunc(p.groups, func(g string) bool { return isSameService(ids.Group(g), group) }) {
 			continue
 		}
 		if p.at >= now-down {

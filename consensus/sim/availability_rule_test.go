@@ -3,6 +3,7 @@ package sim
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -222,11 +223,16 @@ func (m *machine) cannotStopAnyOf(list []state.ResourceConfig) bool {
 // since lost. Rule 31 then keeps the group away, because a restarted daemon repeats that stop for all of its resources.
 func (m *machine) cannotStopFormerRun(g *state.Group) bool {
 	for id, run := range m.running {
-		if run.group == g.Name && run.epoch != g.Epoch && m.opFaults["stop "+string(id)] != "" {
+		if isSameService(run.group, g.Name) && run.epoch != g.Epoch && m.opFaults["stop "+string(id)] != "" {
 			return true
 		}
 	}
 	return false
+}
+
+// isSameService reports whether two names belong to one group, which a world may have renamed.
+func isSameService(a, b ids.Group) bool {
+	return strings.TrimSuffix(string(a), "-new") == strings.TrimSuffix(string(b), "-new")
 }
 
 // mayFenceForFailedStop reports whether rule 22 allows the owner m of g to be fenced because it cannot stop that group.

@@ -75,15 +75,18 @@ func (c *Core) forgetNoticedLeader() {
 	}
 }
 
-// stopOnNotice begins to stop a group, or gives it back at once if this process has not even applied the grant. Both are final (rule 3).
+// stopOnNotice begins to stop a group. It gives the group back at once if this process has not even applied the grant, or has stopped
+// the group and does not know the incarnation under which to report that. Both are final (rule 3).
 func (o *owner) stopOnNotice(inc ids.Incarnation, x NoticedStop) {
 	l := o.byName[x.Group]
+	isUnreported := o.inc.Gen == 0 && o.stoppedUnannounced[x.Group] == x.Epoch
+	isUnapplied := uint64(x.Epoch) > max(o.st.Index, inc.Gen)
 	switch {
-	case l != nil && l.epoch == x.Epoch:
+	case l != nil && l.epoch == x.Epoch && !isUnreported:
 		if l.state == localActive {
 			o.beginOrderedStop(l, x.Why)
 		}
-	case uint64(x.Epoch) > max(o.st.Index, inc.Gen) && x.Epoch >= o.declined[x.Group]:
+	case (isUnreported || isUnapplied) && x.Epoch >= o.declined[x.Group]:
 		o.declined[x.Group] = x.Epoch
 		o.reports.sendOnce(state.Released{Group: x.Group, Inc: inc, Epoch: x.Epoch, Why: x.Why})
 	}

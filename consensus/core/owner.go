@@ -31,6 +31,8 @@ type owner struct {
 	timedOutStarts map[ids.Group]int // number of consecutive starts of each group that timed out on this node
 	// declined holds, for each group, the latest grant that this node has given back without adopting it. That is final (rule 3).
 	declined map[ids.Group]ids.Epoch
+	// stoppedUnannounced holds the ownerships whose stop was complete before this process had applied its own announcement.
+	stoppedUnannounced map[ids.Group]ids.Epoch
 	// streakLeader is the leader and term at the previous step of the current streak of renewals.
 	streakLeader Leadership
 	// lastRecord holds the entries of the newest Record that was not optional. inconclusiveChanged is set if the current step has
@@ -47,7 +49,7 @@ type grantScan struct {
 
 func newOwner(s *shared, r *reportQueue) *owner {
 	o := &owner{shared: s, reports: r, groupSet: groupSet{byName: map[ids.Group]*localGroup{}}, timedOutStarts: map[ids.Group]int{}}
-	o.declined, o.lastRecord = map[ids.Group]ids.Epoch{}, s.opt.Record
+	o.declined, o.stoppedUnannounced, o.lastRecord = map[ids.Group]ids.Epoch{}, map[ids.Group]ids.Epoch{}, s.opt.Record
 	o.watchdog, o.disks = newWatchdog(s, o), diskClaims{shared: s, reports: r, activeGroup: o.activeGroup, groupInLog: o.groupInLog, record: o.reserveRecordAction}
 	o.disks.history.releasedAt = map[groupClaim]uint64{}
 	for _, e := range s.opt.Record {

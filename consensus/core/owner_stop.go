@@ -113,6 +113,9 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 		l.state = localReleased
 		o.reserveRecordAction()
 		o.reports.enqueueSince("group/"+string(l.name), l.stopBeganAt, state.Released{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.stopReason})
+		if o.inc.Gen == 0 {
+			o.stoppedUnannounced[l.name] = l.epoch
+		}
 		// A stop that follows a failed adoption does not pass through beginStop, which normally clears this flag.
 		l.leftover = false
 	case resources.PhaseStopFailed:

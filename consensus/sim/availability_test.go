@@ -20,6 +20,7 @@ func TestAvailability(t *testing.T) {
 		104784, // An owner whose disk hung did not learn that its group was managed again.
 		202333, // A primary that could not be stopped was the only node that reached both others.
 		203147, // The page of a leader whose disk hangs left out a database that waited for its standby.
+		207196, // The disk of an owner hung before its new process had applied its own announcement.
 		203312) // A group was granted in a loop to the node on which its replacement had failed, because the other node was drained.
 }
 

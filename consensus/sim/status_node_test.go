@@ -107,7 +107,7 @@ func (n *statusNode) CallIdempotent(ctx context.Context, to ids.Node, method str
 		return nil, errNoAnswer
 	}
 	other := n.peers(m.proc)
-	if other == nil {
+	if other == nil || other.calls[method] == nil { // A process that has just started has no notifier yet.
 		return nil, errNoAnswer
 	}
 	return other.calls[method](ctx, cluster.Call{From: n.Self(), Body: body})

@@ -15,7 +15,7 @@ import (
 )
 
 // TestOneProtocolBlocked blocks either UDP or TCP on all links of a node. Missing heartbeats alone must cause
-// nothing but the replacement of that node as the leader, because a node is alive while it replicates the Raft log. An owner
+// only a warning, because a node is alive while it replicates the Raft log. An owner
 // that Raft can no longer reach must lose its lease, even though its heartbeats arrive.
 func TestOneProtocolBlocked(t *testing.T) {
 	tc := newCluster(t)
@@ -30,11 +30,7 @@ func TestOneProtocolBlocked(t *testing.T) {
 			blockOnBothLinks(s, n, netlab.FaultUDP)
 			st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
 			s.assertNotMoved(st)
-			if n == s.before.Leader {
-				s.assertMaxElections(s.awaitStatus("another node leads", func(st cluster.Status) bool { return st.Leader != "" && st.Leader != n }), 1)
-			} else {
-				s.assertMaxElections(st, 0)
-			}
+			s.assertMaxElections(st, 0)
 			s.awaitLinkCondition("LINK_UDP_BLOCKED")
 			s.must(s.Lab.Heal(s.ctx, "", ""))
 			s.awaitHealthy()

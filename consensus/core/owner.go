@@ -298,7 +298,7 @@ func (o *owner) stepGroup(l *localGroup) {
 	case phase == resources.PhaseStartFailed && o.awaitsProofOfQuorum(l):
 	case phase == resources.PhaseStartFailed: // Everything that may have been running is verified to be stopped.
 		l.leftover, l.state = false, localStartFailed
-		if l.runner.StartTimedOut() {
+		if l.runner.StartTimedOut() && !l.hasStartedWithoutExtension() {
 			o.timedOutStarts[l.name] = min(o.timedOutStarts[l.name]+1, maxStartExtensions)
 		}
 		f := state.StartFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()}

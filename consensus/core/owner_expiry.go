@@ -88,6 +88,12 @@ func (o *owner) recordExtension(l *localGroup) {
 	l.extendedAt = o.now
 }
 
+// hasStartedWithoutExtension reports whether the latest start needed a lease grant in time for an extension, and has seen none. More time
+// would not help such a start.
+func (l *localGroup) hasStartedWithoutExtension() bool {
+	return hasExpiringResource(l) && l.extendedAt < l.startedAt
+}
+
 // journalExpiredAddresses logs an interruption that ends now. The deadline and the lifetime can both have caused it, so the
 // part that has been logged already is left out.
 func (o *owner) journalExpiredAddresses(l *localGroup, span time.Duration) {

@@ -20,6 +20,8 @@ const (
 	availabilityBound = 30 * time.Second
 	// availabilityInterval is the time between two checks of the rule.
 	availabilityInterval = 250 * time.Millisecond
+	// bootingPeerWait is InitialDead of the default profile, which a simulated process uses until it has replayed its log.
+	bootingPeerWait = 30 * time.Second
 	// fenceReactionTime is how long picket may take to open a fence and read the power state, once it is allowed to.
 	fenceReactionTime = time.Second
 	// powerOffLifetime is how long after an attempt has begun its command may take effect.

@@ -96,7 +96,7 @@ func (m *machine) canContinueAlone() bool {
 		return false
 	case s.holdsWitnessVote():
 		return true
-	case !m.proc.audit.announced && w.now-m.proc.startedAt < w.timing().InitialDead: // Its peer may be booting too.
+	case !m.proc.audit.announced && w.now-m.proc.startedAt < max(bootingPeerWait, w.timing().InitialDead): // Its peer may be booting too.
 		return false
 	case s.leader != "" && s.leader != m.name && w.machine(s.leader).isSound() && w.canConnect(m, w.machine(s.leader)) &&
 		2*distance(m, w.machine(s.leader)) > w.timing().RaftElection: // No election succeeds over such a link.

@@ -69,22 +69,23 @@ var availabilityMutants = []mutant{
 		{"plan/former_owners.go", "if former == nil {", "if true {"},
 		{"core/owner_former.go", `if blocker.stopFailure == "" {`, "if true {"}}, caughtByAvailability},
 	{"availability: a node with an unfinished stop gets no lease", []sourceEdit{
-		{"core/owner.go", `return !o.mayBeRunningAsOwner() || o.leader != "" && current != o.streakLeader`, "return !o.mayBeRunning()"}}, caughtByAvailability},
+		{"core/owner.go", `return !o.mayBeRunningAsOwner() || o.leader != "" && current != o.streakLeader`, "return !o.mayBeRunning()"}}, caughtByCore},
 	{"availability: a reload lets the addresses of an unmanaged group expire", []sourceEdit{
 		{"core/owner_expiry.go", "if !l.leftover || g.Phase", "if true || g.Phase"}}, caughtByAvailability},
 	{"availability: the report of a former primary blocks a renamed group", []sourceEdit{
 		{"state/cmd_config_set.go", "if !c.has(RuleEpochFollowsReplica) ||", "if true ||"},
 		{"state/replicas_primary.go", "if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {", "if false {"}}, caughtByAvailability},
 	{"availability: a node that cannot stop a renamed group is not fenced", []sourceEdit{
-		{"plan/stop_failure.go", "if conf != nil && conf.Resource(r.ID) != nil {", "if true {"}}, caughtByAvailability},
+		{"plan/stop_failure.go", "if conf != nil && conf.Resource(r.ID) != nil {", "if true {"}}, caughtByPlan},
 	{"availability with constraints: a group waits for a node that its occupant cannot leave", []sourceEdit{
 		{"plan/constraints.go", "o.isPinned() && o.group", "false && o.group"}}, caughtByPlan},
 	{"availability with constraints: dependents stop for a release that cannot happen", []sourceEdit{
-		{"plan/dependents.go", `if c.pinnedBy != "" && !c.urgent {`, "if false {"}}, "TestConstrainedAvailability"},
+		{"plan/dependents.go", `if c.pinnedBy != "" && !c.urgent {`, "if false {"}}, caughtByPlan},
 	{"sick nodes: an owner whose addresses have expired keeps its group", []sourceEdit{
 		{"core/owner_activity.go", "if age > minReportedSilence &&", "if false && age > 0 &&"}}, caughtByAvailability},
 	{"sick nodes: only a start and a stop have a deadline", []sourceEdit{
-		{"plan/orders.go", "s.Has(state.RuleRestartEnd), g.RestartAt", "false, g.RestartAt"}}, caughtByAvailability},
+		{"plan/orders.go", "s.Has(state.RuleRestartEnd), g.RestartAt", "false, g.RestartAt"},
+		{"plan/orders.go", "why := unattendedFailure(s, f, g); !why.IsZero()", "why := unattendedFailure(s, f, g); false"}}, caughtByAvailability},
 	{"sick nodes: an owner whose disk hangs is not told to stop", []sourceEdit{
 		{"core/notices.go", "if n.Session != c.opt.Session ||", "if true ||"}}, "TestUnreachedOwnerIsTold"},
 	{"sick nodes: a follower that holds up every commit counts as up to date", []sourceEdit{

@@ -197,6 +197,21 @@ func TestStalledStandbysBlockWrites(t *testing.T) {
 	})
 }
 
+// TestWaivedStandbyBlocksNoWrites checks that a primary with 'min_standbys: 0' continues without its standbys.
+func TestWaivedStandbyBlocksNoWrites(t *testing.T) {
+	w := newPostgreSQLWorld(1, Options{})
+	c := w.ledger.head.Config
+	c.MayCommitAlone = []ids.Resource{dataResource}
+	w.applyConfig(c)
+	owner := w.primaryMachine()
+	for _, m := range w.machines {
+		m.db.stalled = m != owner
+	}
+	w.run(10 * time.Second)
+	w.runUntil("a write is acknowledged", w.isDatabaseServed)
+	w.reportViolations(t, 1)
+}
+
 // TestDeafPrimaryKeepsStandbys checks that a database fails over although its primary has received no heartbeats.
 func TestDeafPrimaryKeepsStandbys(t *testing.T) {
 	w := newPostgreSQLWorld(1, Options{Expiry: true, Detach: true, NoFence: true})

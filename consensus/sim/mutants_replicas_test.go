@@ -18,7 +18,7 @@ var replicaMutants = []mutant{
 	{"replicas: an owner cannot return to the in-sync set", []sourceEdit{
 		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.has(RuleOwnerRejoinsInSyncSet)", "false"}}, caughtByReplicas},
 	{"replicas: a failover waits for every replica report without a timeout", []sourceEdit{
-		{"plan/placement.go", "c.f.outage(g).Unowned >= ReplicaReportTimeout", "false"}}, caughtByReplicas},
+		{"plan/placement.go", "c.f.outage(g).Unowned >= ReplicaReportTimeout", "false"}}, caughtByPlan},
 	{"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive", []sourceEdit{
 		{"core/leader_witness.go", "\t\td.beginPartnerLivenessRound()\n\t\treturn\n", "\t\tnext = vote.Vote{Epoch: d.newVoteEpoch()}\n"}}, caughtByTwoReplicas},
 	{"replicas: status ranks replicas only by when they left the in-sync set", []sourceEdit{
@@ -40,7 +40,7 @@ var replicaMutants = []mutant{
 	{"durability: three replicas require no standby by default", []sourceEdit{
 		{"state/min_standbys.go", "len(g.Nodes) >= 3", "len(g.Nodes) > 3"}}, "TestDurability"},
 	{"durability: the default cannot be given up", []sourceEdit{
-		{"state/min_standbys.go", " && !slices.Contains(s.Config.MayCommitAlone, r.ID)", ""}}, "TestDurability"},
+		{"state/min_standbys.go", " && !slices.Contains(s.Config.MayCommitAlone, r.ID)", ""}}, "TestWaivedStandbyBlocksNoWrites"},
 	{"second site: a replica node gets a vote", []sourceEdit{
 		{"core/leader_members.go", "if n.Role == state.ReplicaOnly {", "if false {"}}, "TestSecondSite.*"},
 	{"second site: a replica node counts as one of a pair", []sourceEdit{

@@ -494,10 +494,7 @@ func (bc *benchCluster) measureLeaseRenewals(b *testing.B) {
 // checkObservers fails the benchmark if the lab's observers saw a violation, such as two nodes with the virtual
 // IP.
 func (bc *benchCluster) checkObservers(b *testing.B) {
-	// The observers that hold the lock run on this machine too. When other processes use all CPU time, an
-	// observer may notice late that its address is gone, so the lock check needs a grace period. An actual
-	// overlap of the address on two nodes counts regardless.
-	r, err := bc.CheckHistory(b.Context(), check.Options{LockGrace: 300 * time.Millisecond})
+	r, err := bc.CheckHistory(b.Context(), check.Options{})
 	if err != nil {
 		b.Fatal(err)
 	}

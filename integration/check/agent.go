@@ -105,18 +105,18 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 		return fmt.Errorf("watch addresses: %w", err)
 	}
 	a := &agent{cfg: cfg, conn: conn, nl: nl, held: make(map[netip.Addr]*heldVIP)}
-	lockOpened := make(chan struct{}, 1)
 	if cfg.Wire != nil {
 		if a.silence, err = newSilenceTest(cfg.Wire, nl); err != nil {
 			return err
 		}
 		defer a.silence.close()
-		watch, err := watchLocks(filepath.Join(cfg.Shared, LockDir), lockOpened)
-		if err != nil {
-			return err
-		}
-		defer watch.Close()
 	}
+	lockOpened := make(chan struct{}, 1)
+	watch, err := watchLocks(filepath.Join(cfg.Shared, LockDir), lockOpened)
+	if err != nil {
+		return err
+	}
+	defer watch.Close()
 	tick := time.NewTimer(0)
 	defer tick.Stop()
 	var notBefore time.Time // earliest time of the next poll
@@ -300,4 +300,31 @@ func (a *agent) send(r Record) error {
 		return fmt.Errorf("send a record to the oracle: %w", err)
 	}
 	return nil
+}
+
+// watchLocks signals on opened whenever an agent opens a lock file, until the returned file is closed. The previous owner's
+// agent then looks as soon as a VIP has appeared elsewhere, which reveals an overlap that is shorter than its poll interval.
+func watchLocks(dir string, opened chan<- struct{}) (*os.File, error) {
+	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
+	if err != nil {
+		return nil, fmt.Errorf("watch the locks: %w", err)
+	}
+	f := os.NewFile(uintptr(fd), dir)
+	if _, err := unix.InotifyAddWatch(fd, dir, unix.IN_OPEN); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("watch the locks: %w", err)
+	}
+	go func() {
+		buf := make([]byte, 4096)
+		for {
+			if _, err := f.Read(buf); err != nil {
+				return
+			}
+			select {
+			case opened <- struct{}{}:
+			default:
+			}
+		}
+	}()
+	return f, nil
 }

@@ -13,7 +13,7 @@ type Options struct {
 	// observed. If Require is nil, the ARP, writer, lock and power streams are required.
 	Require []Stream
 	// LockGrace is how long a lock may be contended while the agent on the previous active node notices that
-	// the VIP has been removed. The default is 50 ms. Overlapping presence intervals get no such grace period.
+	// the VIP has been removed. The default is MaxGap. Overlapping presence intervals get no such grace period.
 	LockGrace time.Duration
 	// MaxGap is the longest allowed gap in the records of a running observer. The default is 1 s.
 	MaxGap time.Duration
@@ -28,11 +28,11 @@ func (o Options) withDefaults() Options {
 	if o.Require == nil {
 		o.Require = []Stream{StreamARP, StreamWriter, StreamLock, StreamPower}
 	}
-	if o.LockGrace == 0 {
-		o.LockGrace = 50 * time.Millisecond
-	}
 	if o.MaxGap == 0 {
 		o.MaxGap = time.Second
+	}
+	if o.LockGrace == 0 {
+		o.LockGrace = o.MaxGap
 	}
 	if o.TimelineMargin == 0 {
 		o.TimelineMargin = time.Second

@@ -186,13 +186,13 @@ func lockAndCompletenessCases() []checkCase {
 		{"the lock was contended for long", func() *historyBuilder {
 			s := failoverHistory()
 			s.lock(3001, KindBusy, "node1", "c", 0)
-			s.lock(3200, KindLocked, "node1", "c", 199)
+			s.lock(4200, KindLocked, "node1", "c", 1199)
 			return s
 		}, "lock", "", 1},
 		{"the lock was contended within the grace", func() *historyBuilder {
 			s := failoverHistory()
 			s.lock(3001, KindBusy, "node1", "c", 0)
-			s.lock(3010, KindLocked, "node1", "c", 9)
+			s.lock(3200, KindLocked, "node1", "c", 199)
 			return s
 		}, "", "", 1},
 		{"the lock was never free", func() *historyBuilder {
@@ -200,7 +200,7 @@ func lockAndCompletenessCases() []checkCase {
 			s.boot(4000, "node3", "x")
 			s.add(Record{T: ms(4100), Stream: StreamWriter, Kind: KindAcquire, Node: "node3", Boot: "x", VIP: vip, From: ms(4100), To: ms(4100), Seq: 1})
 			s.lock(4100, KindBusy, "node3", "x", 0)
-			for at := 4105; at < 4300; at += 5 {
+			for at := 4105; at < 5300; at += 5 {
 				s.add(Record{T: ms(at), Stream: StreamWriter, Kind: KindWrite, Node: "node3", Boot: "x", VIP: vip, From: ms(at), To: ms(at)})
 			}
 			return s

@@ -3,7 +3,6 @@ package check
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -68,31 +67,4 @@ func (s *silenceTest) isUnplugged() bool {
 	return slices.ContainsFunc(links, func(l netlink.Link) bool {
 		return slices.Equal(l.Attrs().HardwareAddr, s.wire.To.MAC) && l.Attrs().RawFlags&unix.IFF_LOWER_UP == 0
 	})
-}
-
-// watchLocks signals on opened whenever an agent opens a lock file, until the returned file is closed. The kernel sends
-// no event when an address stops responding, so this is what makes the previous owner's agent look within the grace period.
-func watchLocks(dir string, opened chan<- struct{}) (*os.File, error) {
-	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
-	if err != nil {
-		return nil, fmt.Errorf("watch the locks: %w", err)
-	}
-	f := os.NewFile(uintptr(fd), dir)
-	if _, err := unix.InotifyAddWatch(fd, dir, unix.IN_OPEN); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("watch the locks: %w", err)
-	}
-	go func() {
-		buf := make([]byte, 4096)
-		for {
-			if _, err := f.Read(buf); err != nil {
-				return
-			}
-			select {
-			case opened <- struct{}{}:
-			default:
-			}
-		}
-	}()
-	return f, nil
 }

@@ -172,7 +172,7 @@ func (s *scenario) checkObservers() {
 	if !rep.OK() {
 		var b strings.Builder
 		_ = rep.Write(&b) // Writing to a strings.Builder cannot fail.
-		s.Errorf("the observers object:\n%s", b.String())
+		s.Errorf("the observers object: %s", b.String())
 	}
 	if rep.MaxOwners > 1 {
 		s.Errorf("the address had %d owners at one time", rep.MaxOwners)

@@ -8,6 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -263,5 +264,27 @@ func TestHeldStartsAreReleased(t *testing.T) {
 	}
 	if w.advance(maxStartHold); w.countRunning() != 99 {
 		t.Errorf("%d groups are recorded as running, want 99", w.countRunning())
+	}
+}
+
+// TestOverloadLimitLastsUntilTheLastGroupRuns checks that the last groups of a recovery are not granted in a burst, and that a failover of a
+// few groups is not limited afterward.
+func TestOverloadLimitLastsUntilTheLastGroupRuns(t *testing.T) {
+	sh := &shared{timing: state.Timing{Renew: secs}, commitLatency: secs / 4}
+	d := &leader{shared: sh, queue: newProposalQueue(sh, nil)}
+	limitWith := func(down int) int {
+		sh.st.Groups, d.times.outage = nil, map[ids.Group]outage{}
+		for i := range down {
+			name := ids.Group(fmt.Sprintf("g%03d", i))
+			sh.st.Groups = append(sh.st.Groups, state.Group{Name: name, Why: reason.New(reason.LeaseLost)})
+			d.times.outage[name] = outage{}
+		}
+		d.limitForOverload()
+		return d.queue.overloadLimit
+	}
+	for _, c := range []struct{ down, want int }{{250, 4}, {fewGroups, 4}, {1, 4}, {0, 0}, {fewGroups, 0}} {
+		if got := limitWith(c.down); got != c.want {
+			t.Errorf("the limit is %d with %d groups down, want %d", got, c.down, c.want)
+		}
 	}
 }

@@ -170,17 +170,26 @@ func (k *stepGenerator) daemonSteps(w *world, i int) {
 	}
 }
 
-// noticeSteps yields the return of each grant that node i's daemon has not applied, on a notice for any reason (rule 35). A notice for an
-// applied grant causes an ordinary stop, which daemonSteps allows at any time.
+// noticeSteps yields the return of each grant that node i's daemon has not applied, on a notice for any reason (rule 35). A daemon that has
+// not applied its announcement also returns what it has inherited and stopped. A notice for an applied grant causes an ordinary stop, which
+// daemonSteps allows at any time.
 func (k *stepGenerator) noticeSteps(w *world, i int) {
 	m := &w.machines[i]
 	for _, v := range m.views[1:] {
 		for g, e := range v.epochs {
 			isNew := uint64(e) > v.gen || !k.enforces(ReturnOnlyNewGrants)
-			if isNew && e != m.views[0].epochs[g] && e > m.declinedEpochs[g] {
-				n := *w
-				n.machines[i].declinedEpochs[g], n.machines[i].releases[g] = e, releaseReport{m.boot, v.gen, e}
+			if e == m.views[0].epochs[g] || e <= m.declinedEpochs[g] {
+				continue
+			}
+			n := *w
+			x := &n.machines[i]
+			x.declinedEpochs[g], x.releases[g] = e, releaseReport{m.boot, v.gen, e}
+			switch {
+			case isNew:
 				k.yield(step{"%[1]s returns %[2]s on a notice", i, string(groupNames[g])}, &n)
+			case m.views[0].gen == 0:
+				x.running[g], x.answering[g] = 0, 0
+				k.yield(step{"%[1]s stops %[2]s and returns it on a notice", i, string(groupNames[g])}, &n)
 			}
 		}
 	}

@@ -85,9 +85,11 @@ var availabilityMutants = []mutant{
 		{"core/owner_activity.go", "if age > minReportedSilence &&", "if false && age > 0 &&"}}, caughtByAvailability},
 	{"sick nodes: only a start and a stop have a deadline", []sourceEdit{
 		{"plan/orders.go", "s.Has(state.RuleRestartEnd), g.RestartAt", "false, g.RestartAt"},
-		{"plan/orders.go", "why := unattendedFailure(s, f, g); !why.IsZero()", "why := unattendedFailure(s, f, g); false"}}, caughtByAvailability},
+		{"plan/orders.go", "why := unattendedFailure(s, f, g); !why.IsZero()", "why := unattendedFailure(s, f, g); false"}}, "TestUnattendedFailureMovesTheGroup"},
 	{"sick nodes: an owner whose disk hangs is not told to stop", []sourceEdit{
 		{"core/notices.go", "if n.Session != c.opt.Session ||", "if true ||"}}, "TestUnreachedOwnerIsTold"},
+	{"sick nodes: a process that has not applied its announcement cannot release a group", []sourceEdit{
+		{"core/notices.go", "isUnreported := o.inc.Gen == 0 &&", "isUnreported := false &&"}}, caughtByAvailability},
 	{"sick nodes: a follower that holds up every commit counts as up to date", []sourceEdit{
 		{"core/peers_progress.go", "p.uncommitted != 0 &&", "false &&"}}, "TestPairWithHungFollower"},
 	{"sick nodes: a leader without heartbeats grants nothing", []sourceEdit{

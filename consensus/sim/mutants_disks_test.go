@@ -22,7 +22,7 @@ var diskMutants = []mutant{
 	{"stacks: groups that exchange disks wait for each other", []sourceEdit{
 		{"state/held.go", "gc == nil || g.mustStopToFreeResources(gc)", "gc == nil"}}, "TestStackAvailability"},
 	{"stacks: a running group waits for a disk that its node cannot stop", []sourceEdit{
-		{"plan/former_owners.go", "former == nil || c.f.failedStop(former)", "true || c.f.failedStop(former)"}}, "TestStackAvailability"},
+		{"plan/former_owners.go", "former == nil || c.f.failedStop(former)", "true || c.f.failedStop(former)"}}, caughtByPlan},
 	{"stacks: a running group that lacks a disk is not reported as down", []sourceEdit{
 		{"plan/former_owners.go", "former == nil || !c.isRunning()", "true"}}, caughtByPlan},
 	{"stacks: a volume on reserved disks needs fencing", []sourceEdit{

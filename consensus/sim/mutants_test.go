@@ -109,7 +109,7 @@ var safetyMutants = []mutant{
 		{"plan/placement.go", "case x.node.Role != state.Member:", "case false:"}}, caughtByAnyWorld},
 	{"an interrupted adoption stops only the resources that it had reached", []sourceEdit{
 		{"core/owner_stop.go", "\tif l.leftover {\n\t\tl.runner.MarkUnknown(o.now)", "\tif l.leftover && l.runner.Phase() == resources.PhaseStopped {\n\t\tl.runner.MarkUnknown(o.now)"},
-		{"../resources/step.go", "if e.adopt { // It may", "if false { // It may"}}, caughtByAnyWorld},
+		{"../resources/step.go", "if e.adopt { // It may", "if false { // It may"}}, caughtByCore},
 	{"a leader does not count its own new boot as proof of a reboot", []sourceEdit{
 		{"core/leader_facts.go", "if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {", "if false {"}}, caughtByAnyWorld},
 	{"a stale lease is not reset when nothing is running", []sourceEdit{

@@ -70,3 +70,19 @@ func TestLaggingOwnerLosesOnlyBalancedGroups(t *testing.T) {
 		w.reportViolations(t, 1)
 	}
 }
+
+// TestUnattendedFailureMovesTheGroup checks that a service fails over from an owner that cannot store the order to restart it.
+func TestUnattendedFailureMovesTheGroup(t *testing.T) {
+	const unit = "systemd:only.service"
+	w := newWorld(1, Options{Groups: 1, Sound: true, Adjust: func(conf *state.Config) {
+		conf.Groups[0].Resources = []state.ResourceConfig{{ID: unit, Monitor: time.Second, Systemd: &state.SystemdResource{Unit: "only.service"}}}
+	}})
+	w.start()
+	w.run(10 * time.Second)
+	owner := w.machine("node1")
+	owner.setDiskFaults(diskFaults{writeTime: hungWriteTime})
+	w.run(5 * time.Second)
+	delete(owner.running, unit)
+	w.expectRunningElsewhere(availabilityBound)
+	w.reportViolations(t, 1)
+}

@@ -109,7 +109,7 @@ func TestStackAvailability(t *testing.T) {
 		o := lastingOptions(seed, 2)
 		o.Groups, o.Replicas, o.Detach, o.Adjust = 2, false, false, addStacks
 		return o
-	})
+	}, 102) // A start that waited for a lease grant got ever longer timeouts.
 }
 
 // TestReservedDiskStacks combines each change of a stack with each fault of its owner, in a cluster without fence devices.

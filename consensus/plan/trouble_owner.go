@@ -89,6 +89,7 @@ func (c *troubleCase) mayStillServe() bool {
 		return false
 	case g.LapseAt != 0 && c.f.lapseAge(g.Name) >= g.LapseFor:
 		return false
+	case c.activity != nil && c.activity.Op == OpExtend: // The owner's next lease or the exit of its daemon can end that.
 	case c.activity != nil && (c.activity.Incomplete || c.activity.Failed && c.activity.Op != "stop"):
 		return false
 	}

@@ -28,6 +28,7 @@ func TestAvailability(t *testing.T) {
 func TestConstrainedAvailability(t *testing.T) {
 	checkAvailability(t, constrainedOptions,
 		123456874, // A renamed group kept a node's last slot while it waited for a former owner that could not be fenced.
+		300100,    // The last report of a lost owner was that an unmanaged group was cut off.
 		72560293)  // The stop after a hung start fails, on a node that runs an unmanaged database.
 }
 

@@ -230,7 +230,7 @@ func withLeaderlessTime(why reason.Reason, f Facts, fact NodeFact, t state.Timin
 		return why.With("leader_lost", formatDuration(f.Pause+max(f.SincePause, fact.Age)))
 	}
 	renewed := fact.TickAge >= 0 && fact.TickAge < f.Settled
-	if ago := f.Settled + f.Leaderless; !renewed && f.Leaderless > t.Lease/4 && ago > fact.Age+t.Lease/4 {
+	if ago := f.Settled + f.Leaderless; !renewed && f.Leaderless > 0 && ago > fact.Age+t.Lease/4 {
 		return why.With("leader_lost", formatDuration(ago))
 	}
 	return why

@@ -26,7 +26,7 @@ func TestDRBDAvailability(t *testing.T) {
 		o := lastingOptions(seed, 1)
 		o.Replicas, o.Detach, o.DRBD, o.Adjust = true, true, true, addDRBD
 		return o
-	})
+	}, 300058) // A leader that lost the witness vote had stopped serving long before it reset itself.
 }
 
 // TestFencingByReplicationOfDRBD checks that a former primary resets itself and becomes a secondary, but only once that is harmless.

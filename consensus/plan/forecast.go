@@ -126,8 +126,8 @@ func SimulateEntry(s state.State, f Facts, e state.Entry, a Assumptions) (Foreca
 	}), state.Result{}
 }
 
-// simulateStopOrders runs the forecast for the world that makeWorld returns. If several groups must stop, the
-// order in which they finish is unknown, and constraints or group limits can make the placement depend on that
+// simulateStopOrders runs the forecast for the world that makeWorld returns. It is unknown whether a stop
+// finishes before another stop or a grant, and constraints or group limits can make the placement depend on that
 // order. In that case it repeats the forecast with different orders and adds a StepUnsure for each group whose
 // final owner varies.
 func simulateStopOrders(makeWorld func() *world) Forecast {
@@ -139,11 +139,11 @@ func simulateStopOrders(makeWorld func() *world) Forecast {
 			stops++
 		}
 	}
-	if stops < 2 || !out.Quorum || !hasPlacementContention(w.s.Config) {
+	if stops == 0 || !out.Quorum || !hasPlacementContention(w.s.Config) {
 		return out
 	}
 	finalOwners := make([][]ids.Node, len(out.Groups))
-	for _, o := range []ownerOrder{allAtOnce, firstGroupFirst, lastGroupFirst} {
+	for _, o := range []ownerOrder{allAtOnce, firstGroupFirst, lastGroupFirst, grantsLast} {
 		v := makeWorld()
 		v.order = o
 		r := v.run()
@@ -158,7 +158,7 @@ func simulateStopOrders(makeWorld func() *world) Forecast {
 			out.Steps = append(out.Steps, Step{
 				Kind:  StepUnsure,
 				Group: g.Name,
-				Text:  fmt.Sprintf("group %s ends up %s, depending on which group stops first", g.Name, describeLocations(finalOwners[i])),
+				Text:  fmt.Sprintf("group %s ends up %s, depending on how long the stops take", g.Name, describeLocations(finalOwners[i])),
 			})
 		}
 	}
@@ -198,9 +198,14 @@ func (w *world) run() Forecast {
 			if w.assume.Goes != nil && !w.assume.Goes() {
 				break
 			}
-			if w.out.Settled = !w.reportReads(false) && !w.stepPlanner() && !w.stepEnvironment() && !w.reportReads(true); w.out.Settled {
+			if w.reportReads(false) || w.stepPlanner() || w.stepEnvironment() || w.reportReads(true) {
+				continue
+			}
+			if w.order != grantsLast {
+				w.out.Settled = true
 				break
 			}
+			w.order = allAtOnce
 		}
 		w.recordOutcome()
 	}

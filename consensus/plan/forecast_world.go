@@ -40,6 +40,7 @@ const (
 	allAtOnce ownerOrder = iota
 	firstGroupFirst
 	lastGroupFirst
+	grantsLast // like allAtOnce, but the first grants wait until nothing else happens, as they may wait for a heartbeat
 )
 
 // newWorld returns a world in which every wait that depends only on time has elapsed. It copies the parts of s
@@ -176,6 +177,9 @@ func (w *world) stepPlanner() bool {
 	p := DecideFor(w.s, w.f, func(g *state.Group) bool { return g.Phase != state.PhaseRevoked || g.ClientFailures.Entry != 0 })
 	for _, op := range p.Ops {
 		if b, ok := op.Cmd.(state.FenceBegin); ok && b.Op == fencing.OpOff && w.attemptsExhausted(b.Fence) {
+			continue
+		}
+		if _, isGrant := op.Cmd.(state.Grant); isGrant && w.order == grantsLast {
 			continue
 		}
 		var before state.Group

@@ -53,9 +53,11 @@ func TestForecastRegressions(t *testing.T) {
 		seed uint64
 		pair bool
 	}{
-		{28, false}, // One node receives nothing on a NIC, and the third node, which showed whose fault that is, dies.
-		{41, true},  // A stop makes a second node eligible while a grant waits for a heartbeat.
-		{86, true},  // A start has failed on the only surviving node, and its retry delay has ended.
+		{28, false},     // One node receives nothing on a NIC, and the third node, which showed whose fault that is, dies.
+		{41, true},      // A stop makes a second node eligible while a grant waits for a heartbeat.
+		{86, true},      // A start has failed on the only surviving node, and its retry delay has ended.
+		{300007, false}, // A stop makes room on the preferred node while a grant waits for a heartbeat.
+		{300007, true},
 	} {
 		s := newForecastCase(c.seed, c.pair)
 		if diff := s.run(); diff != "" {

@@ -211,7 +211,7 @@ func (k *stepGenerator) startSteps(w *world, i int) {
 func (m *machine) mayStart(g int, k *stepGenerator) bool {
 	v, e := &m.views[0], m.views[0].epochs[g]
 	return e != 0 && !v.revoked[g] && (m.leasedEpochs[g] == e || m.hasAnyLease && !k.enforces(LeaseAfterGrant)) &&
-		(m.releasedEpochs[g] != e || !k.enforces(NoStartAfterRelease)) && (m.declinedEpochs[g] != e || !k.enforces(NoStartAfterReturn))
+		(m.releasedEpochs[g] != e || !k.enforces(NoStartAfterRelease)) && (m.declinedEpochs[g] < e || !k.enforces(NoStartAfterReturn))
 }
 
 // leaseStep yields a successful lease renewal by node i. An owner uses a lease only after applying every entry

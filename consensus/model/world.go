@@ -53,7 +53,7 @@ type daemon struct {
 	// For each group, leasedEpochs holds the epoch under which the lease allows a start, and releasedEpochs
 	// holds the epoch that the daemon has reported as released.
 	leasedEpochs, releasedEpochs [groups]ids.Epoch
-	// declinedEpochs holds the epoch that the daemon has returned on a notice, before it had applied the grant.
+	// declinedEpochs holds the latest epoch that the daemon has returned on a notice. It starts nothing under that or an earlier one.
 	declinedEpochs [groups]ids.Epoch
 	// answering holds the epoch under which the health endpoint answers 200 for each group, or 0 if it answers 503.
 	answering [groups]ids.Epoch
@@ -151,7 +151,7 @@ func (m *machine) applyPendingViews(n int) {
 // canStartWithoutRenewal reports whether the daemon could start group g without requesting another lease.
 func (m *machine) canStartWithoutRenewal(g int) bool {
 	v := &m.views[0]
-	return v.epochs[g] != 0 && !v.revoked[g] && m.releasedEpochs[g] != v.epochs[g] && m.declinedEpochs[g] != v.epochs[g] && m.leasedEpochs[g] == v.epochs[g]
+	return v.epochs[g] != 0 && !v.revoked[g] && m.releasedEpochs[g] != v.epochs[g] && m.declinedEpochs[g] < v.epochs[g] && m.leasedEpochs[g] == v.epochs[g]
 }
 
 // isWatchdogLeaseFed reports whether the machine's watchdog is fed only by lease grants. That is the case while

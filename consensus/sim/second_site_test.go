@@ -19,7 +19,7 @@ func TestSecondSite(t *testing.T) {
 			Groups: 1, Expiry: true, Orders: true, Sound: true, Confirm: true, Relay: true, Replicas: true, SecondSite: true,
 			Durability: seed%3 == 0, Detach: seed%2 == 1, NoFence: seed%4 == 1, Async: seed%8 == 2, Witness: seed%5 == 0,
 		}
-	})
+	}, 300065) // The only complete replica was asynchronous, which also blocked a rollback.
 }
 
 func (w *World) distantMachine() *machine { return w.machines[len(w.machines)-1] }
@@ -47,7 +47,17 @@ func (w *lastingWorld) makeAsync(m *machine, _ *state.GroupConfig) {
 		return c
 	}
 	w.applyOrTry(config(true))
-	w.until(string(m.name)+" is asynchronous", func() { w.applyConfig(config(false)) })
+	w.until(string(m.name)+" is asynchronous", func() {
+		w.confirmIfRollbackIsOverdue()
+		w.applyConfig(config(false))
+	})
+}
+
+// confirmIfRollbackIsOverdue follows the advice with which picket refuses a change while a blocked rollback is pending.
+func (w *World) confirmIfRollbackIsOverdue() {
+	if p := w.ledger.head.Confirmation; p != nil && w.now-w.ledger.committedAt[p.Revision-1] > 2*p.Within {
+		w.submitOperatorCommand(state.ConfigConfirm{Revision: p.Revision, Operator: "root"})
+	}
 }
 
 // TestSecondSiteDisturbsNothing checks that the faults of a replica node cause no election, no failover and no pause of the commits,

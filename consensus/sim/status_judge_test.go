@@ -242,6 +242,7 @@ func (a *statusAnswer) checkGroups() {
 	for _, g := range a.Groups {
 		name, t := ids.Group(g.Name), a.trouble(g.Name)
 		outage, admitted := a.truth.down.get(name), t.State == control.TroubleDown || t.State == control.TroubleUnknown
+		admitted = admitted || g.Reason.Code == string(reason.WaitsForInitial) && g.Service.State == control.NotServed // No failure is known yet.
 		down := min(outage.age(now), now-a.truth.unwanted.get(name).lastBefore(now).to)
 		// An owner that has just returned needs a moment to report what happened while it was away.
 		link := a.truth.audible.get(direction{ids.Node(g.Owner), a.author.m.name})

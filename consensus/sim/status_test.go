@@ -137,8 +137,9 @@ func TestStatus(t *testing.T) {
 
 // TestStatusSeeds runs the status judge in random worlds.
 func TestStatusSeeds(t *testing.T) {
-	const leaderSleepsThroughOutage = 72560257
-	window{normal: 2, slow: 50, recorded: []uint64{leaderSleepsThroughOutage}}.run(t, func(seed uint64) bool {
+	const leaderSleepsThroughOutage, ownerIsCutOffBeforeItsLeaseEnds, preferredNodeJoinsLate = 72560257, 300006, 300029
+	recorded := []uint64{leaderSleepsThroughOutage, ownerIsCutOffBeforeItsLeaseEnds, preferredNodeJoinsLate}
+	window{normal: 2, slow: 50, recorded: recorded}.run(t, func(seed uint64) bool {
 		return t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			runJudged(t, newWorld(seed, statusOptions(seed)), func(w *World) { w.runSeed(seed) })
 		})

@@ -120,9 +120,19 @@ func (w *World) hasUsableData(m *machine) bool {
 }
 
 // couldServeDatabase reports whether a machine has every acknowledged write, and the cluster can know that and may use it.
+// That takes as many working standbys as the configuration promises.
 func (w *World) couldServeDatabase(m *machine) bool {
 	st := &w.ledger.head
 	if !w.hasUsableData(m) {
+		return false
+	}
+	standbys := 0
+	for _, o := range w.machines {
+		if o != m && o.role == state.Member && o.proc != nil && !o.db.hung {
+			standbys++
+		}
+	}
+	if state.BlocksWrites(standbys, w.promisedStandbys(st)) {
 		return false
 	}
 	if m.db.primary != nil {

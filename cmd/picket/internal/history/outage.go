@@ -53,8 +53,10 @@ func leaseLossOutage(e *control.Event, node string, conf *state.Config) outage {
 	r := reason.New(reason.LeaseLost, "node", cmp.Or(node, e.Arg("node")))
 	o := outage{why: r.Text(), cause: r}
 	if ago, err := time.ParseDuration(e.Arg("ago")); err == nil || e.Index == 0 {
-		o.earliest, o.latest = e.Time.Add(-ago), e.Time.Add(-ago)
-		o = o.withAddressExpiry(conf.Group(ids.Group(e.Group)), o.latest.Add(conf.Timing.StopBudget-conf.Timing.Lease))
+		o.latest = e.Time.Add(-ago)
+		renewedAt := o.latest.Add(conf.Timing.StopBudget - conf.Timing.Lease)
+		o.earliest = renewedAt // Whatever has cut the node off from the leader may have cut it off from the clients too.
+		o = o.withAddressExpiry(conf.Group(ids.Group(e.Group)), renewedAt)
 	}
 	return o
 }

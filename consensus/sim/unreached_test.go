@@ -204,7 +204,7 @@ func TestUnreachedNodeDelaysNoOtherGrant(t *testing.T) {
 }
 
 // stalledGrantLine matches the trace of a revocation for a stalled log.
-var stalledGrantLine = regexp.MustCompile(`will be stopped and released: .* has not stored any Raft log entries`)
+var stalledGrantLine = regexp.MustCompile(`will be stopped and released: .* order to start .* has not stored that Raft log entry`)
 
 // TestUnreachedSeeds runs random worlds in which a follower whose disk hangs keeps renewing its lease. In addition to the
 // faults of its class, a disk often begins to hang just before or after a group is granted to its node.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -362,6 +363,39 @@ func testObservers(t *testing.T, vip netip.Addr, prefixLen string) {
 		}
 		return r.MaxOwners == 2 && rules[check.RuleTwoOwners] && rules[check.RuleTwoMACs] && rules[check.RuleLock]
 	})
+}
+
+// TestOverlapIsSeenBetweenPolls checks that the owner's agent looks when its address appears on another node, although no poll is due.
+func TestOverlapIsSeenBetweenPolls(t *testing.T) {
+	const vip = "192.168.60.200"
+	l := startLab(t, func(o *Options) { o.VIPs, o.EchoEvery = []netip.Addr{netip.MustParseAddr(vip)}, time.Hour })
+	change := func(node, verb, kind string) (h check.History) {
+		mustRun(t, l, node, "ip", "addr", verb, vip+"/24", "dev", "eth0")
+		wait.Until(t, 10*time.Second, "the agent on "+node+" reports the change", func() bool {
+			var err error
+			h, err = l.History(t.Context())
+			must(t, err)
+			return slices.ContainsFunc(h.Records, func(r check.Record) bool { return r.Node == node && r.Kind == kind })
+		})
+		return h
+	}
+	// The kernel's changes to its IPv6 addresses would wake the agent too.
+	mustRun(t, l, "node1", "sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6")
+	change("node1", "add", check.KindLocked)
+	time.Sleep(100 * time.Millisecond) // An agent reports an address at most every 50 ms.
+	change("node2", "add", check.KindBusy)
+	wait.Until(t, 10*time.Second, "the agent on node1 looks again", func() bool {
+		h, err := l.History(t.Context())
+		must(t, err)
+		i := slices.IndexFunc(h.Records, func(r check.Record) bool { return r.Node == "node2" && r.Kind == check.KindAcquire })
+		return slices.ContainsFunc(h.Records, func(r check.Record) bool {
+			return r.Node == "node1" && r.Kind == check.KindWrite && r.From > h.Records[i].To
+		})
+	})
+	r := check.Run(change("node1", "del", check.KindRelease), check.Options{})
+	if !slices.ContainsFunc(r.Violations, func(v check.Violation) bool { return v.Rule == check.RuleTwoOwners }) {
+		t.Errorf("the overlap is not reported: %s", r.Summary())
+	}
 }
 
 // lastSeenOn reports whether the newest record of the address agents came from the named node.

@@ -81,7 +81,7 @@ func TestInvariantsAreIndependent(t *testing.T) {
 	uses := map[string][]string{}
 	inspectProduct(t, func(f sourceFile, n ast.Node) {
 		fn, ok := n.(*ast.FuncDecl)
-		if !ok || f.dir != "consensus/state" || strings.HasSuffix(f.path, "deprecated.go") {
+		if !ok || f.dir != "consensus/state" {
 			return
 		}
 		ast.Inspect(fn.Body, func(n ast.Node) bool {

@@ -14,9 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// TestKeepalivedScript checks keepalived.sh. A check is reported as running if it has been started and its
-// command succeeds, and notify commands run on start and stop. In shadow mode nothing is started, so the status
-// of a check depends only on its command.
+// TestKeepalivedScript checks that keepalived.sh runs the notify commands on start and stop. In shadow mode nothing is
+// started, so the resource counts as running.
 func TestKeepalivedScript(t *testing.T) {
 	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
@@ -37,29 +36,26 @@ func TestKeepalivedScript(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	up := filepath.Join(dir, "up")
-	check, notify := []string{"check", name, "test -e " + up}, []string{"notify", name, "touch " + up, "rm " + up}
-	watch := []string{"watch", name, "test -e " + up}
+	notify := []string{"notify", name, "touch " + up, "rm " + up}
 	searching := []string{"notify", "orders", `cat /proc/$$/cmdline /proc/self/cmdline | grep -aq -e orders -e touch || touch ` + up, ":"}
 	for i, x := range []struct {
 		what   []string
 		action string
 		env    string
 		want   string
+		isUp   bool
 	}{
-		{check, "status", "", "stopped"}, {check, "start", "", "failed"},
-		{notify, "status", "", "stopped"}, {notify, "stop", "", ""}, {notify, "start", "", ""}, {notify, "status", "", "running"},
-		{check, "status", "", "stopped"}, {check, "status", "PICKET_SHADOW=1", "running"},
-		{check, "start", "", ""}, {check, "status", "", "running"},
-		{notify, "stop", "", ""}, {notify, "status", "", "stopped"}, {notify, "status", "PICKET_SHADOW=1", "running"},
-		{check, "status", "", "stopped"}, {check, "status", "PICKET_SHADOW=1", "stopped"}, {check, "stop", "", ""},
-		{watch, "start", "", ""}, {watch, "status", "", "stopped"}, {notify, "start", "", ""}, {watch, "status", "", "running"},
-		{watch, "stop", "", ""}, {watch, "status", "", "stopped"},
-		// No ancestor of a command shows the group's name or the commands.
-		{notify, "stop", "", ""}, {searching, "start", "", ""}, {check, "start", "", ""},
-		{check[:1], "reload", "", "failed"},
+		{notify, "status", "", "stopped", false}, {notify, "stop", "", "", false},
+		{notify, "start", "", "", true}, {notify, "status", "", "running", true},
+		{notify, "stop", "", "", false}, {notify, "status", "", "stopped", false}, {notify, "status", "PICKET_SHADOW=1", "running", false},
+		{searching, "start", "", "", true}, // No ancestor of a command shows the group's name or the commands.
+		{notify, "reload", "", "failed", true},
 	} {
 		if got := runScript(x.env, append(x.what[:len(x.what):len(x.what)], x.action)...); got != x.want {
 			t.Fatalf("step %d: %s %s %s: got %q, want %q", i+1, x.what[0], x.action, x.env, got, x.want)
+		}
+		if _, err := os.Stat(up); (err == nil) != x.isUp {
+			t.Fatalf("step %d: the effect of the notify command is wrong: %v", i+1, err)
 		}
 	}
 }

@@ -66,8 +66,6 @@ func BatchOf[E Event](events []E) Event {
 	return b
 }
 
-// MayBundle reports whether a message may travel together with others to the same node, which receives them as a
-// Batch. That applies to the messages of which there is one for each group, once every node understands bundles.
-func (c *Core) MayBundle(m Message) bool {
-	return (m.Report != nil || m.Ready != nil) && c.st.Has(state.RuleBundledReports)
-}
+// MayBundle reports whether the message may travel together with others to the same node, which receives them as a
+// Batch. That applies to the messages of which there is one for each group.
+func (m Message) MayBundle() bool { return m.Report != nil || m.Ready != nil }

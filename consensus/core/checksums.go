@@ -142,7 +142,7 @@ func (c *checksums) step() {
 			continue
 		}
 		x := c.ensureComparisonWith(n.Name)
-		if x.index < newest.Index && n.Supports(state.RuleStateChecksums) && (x.sent != newest || c.elapsedOrWake(x.sentAt, c.timing.Dead)) {
+		if x.index < newest.Index && !n.Up.IsZero() && (x.sent != newest || c.elapsedOrWake(x.sentAt, c.timing.Dead)) {
 			x.sent, x.sentAt = newest, c.now
 			c.wakeAt(c.now + c.timing.Dead)
 			c.emit(Send{n.Name, Message{Checksum: &newest}})

@@ -89,15 +89,6 @@ func TestChecksumsDoNotDependOnBatches(t *testing.T) {
 	}
 }
 
-func TestChecksumsAreNotSentToOlderVersions(t *testing.T) {
-	for to, want := range map[ids.Node]bool{"n2": true, "n3": false} {
-		b := newChecksumLeader(t, format1State(t, "up n2 boot=b", "up n3 boot=c supports=1"))
-		if sent := b.checksumsSent(to); (len(sent) > 0) != want {
-			t.Errorf("%s was sent checksums %+v, want them sent only to nodes that support them", to, sent)
-		}
-	}
-}
-
 func TestChecksumComparison(t *testing.T) {
 	for name, test := range map[string]struct {
 		change   func(*Checksum)

@@ -145,15 +145,6 @@ func TestMountIsDeniedWhenGroupStops(t *testing.T) {
 	}
 }
 
-// TestDiskBeforeFormat7 checks that disks are mounted without a claim in log formats before 7.
-func TestDiskBeforeFormat7(t *testing.T) {
-	b := newMountingOwner(t, format1State(t, "up n2 boot=b", "up n3 boot=c"))
-	b.reportDiskFound("/srv/web")
-	if out, claims := b.takeDiskAnswers(); len(out) != 1 || !out[0].OK || claims != 0 {
-		t.Errorf("got %d claims and answers %+v, want no claim and one approval", claims, out)
-	}
-}
-
 // TestLeaderProposesOnlyOwnersClaims checks that the leader proposes an owner's disk claim once, and ignores
 // the same claim from another node.
 func TestLeaderProposesOnlyOwnersClaims(t *testing.T) {

@@ -16,8 +16,7 @@ const (
 	// connectivityInterval is how often a node repeats its connectivity report. The interval is long because
 	// each report wakes two nodes. A report that is older than connectivityMaxAge is ignored.
 	//
-	// connectivityShortInterval is used once after each burst. It is also the regular interval before log
-	// format 7, when a leader may ignore reports that are older than 2 s.
+	// connectivityShortInterval is used once after each burst.
 	connectivityInterval      = 5 * time.Second
 	connectivityMaxAge        = 4 * connectivityInterval
 	connectivityShortInterval = 1500 * time.Millisecond
@@ -195,12 +194,12 @@ func (v *connectivityTracker) step() {
 
 // takeNextSendDelay returns the time until the next report, and counts down the current burst.
 func (v *connectivityTracker) takeNextSendDelay() time.Duration {
-	if v.burstLeft > 0 {
-		if v.burstLeft--; v.burstLeft > 0 {
-			return connectivityBurstGap
-		}
-	} else if v.st.Has(state.RuleRareConnectivityReports) {
+	if v.burstLeft == 0 {
 		return connectivityInterval
+	}
+	v.burstLeft--
+	if v.burstLeft > 0 {
+		return connectivityBurstGap
 	}
 	return connectivityShortInterval
 }

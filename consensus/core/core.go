@@ -385,9 +385,7 @@ func (c *Core) Heartbeat(now time.Duration) heartbeat.Beat {
 		LastIndex: c.st.Index,
 		Leaving:   c.stage >= lifeLeaving,
 	}
-	if c.st.Has(state.RuleHeartbeatDetails) {
-		b.DiskShort, b.DiskFull = c.disk.Short, c.disk.Full
-	}
+	b.DiskShort, b.DiskFull = c.disk.Short, c.disk.Full
 	c.peers.fillHeartbeat(now, &b)
 	return b
 }

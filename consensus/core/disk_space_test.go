@@ -32,15 +32,11 @@ func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 	}
 }
 
-// TestDiskInHeartbeats checks that heartbeats report the disk space only from log format 8 on, when every node
-// can decode it.
+// TestDiskInHeartbeats checks that heartbeats report the disk space.
 func TestDiskInHeartbeats(t *testing.T) {
-	for _, s := range []state.State{clusterState(t), format1State(t)} {
-		b := newTestNode(t, "n1", s, Options{HasRecord: true})
-		b.step(DiskSpace{Short: true, Full: true})
-		want := s.FormatEnabled(8)
-		if hb := b.c.Heartbeat(b.now); hb.DiskShort != want || hb.DiskFull != want {
-			t.Errorf("format %d: got DiskShort = %t and DiskFull = %t, want them set only from format 8", s.Format, hb.DiskShort, hb.DiskFull)
-		}
+	b := newTestNode(t, "n1", clusterState(t), Options{HasRecord: true})
+	b.step(DiskSpace{Short: true, Full: true})
+	if hb := b.c.Heartbeat(b.now); !hb.DiskShort || !hb.DiskFull {
+		t.Errorf("got DiskShort = %t and DiskFull = %t, want both", hb.DiskShort, hb.DiskFull)
 	}
 }

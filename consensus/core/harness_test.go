@@ -304,8 +304,7 @@ func (b *testNode) becomeOwner() {
 	}
 }
 
-// grantRenewals takes the recorded actions and grants every renewal among them, as a leader would. In log
-// formats without lease rounds, it commits a LeaseTick first.
+// grantRenewals takes the recorded actions and grants every renewal among them, as a leader would.
 func (b *testNode) grantRenewals() {
 	for _, a := range b.takeActions() {
 		s, ok := a.(Send)
@@ -313,9 +312,6 @@ func (b *testNode) grantRenewals() {
 			continue
 		}
 		k := s.Msg.Renew.Renewal.K
-		if b.s.GrantsLeasesByRounds() ||
-			len(b.commitCmd(state.LeaseTick{Ticks: []state.Tick{{Inc: s.Msg.Renew.Inc, K: k}}}).Accepted) == 1 {
-			b.step(Received{From: "n3", Msg: Message{Renewed: &Renewed{Inc: s.Msg.Renew.Inc, K: k, Index: b.s.Index}}})
-		}
+		b.step(Received{From: "n3", Msg: Message{Renewed: &Renewed{Inc: s.Msg.Renew.Inc, K: k, Index: b.s.Index}}})
 	}
 }

@@ -41,7 +41,7 @@ type termState struct {
 	slowRoundsSince  time.Duration              // since when every round has been slow, or zero
 	deafSince        time.Duration              // when the heartbeats of all followers had stopped, or zero
 	noticedAt        map[ids.Node]time.Duration // when each node was last sent a Notice
-	pendingRenewals  map[ids.Node]Renew         // renewals that are not part of a round or LeaseTick yet
+	pendingRenewals  map[ids.Node]Renew         // renewals that are not part of a round yet
 	activity         map[ids.Node]activityReport
 	cleanups         map[ids.Node]cleanupReport
 	blockedCleanups  map[ids.Node]blockedCleanup

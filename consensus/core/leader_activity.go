@@ -69,5 +69,5 @@ func (d *leader) currentActivities() []plan.GroupActivity {
 
 // isRecovering reports whether the log shows that a group is being restarted in place because of a failure.
 func (d *leader) isRecovering(g *state.Group) bool {
-	return g.RestartAt != 0 && d.st.Has(state.RuleRestartEnd) && slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })
+	return g.RestartAt != 0 && slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })
 }

@@ -35,7 +35,7 @@ type termTime struct {
 func (d *leader) recordConfigurationChange() { d.earlier.configuredAt = d.clock() }
 
 func (d *leader) sendEarlierRounds(e EarlierRounds) {
-	if d.leader != "" && d.st.Has(state.RuleEarlierRounds) {
+	if d.leader != "" {
 		d.emit(Send{d.leader, Message{EarlierRounds: &e}})
 	}
 }
@@ -76,7 +76,7 @@ func (d *leader) concludeEarlierRounds() {
 // lapseAge returns a lower bound on the time since the owner of g, whose Lapse has been applied, sent a renewal that may have
 // extended the group's resources.
 func (d *leader) lapseAge(g *state.Group) time.Duration {
-	age := d.leaseStamps.SinceEntry(d.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt)
+	age := d.leaseStamps.SinceEntry(d.clock(), g.LapseAt)
 	if d.isReady() && d.earlier.end.term == d.term {
 		age = max(age, d.leaseStamps.SinceRenewal(d.clock(), g.Owner.Node, d.earlier.end.at))
 	}

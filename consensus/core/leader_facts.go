@@ -64,8 +64,7 @@ func (d *leader) recordHeardBoot(from ids.Node, b ids.Boot) {
 	}
 }
 
-// recordAppliedEntry records the time at which an entry was applied. For a LeaseTick, the leader also sends the lease
-// grants.
+// recordAppliedEntry records the time at which an entry was applied.
 func (d *leader) recordAppliedEntry(e Applied) {
 	if !e.Result.OK() {
 		return
@@ -80,18 +79,13 @@ func (d *leader) recordAppliedEntry(e Applied) {
 	}
 	switch cmd := e.Entry.Cmd.(type) {
 	case state.LeaseTick:
-		if len(cmd.Ticks) == 0 {
-			d.emit(SendHeartbeat{}) // The leader is waiting for this node's applied index. See probeReplication.
-		}
-		d.grantTickedLeases(e)
+		d.emit(SendHeartbeat{}) // The leader is waiting for this node's applied index. See probeReplication.
 	case state.FenceIntent:
 		d.times.intent[e.Index] = d.now
-		if d.st.GrantsLeasesByRounds() {
-			// An entry of the current term was created by this leader, and no other leader has granted a lease
-			// since this one took over. The wait may therefore count from the newest renewal that this leader
-			// accepted.
-			d.leaseStamps.StartEntryWait(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
-		}
+		// An entry of the current term was created by this leader, and no other leader has granted a lease
+		// since this one took over. The wait may therefore count from the newest renewal that this leader
+		// accepted.
+		d.leaseStamps.StartEntryWait(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
 	case state.Lapse:
 		d.leaseStamps.StartEntryWait(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)
 	case state.NodeWatchdog:
@@ -212,7 +206,7 @@ func (d *leader) facts() plan.Facts {
 			Overdue:     d.overdueAttempts(fe),
 		}
 		if fe.IsOpen() && fe.Bound > 0 {
-			ff.SinceTick = d.leaseStamps.SinceEntry(d.clock(), fe.Target.Node, fe.Target.Boot, fe.TickIndex)
+			ff.SinceTick = d.leaseStamps.SinceEntry(d.clock(), fe.TickIndex)
 		}
 		if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {
 			// A node receives no heartbeats from itself, so a new boot that is the leader counts as its own

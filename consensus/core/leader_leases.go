@@ -24,10 +24,6 @@ type leaseRound struct {
 // arrived since the last one. While a round is in progress, new renewals accumulate for up to Timing.Retry,
 // which is how long an owner waits before it resends a renewal.
 func (d *leader) grantLeases() {
-	if !d.st.GrantsLeasesByRounds() {
-		d.proposeLeaseTick()
-		return
-	}
 	for _, n := range slices.Sorted(maps.Keys(d.rounds)) {
 		if r := d.rounds[n]; r.confirmed && d.st.Index >= r.commit {
 			delete(d.rounds, n)

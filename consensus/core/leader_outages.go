@@ -50,7 +50,7 @@ func (d *leader) updateOutage(g *state.Group, startFailed bool) {
 		d.trackOrder(g, 0) // The pacing of stops cannot wait for the next complete plan.
 	}
 	fenced := g.Epoch != 0 && d.st.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) || g.LapseAt != 0 && g.Why.Code.Has(reason.OpensFence)
-	restarts := d.st.Has(state.RuleRestartEnd) && g.RestartAt != 0
+	restarts := g.RestartAt != 0
 	if g.Phase == state.PhaseStarted && !fenced && !restarts || g.Stopped && g.Epoch == 0 {
 		delete(d.times.outage, g.Name)
 		return
@@ -90,7 +90,7 @@ func (d *leader) heardLater(n ids.Node) (later time.Duration) {
 // owner that only sends heartbeats has stopped its groups at the end of its lease.
 func (d *leader) sinceSignOfLife(owner ids.Incarnation) time.Duration {
 	age := d.peers.view(owner.Node).Quiet - d.heardLater(owner.Node)
-	if renewed, ok := d.leaseStamps.LeaseAge(d.now, owner.Node, owner.Boot); ok && d.st.GrantsLeasesByRounds() {
+	if renewed, ok := d.leaseStamps.LeaseAge(d.now, owner.Node, owner.Boot); ok {
 		age = max(min(age, renewed), renewed-d.timing.Lease+d.timing.StopBudget)
 	}
 	return max(0, age)

@@ -115,7 +115,7 @@ func TestBoundCountsFromNewestRenewal(t *testing.T) {
 	l.holdProposals = true
 	since := func() time.Duration {
 		l.commit("intent n2 why=LOST_SILENT")
-		return l.c.lead.leaseStamps.SinceEntry(l.c.clock(), "n2", l.inc.Boot, l.s.Index)
+		return l.c.lead.leaseStamps.SinceEntry(l.c.clock(), l.s.Index)
 	}
 	l.now += time.Second
 	l.renew()
@@ -150,7 +150,7 @@ func TestBoundCountsFromDeclaration(t *testing.T) {
 	l.now += time.Second
 	l.holdProposals = true
 	l.commit("intent n2 why=LOST_SILENT")
-	if got := l.c.lead.leaseStamps.SinceEntry(l.c.clock(), "n2", l.inc.Boot, l.s.Index); got != time.Second {
+	if got := l.c.lead.leaseStamps.SinceEntry(l.c.clock(), l.s.Index); got != time.Second {
 		t.Errorf("the elapsed wait on the leader is %v, want 1s", got)
 	}
 }

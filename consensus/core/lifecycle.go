@@ -209,7 +209,7 @@ func (n *lifecycle) announcement() state.NodeUp {
 		Start:    n.opt.Start,
 		Watchdog: n.owner.watchdog.declaration(),
 	}
-	if n.opt.Away > 0 && n.st.Has(state.RuleReportedAges) {
+	if n.opt.Away > 0 {
 		up.Away = (n.opt.Away + n.now - n.opt.Now).Round(100 * time.Millisecond)
 	}
 	return up

@@ -47,18 +47,16 @@ type Renew struct {
 	Inc     ids.Incarnation `json:"inc"`
 	Renewal lease.Renewal   `json:"renewal"`
 	Applied uint64          `json:"applied"`
-	// Advances lists the stops that have been given more time. Leaders of older versions ignore it.
+	// Advances lists the stops that have been given more time.
 	Advances []StopProgress `json:"advances,omitempty"`
 	// Working lists the groups in which the owner is doing something whose timeout it enforces itself. Older owners do not send it.
 	Working []ids.Group `json:"working,omitempty"`
-	// Doings lists the groups whose actual state differs from what the log shows. Leaders of older versions
-	// ignore it.
+	// Doings lists the groups whose actual state differs from what the log shows.
 	Doings []plan.GroupActivity `json:"doings,omitempty"`
 }
 
 // Renewed is the lease grant for renewal number K. The owner must apply the entry at Index before it acts on
-// the grant. That entry is the newest one that was committed when the round began or, in older log formats, the
-// LeaseTick.
+// the grant. That entry is the newest one that was committed when the round began.
 type Renewed struct {
 	Inc   ids.Incarnation `json:"inc"`
 	K     uint64          `json:"k"`

@@ -301,10 +301,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		if l.runner.StartTimedOut() && !l.hasStartedWithoutExtension() {
 			o.timedOutStarts[l.name] = min(o.timedOutStarts[l.name]+1, maxStartExtensions)
 		}
-		f := state.StartFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()}
-		if o.st.Has(state.RuleFailuresNameResource) {
-			f.Resource, f.At = l.runner.FailedResource(), l.heldAt
-		}
+		f := state.StartFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure(), Resource: l.runner.FailedResource(), At: l.heldAt}
 		o.reports.enqueue("group/"+string(l.name), f)
 	case phase == resources.PhaseStopFailed:
 		l.state, l.stopBeganAt = localStopping, o.now
@@ -315,7 +312,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		delete(o.timedOutStarts, l.name)
 		if g.Phase == state.PhaseGranted {
 			o.reports.enqueue("started/"+string(l.name), state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch})
-		} else if l.hasRestarted(g) && !l.mayBeFailing(g) && o.st.Has(state.RuleRestartEnd) {
+		} else if l.hasRestarted(g) && !l.mayBeFailing(g) {
 			o.reports.enqueue("started/"+string(l.name),
 				state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch, Restart: g.RestartAt})
 		}

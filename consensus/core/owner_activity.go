@@ -43,9 +43,6 @@ func (o *owner) activities() []plan.GroupActivity {
 			out = append(out, o.unmanagedOutage(l)...)
 			continue
 		}
-		if x.FailedProbes > 0 && !x.Doubted && !o.st.Has(state.RuleReportedProbes) {
-			continue
-		}
 		d := plan.GroupActivity{
 			Group:        l.name,
 			Epoch:        l.epoch,

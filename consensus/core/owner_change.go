@@ -147,7 +147,7 @@ func (o *owner) reportFailures(l *localGroup, g *state.Group) {
 	m := l.pendingFailures[0]
 	l.pendingFailures = l.pendingFailures[1:]
 	failed := state.MonitorFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: m.ID, Why: m.Err, N: g.MonitorSeen + 1}
-	if x, ok := l.runner.Problem(o.now); ok && x.ID == m.ID && o.now-x.Since >= time.Second && o.st.Has(state.RuleReportedAges) {
+	if x, ok := l.runner.Problem(o.now); ok && x.ID == m.ID && o.now-x.Since >= time.Second {
 		failed.Ago = (o.now - x.Since).Round(time.Second)
 	}
 	o.reports.enqueue(key, failed)

@@ -106,11 +106,7 @@ func (b *testNode) commitSettled() (n int) {
 // the removed resources with their old parameters and starts the new ones. Settled is reported only after the
 // stops are verified (rule 4).
 func TestChangedInPlace(t *testing.T) {
-	t.Run("newest format", func(t *testing.T) { checkChangedInPlace(t, clusterState(t, "up n3 boot=c")) })
-	t.Run("format 1", func(t *testing.T) { checkChangedInPlace(t, format1State(t, "up n3 boot=c")) })
-}
-
-func checkChangedInPlace(t *testing.T, s state.State) {
+	s := clusterState(t, "up n3 boot=c")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
 	b.becomeOwner()
 	epoch := b.s.Group("web").Epoch

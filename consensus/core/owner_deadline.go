@@ -159,7 +159,7 @@ func (d *addressDeadline) isWanted() bool {
 	if d.revision != d.st.Revision {
 		d.revision, d.beneficial = d.st.Revision, d.st.Config.BenefitsFromAddressDeadline(d.opt.Self)
 	}
-	return d.beneficial && d.st.Has(state.RuleAddressDeadline) && d.timing.EffectiveAddressDeadline() > 0
+	return d.beneficial && d.timing.EffectiveAddressDeadline() > 0
 }
 
 // desired returns what this node should declare now.

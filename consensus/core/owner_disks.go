@@ -81,7 +81,7 @@ func (m *diskClaims) requestDiskIdentities(l *localGroup) {
 			list = append(list, r)
 		}
 	}
-	if len(list) == 0 || !m.st.Has(state.RuleObjectClaims) {
+	if len(list) == 0 {
 		return
 	}
 	if l.serial == 0 {
@@ -108,9 +108,6 @@ func (m *diskClaims) step() {
 		switch {
 		case l == nil:
 			m.emit(DiskAnswer{Token: a.Token, Final: true, Why: "the group is being stopped on this node"})
-			return true
-		case !m.st.Has(state.RuleObjectClaims) && !l.keep.allowed: // A kept group may have no log to read.
-			m.emit(DiskAnswer{Token: a.Token, OK: true})
 			return true
 		}
 		g := m.groupInLog(l)

@@ -36,7 +36,7 @@ func TestStartOfAddressExpiryWait(t *testing.T) {
 		c.change(l)
 		l.commit("lapse web why=LOST_SILENT")
 		g := l.s.Group("web")
-		if got := l.c.lead.leaseStamps.SinceEntry(l.c.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt); got != c.want {
+		if got := l.c.lead.leaseStamps.SinceEntry(l.c.clock(), g.LapseAt); got != c.want {
 			t.Errorf("%s: the elapsed wait is %v, want %v", name, got, c.want)
 		}
 	}

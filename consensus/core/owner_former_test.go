@@ -13,13 +13,7 @@ import (
 // TestExpiredGroupLeavesANodeThatCannotStopIt checks that a group whose ownership has lapsed because its service cannot be
 // stopped runs on another node. The former owner cannot start it while the stop of the previous epoch is pending.
 func TestExpiredGroupLeavesANodeThatCannotStopIt(t *testing.T) {
-	t.Run("newest format", func(t *testing.T) { testStuckStopOfExpiredGroup(t, state.Format) })
-	t.Run("format 9", func(t *testing.T) { testStuckStopOfExpiredGroup(t, 9) })
-}
-
-func testStuckStopOfExpiredGroup(t *testing.T, format int) {
 	s := clusterState(t, "up n2 boot=a uuid=2", "up n3 boot=c")
-	s.Format = format
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
 	b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: mustParseConfig(t, "node n1\nnode n2\ngroup web n1,n2 ip1^,svc^\n")})
 	b.becomeLeader()

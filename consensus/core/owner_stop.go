@@ -138,10 +138,9 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 	}
 }
 
-// downtime returns how long ago the stop of a group removed its first resource. It returns 0 if that has not happened,
-// or if the log format has no field for it.
+// downtime returns how long ago the stop of a group removed its first resource. It returns 0 if that has not happened.
 func (o *owner) downtime(name ids.Group) time.Duration {
-	if l := o.byName[name]; l != nil && l.firstStoppedAt != 0 && o.st.Has(state.RuleStopDowntime) {
+	if l := o.byName[name]; l != nil && l.firstStoppedAt != 0 {
 		return (o.now - l.firstStoppedAt).Round(time.Millisecond)
 	}
 	return 0

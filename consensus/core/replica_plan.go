@@ -159,19 +159,15 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 		w.After, w.Score, w.Position = was.After, was.Score, was.Position
 	}
 	g := s.Group(p.View.Group)
-	if holder, _ := groupHoldingResource(s, p.id); holder != nil && s.Has(state.RuleEpochFollowsReplica) {
+	if holder, _ := groupHoldingResource(s, p.id); holder != nil {
 		g = holder // After a renaming, the ownership under the old name has yet to end.
 	}
 	switch {
 	case g == nil || p.Config.Copies != state.Promoted:
 	case g.Epoch == 0:
 		w.After, w.Score = g.LastEpoch, c.Score
-		if s.Has(state.RuleReplicaPosition) {
-			w.Position = c.Position
-		}
-		if s.Has(state.RuleAsyncNodes) {
-			w.Async = c.Async
-		}
+		w.Position = c.Position
+		w.Async = c.Async
 	case c.Primary && g.Owner.Node != self:
 		w.After, w.Score, w.Position = g.LastEpoch, 0, state.Position{} // See State.UnexpectedPrimary.
 	case c.Primary && g.Phase != state.PhaseStarted:
@@ -187,9 +183,7 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 	if c.Detached && p.View.Deposed {
 		w.Detached = p.View.Epoch
 	}
-	if s.Has(state.RuleReplicaCauses) {
-		w.Cause = c.Cause
-	}
+	w.Cause = c.Cause
 	if s.Has(state.RuleUnreplicatedData) {
 		w.Unreplicated = c.Unreplicated
 		// A replica that is stopped or has failed still has that data, but may not have looked.
@@ -241,7 +235,7 @@ func (p ReplicaPlan) ExcludeEntry(n ids.Node, why string, lacks int64) state.Rep
 // StopEntry returns the entry that records the result of resources.StopReporter. The result is false if there is nothing to record.
 func (p ReplicaPlan) StopEntry(at state.Position) (state.ReplicaSet, bool) {
 	v := p.View
-	if !v.Has(state.RuleStopPosition) || v.Owner != v.Self || at.Offset <= v.Stop.Offset {
+	if v.Owner != v.Self || at.Offset <= v.Stop.Offset {
 		return state.ReplicaSet{}, false
 	}
 	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(v.Self).Up, Epoch: v.Epoch, Node: v.Self, Stop: at}, true

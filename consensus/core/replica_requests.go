@@ -35,18 +35,10 @@ type ReplicaAnswer struct {
 	Refused reason.Reason
 }
 
-// ReportByCall delivers the entry of a ReplicaRequest by the remote call that versions before log format 9 use, because
-// a leader of such a version ignores it in a Report. Like a Send, it may be lost.
-type ReportByCall struct {
-	To    ids.Node
-	Entry []byte
-}
-
 func (ReplicaRequest) event()   {}
 func (ReplicaAbandoned) event() {}
 func (ReplicaWithdrawn) event() {}
 func (ReplicaAnswer) action()   {}
-func (ReportByCall) action()    {}
 
 // replicaRequests holds the requests of this node's replicas that have not been answered yet.
 type replicaRequests struct {

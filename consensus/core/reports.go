@@ -92,11 +92,7 @@ func (r *reportQueue) step(delayed, settled func(state.Command) bool, refresh fu
 // sendOnce sends a report to the leader without queueing it.
 func (r *reportQueue) sendOnce(cmd state.Command) {
 	b, err := state.Encode(state.Entry{Cmd: cmd})
-	switch {
-	case err != nil || r.leader == "": // Encoding cannot fail, because reports are built from parts of bounded size.
-	case state.ReplicaCommandAuthor(cmd) != "" && !r.st.Has(state.RuleReplicasReportAsOwners) && !r.isLeader():
-		r.emit(ReportByCall{r.leader, b})
-	default:
+	if err == nil && r.leader != "" { // Encoding cannot fail, because reports are built from parts of bounded size.
 		r.emit(Send{r.leader, Message{Report: &Report{b}}})
 	}
 }

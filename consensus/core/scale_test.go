@@ -74,6 +74,7 @@ func manyGroups(n, addresses int) state.Config {
 
 func newTestCluster(t testing.TB) *testCluster {
 	w := &testCluster{
+		s:           scenario.NewState(),
 		t:           t,
 		now:         100 * secs,
 		nodes:       []ids.Node{"n1", "n2", "n3"},
@@ -140,6 +141,8 @@ func (w *testCluster) step(n ids.Node, ev Event) {
 		switch a := a.(type) {
 		case Barrier:
 			w.enqueue(n, BarrierDone{Term: a.Term, OK: true})
+		case Verify:
+			w.enqueue(n, Verified{Nonce: a.Nonce, OK: true, Commit: w.s.Index})
 		case Propose:
 			if state.IsPerGroup(a.Cmd) {
 				w.trackInFlight("entries")

@@ -5,7 +5,6 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -28,7 +27,7 @@ func (o *owner) announceUnansweredChecks(activities []plan.GroupActivity) {
 		return
 	}
 	for i := range o.st.Nodes {
-		if n := &o.st.Nodes[i]; n.Name != o.opt.Self && n.Supports(state.RuleUnansweredChecks) {
+		if n := &o.st.Nodes[i]; n.Name != o.opt.Self && !n.Up.IsZero() {
 			o.emit(Send{n.Name, Message{Unanswered: age}})
 		}
 	}

@@ -34,8 +34,6 @@ type witnessVoter struct {
 	sentReport     VoteReport    // the newest report to the partner
 	sentAt         time.Duration
 	sentSession    uint64 // the partner's process to which it was sent
-	// resolvedOverrule is the epoch of the overrule after which the partner has been seen to catch up.
-	resolvedOverrule vote.Epoch
 }
 
 func newWitnessVoter(s *shared, p *peers, r *connectivityTracker, o *owner) *witnessVoter {
@@ -73,9 +71,6 @@ func (v *witnessVoter) step() {
 	}
 	v.stores.step()
 	v.stores.withdrawRetiredOffers(v.overruledNode() != "")
-	if v.held.Word != 0 && !v.st.Has(state.RuleVoteRecord) && v.partnerHasReplacedVote(v.held.Word) {
-		v.resolvedOverrule = v.held.Word
-	}
 	if v.vote.Place == vote.PlaceGivenTo(v.opt.Self) && v.canUseAssignedVote() && !v.holds(v.vote) {
 		v.recordHeldVote(v.vote)
 	}

@@ -35,10 +35,9 @@ func (v *witnessVoter) partnerHasReplacedVote(e vote.Epoch) bool {
 	return v.vote.Epoch != e && v.isPartnerCaughtUp()
 }
 
-// overruledNode returns the node that an operator has overruled and that has not caught up since, or "". Until
-// log format 9 is enabled, this is known only during the boot in which the command was given.
+// overruledNode returns the node that an operator has overruled and that has not caught up since, or "".
 func (v *witnessVoter) overruledNode() ids.Node {
-	if v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule && v.resolvedOverrule != v.held.Word {
+	if v.hasUnrecordedOverrule() {
 		return v.partner()
 	}
 	return v.st.Votes.Overruled
@@ -52,14 +51,11 @@ func (v *witnessVoter) isVoteContested() bool {
 
 // hasUnrecordedOverrule reports whether the log should record an overrule by this node, but does not yet.
 func (v *witnessVoter) hasUnrecordedOverrule() bool {
-	return v.st.Has(state.RuleVoteRecord) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
+	return v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
 }
 
 // syncVoteRecord keeps the record of the witness vote in the log up to date, and withdraws the offers that it lists.
 func (d *leader) syncVoteRecord() {
-	if !d.st.Has(state.RuleVoteRecord) {
-		return
-	}
 	next, changed := d.witness.desiredVoteRecord()
 	if changed {
 		d.queue.propose("vote-record", state.VoteRecordSet{Record: next}, true)

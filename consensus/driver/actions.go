@@ -88,8 +88,6 @@ func (d *Driver) execute(a core.Action) bool {
 		d.answerDiskClaim(a)
 	case core.ReplicaAnswer:
 		d.answerReplicaRequest(a)
-	case core.ReportByCall:
-		d.reportByCall(a)
 	case core.Membership:
 		d.changeMembership(a)
 	case core.ChangeVote:

@@ -39,7 +39,7 @@ func TestResultsAreBatched(t *testing.T) {
 	}
 }
 
-// TestBundles checks the encoding of bundles, and that none is sent while an older node may be in the cluster.
+// TestBundles checks the encoding of bundles, and that many messages take few calls.
 func TestBundles(t *testing.T) {
 	m := core.Message{Ready: &core.Ready{Group: "web", Epoch: 5}}
 	for _, n := range []int{1, 2, maxBundle, maxBundle + 1} {
@@ -49,22 +49,18 @@ func TestBundles(t *testing.T) {
 			t.Errorf("%d messages were decoded as %d: %v", n, len(got), err)
 		}
 	}
-	for format, want := range map[int]int{8: 200, 9: 2} {
-		synctest.Test(t, func(t *testing.T) {
-			w := newFakeEnv(t)
-			w.st.Format = format
-			w.d.core.Step(0, core.Restored{State: w.st})
-			w.d.executeAll(slices.Repeat([]core.Action{core.Send{To: "b", Msg: m}}, 200))
-			if synctest.Wait(); w.sent["b"] != want {
-				t.Errorf("format %d: 200 messages took %d calls, want %d", format, w.sent["b"], want)
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeEnv(t)
+		w.d.executeAll(slices.Repeat([]core.Action{core.Send{To: "b", Msg: m}}, 200))
+		if synctest.Wait(); w.sent["b"] != 2 {
+			t.Errorf("200 messages took %d calls, want 2", w.sent["b"])
+		}
+		for _, bad := range []string{"[]", "[null]", "[1]", "["} {
+			if w.d.HandleMessage("b", []byte(bad)) == nil {
+				t.Errorf("%s was accepted", bad)
 			}
-			for _, bad := range []string{"[]", "[null]", "[1]", "["} {
-				if w.d.HandleMessage("b", []byte(bad)) == nil {
-					t.Errorf("%s was accepted", bad)
-				}
-			}
-		})
-	}
+		}
+	})
 }
 
 func FuzzBundle(f *testing.F) {

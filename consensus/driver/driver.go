@@ -51,8 +51,6 @@ type Options struct {
 	// Serve is called with each new core.Serving, before the actions of the step that produced it are executed. It must
 	// not wait for anything outside this process, and may be nil.
 	Serve func(*core.Serving)
-	// ReportByCall carries out a core.ReportByCall. The core retries if the report is lost. It may be nil.
-	ReportByCall func(ctx context.Context, leader ids.Node, entry []byte)
 	// ProbeService carries out a core.ProbeService, and must return when ctx ends. If it is nil, this node takes no
 	// part in client checks.
 	ProbeService func(ctx context.Context, a core.ProbeService) core.ServiceProbed
@@ -85,9 +83,7 @@ type Driver struct {
 	serving           *core.Serving // as last passed to Options.Serve
 	// dropped counts the observations that were dropped because the queue was full.
 	dropped atomic.Uint64
-	// activeCalls holds the keys of the core.ReportByCall actions in progress.
-	activeCalls sync.Map
-	results     resultBatcher
+	results resultBatcher
 
 	mu             sync.Mutex
 	sendQueues     map[sendQueueKey]chan []byte

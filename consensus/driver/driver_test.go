@@ -427,7 +427,7 @@ func TestDeadPeerDelaysNoOtherPeer(t *testing.T) {
 		w.d.Start(w, w, w)
 		took := mustFinishWithin(t, 2*time.Second, "sending to a dead peer", func() {
 			for range 10 * sendQueueLen {
-				w.d.enqueueMessage(core.Send{To: "dead", Msg: core.Message{Report: &core.Report{}}})
+				w.d.enqueueBundle("dead", []core.Message{{Report: &core.Report{}}})
 			}
 		})
 		t.Logf("%d messages were queued or lost in %v", 10*sendQueueLen, took)
@@ -437,7 +437,7 @@ func TestDeadPeerDelaysNoOtherPeer(t *testing.T) {
 		}
 		w.d.mu.Unlock()
 		for range 100 {
-			w.d.enqueueMessage(core.Send{To: "b", Msg: core.Message{Report: &core.Report{}}})
+			w.d.enqueueBundle("b", []core.Message{{Report: &core.Report{}}})
 		}
 		wait.Until(t, 10*time.Second, "the living peer gets all of its messages", func() bool {
 			w.mu.Lock()

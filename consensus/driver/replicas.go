@@ -57,21 +57,3 @@ func (d *Driver) answerReplicaRequest(a core.ReplicaAnswer) {
 		answer <- a.Refused // The channel has room for the one answer.
 	}
 }
-
-// reportByCall calls Options.ReportByCall in the background. It skips the call if an identical one is in
-// progress, because the leader would commit both.
-func (d *Driver) reportByCall(a core.ReportByCall) {
-	key := string(a.To) + " " + string(a.Entry)
-	if d.opts.ReportByCall == nil {
-		return
-	}
-	if _, busy := d.activeCalls.LoadOrStore(key, nil); busy {
-		return
-	}
-	d.spawn(func() {
-		defer d.activeCalls.Delete(key)
-		ctx, cancel := context.WithTimeout(d.ctx, sendTimeout)
-		defer cancel()
-		d.opts.ReportByCall(ctx, a.To, a.Entry)
-	})
-}

@@ -36,7 +36,7 @@ const maxBundle = 128
 
 // enqueueMessage queues a message, or keeps it for sendBundles.
 func (d *Driver) enqueueMessage(a core.Send) {
-	if d.core.MayBundle(a.Msg) {
+	if a.Msg.MayBundle() {
 		d.bundles[a.To] = append(d.bundles[a.To], a.Msg)
 		return
 	}

@@ -64,46 +64,44 @@ func TestSinceEntry(t *testing.T) {
 	at := func(boot, raw time.Duration) lease.ClockReading { return lease.ClockReading{Boot: boot, Raw: raw} }
 	inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}
 	var st lease.Stamps
-	st.RecordTick(at(10*s, 5*s), inc, 1, 100)
-	st.RecordTick(at(11*s, 6*s), inc, 2, 110)
+	st.StartEntryWait(at(10*s, 5*s), "n1", 100, false)
+	st.StartEntryWait(at(11*s, 6*s), "n1", 110, false)
 	for what, x := range map[string]struct {
 		now   lease.ClockReading
-		boot  ids.Boot
 		index uint64
 		want  time.Duration
 	}{
-		"that tick":                       {at(15*s, 10*s), "a", 110, 4 * s},
-		"an older one":                    {at(15*s, 10*s), "a", 100, 5 * s},
-		"BOOTTIME slewed fast":            {at(16*s, 10*s), "a", 110, 4 * s},
-		"RAW faster":                      {at(15*s, 12*s), "a", 110, 4 * s},
-		"suspended: RAW stood still":      {at(500*s, 7*s), "a", 110, s},
-		"a clock that went back":          {at(5*s, 7*s), "a", 110, 0},
-		"another boot":                    {at(15*s, 10*s), "b", 110, 0},
-		"a tick that was never seen here": {at(15*s, 10*s), "a", 111, 0},
-		"no tick":                         {at(15*s, 10*s), "a", 0, -1},
+		"that entry":                        {at(15*s, 10*s), 110, 4 * s},
+		"an older one":                      {at(15*s, 10*s), 100, 5 * s},
+		"BOOTTIME slewed fast":              {at(16*s, 10*s), 110, 4 * s},
+		"RAW faster":                        {at(15*s, 12*s), 110, 4 * s},
+		"suspended: RAW stood still":        {at(500*s, 7*s), 110, s},
+		"a clock that went back":            {at(5*s, 7*s), 110, 0},
+		"an entry that was never seen here": {at(15*s, 10*s), 111, 0},
+		"no entry":                          {at(15*s, 10*s), 0, -1},
 	} {
-		if got := st.SinceEntry(x.now, "n1", x.boot, x.index); got != x.want {
+		if got := st.SinceEntry(x.now, x.index); got != x.want {
 			t.Errorf("%s: %v, want %v", what, got, x.want)
 		}
 	}
-	if got := st.SinceEntry(at(19*s, 13*s), "n1", "a", 111); got != 3*s {
+	if got := st.SinceEntry(at(19*s, 13*s), 111); got != 3*s {
 		t.Errorf("age of an unknown entry = %v, want 3s since the first query", got)
 	}
 	st.DiscountStall(20*s, 2*s)
-	if got := st.SinceEntry(at(20*s, 15*s), "n1", "a", 110); got != 7*s {
+	if got := st.SinceEntry(at(20*s, 15*s), 110); got != 7*s {
 		t.Errorf("age after discounting a 2s stall = %v, want 7s", got)
 	}
-	if got := st.SinceEntry(at(20*s, 15*s), "n1", "a", 111); got != 3*s {
+	if got := st.SinceEntry(at(20*s, 15*s), 111); got != 3*s {
 		t.Errorf("age of an unknown entry after discounting a 2s stall = %v, want 3s", got)
 	}
 	// A restarted process has none of its predecessor's stamps (rule 12).
 	var restarted lease.Stamps
-	if got := restarted.SinceEntry(at(100*s, 100*s), "n1", "a", 110); got != 0 {
+	if got := restarted.SinceEntry(at(100*s, 100*s), 110); got != 0 {
 		t.Errorf("age in a restarted process = %v, want 0", got)
 	}
 	// A stamp without a log index is never used as evidence.
 	restarted.RecordGrant(100*s, inc, 3)
-	if got := restarted.SinceEntry(at(200*s, 200*s), "n1", "a", 120); got != 0 {
+	if got := restarted.SinceEntry(at(200*s, 200*s), 120); got != 0 {
 		t.Errorf("age from a stamp without an index = %v, want 0", got)
 	}
 }
@@ -112,14 +110,14 @@ func TestSinceEntry(t *testing.T) {
 func TestRetainWaits(t *testing.T) {
 	var st lease.Stamps
 	for i := range uint64(1000) {
-		st.SinceEntry(lease.ClockReading{Boot: time.Second, Raw: time.Second}, "n1", "a", i+1)
+		st.SinceEntry(lease.ClockReading{Boot: time.Second, Raw: time.Second}, i+1)
 	}
 	later := lease.ClockReading{Boot: time.Minute, Raw: time.Minute}
 	st.RetainWaits(map[uint64]bool{1: true})
-	if got := st.SinceEntry(later, "n1", "a", 1); got != 59*time.Second {
+	if got := st.SinceEntry(later, 1); got != 59*time.Second {
 		t.Errorf("age of the oldest entry = %v, want 59s", got)
 	}
-	if got := st.SinceEntry(later, "n1", "a", 1000); got != 0 {
+	if got := st.SinceEntry(later, 1000); got != 0 {
 		t.Errorf("age of a forgotten entry = %v, want 0", got)
 	}
 }
@@ -157,15 +155,15 @@ func TestRecordIntent(t *testing.T) {
 		}
 		st.DiscountStall(9*s, x.late)
 		st.StartEntryWait(at(10*s, 6*s), "n1", 77, x.leads)
-		if got := st.SinceEntry(at(20*s, 16*s), "n1", "a", 77); got != x.want {
+		if got := st.SinceEntry(at(20*s, 16*s), 77); got != x.want {
 			t.Errorf("%s: %v, want %v", name, got, x.want)
 		}
-		if got := st.SinceEntry(at(20*s, 6*s), "n1", "a", 77); got != max(0, x.want-10*s)+x.late/2 {
+		if got := st.SinceEntry(at(20*s, 6*s), 77); got != max(0, x.want-10*s)+x.late/2 {
 			t.Errorf("%s, with a stalled raw clock: got %v, want %v", name, got, max(0, x.want-10*s)+x.late/2)
 		}
 	}
 	var st lease.Stamps
-	if got := st.SinceEntry(at(20*s, 16*s), "n1", "a", 77); got != 0 {
+	if got := st.SinceEntry(at(20*s, 16*s), 77); got != 0 {
 		t.Errorf("age of an intent that this node never applied = %v, want 0", got)
 	}
 }

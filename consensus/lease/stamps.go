@@ -13,10 +13,7 @@ type stamp struct {
 	k        uint64
 	at       time.Duration
 	adjusted time.Duration // at, moved forward by the stalls of this process
-	// raw is the same moment on CLOCK_MONOTONIC_RAW, and index is the log index of a LeaseTick. Only the waits
-	// for proof use them.
-	raw   time.Duration
-	index uint64
+	raw      time.Duration // the same moment on CLOCK_MONOTONIC_RAW, which only the waits for proof use
 }
 
 // maxStamps limits the number of stamps per node in Stamps.grants. IsReceivingGrants needs those of a whole lease.
@@ -36,8 +33,7 @@ type ClockReading struct {
 type Stamps struct {
 	// grants holds the latest lease grants of each node, oldest first.
 	grants map[ids.Node][]stamp
-	// entries holds the start of the wait for log entries that are not in grants, by index. These are intents,
-	// and LeaseTick entries that this process did not apply itself.
+	// entries holds the start of the wait for each log entry that needs one, by index.
 	entries map[uint64]*stamp
 	// leaderSince is the time since which only this process grants leases. possibleFeeds holds each node's
 	// latest event that may have led to a feed of its watchdog: an accepted renewal or a watchdog declaration.
@@ -46,19 +42,12 @@ type Stamps struct {
 	possibleFeeds map[ids.Node]stamp
 }
 
-// RecordGrant records a lease grant for renewal k that has no log entry. The stamp counts for LeaseAge and
-// IsReceivingGrants, but SinceEntry never uses it as evidence.
+// RecordGrant records a lease grant for renewal k. The stamp counts for LeaseAge and IsReceivingGrants, but is never evidence.
 func (s *Stamps) RecordGrant(now time.Duration, inc ids.Incarnation, k uint64) {
-	s.RecordTick(ClockReading{now, now}, inc, k, 0)
-}
-
-// RecordTick records that this process has applied a lease grant for renewal k in the LeaseTick entry at the
-// given index.
-func (s *Stamps) RecordTick(now ClockReading, inc ids.Incarnation, k, index uint64) {
 	if s.grants == nil {
 		s.grants = map[ids.Node][]stamp{}
 	}
-	m := append(s.grants[inc.Node], stamp{inc: inc, k: k, at: now.Boot, adjusted: now.Boot, raw: now.Raw, index: index})
+	m := append(s.grants[inc.Node], stamp{inc: inc, k: k, at: now, adjusted: now})
 	if len(m) > maxStamps {
 		m = m[len(m)-maxStamps:]
 	}
@@ -122,22 +111,16 @@ func (s *Stamps) StartEntryWait(now ClockReading, n ids.Node, index uint64, lead
 	s.storeWaitStart(index, m)
 }
 
-// SinceEntry returns how long this process has waited for the intent, or the LeaseTick for boot b, at exactly
-// the given log index. The wait for an intent starts as StartEntryWait describes, which may be before the entry
+// SinceEntry returns how long this process has waited for the entry at exactly
+// the given log index. The wait starts as StartEntryWait describes, which may be before the entry
 // was applied. This duration is the evidence for a watchdog or expiry proof. It is the shorter of the times on
 // the two clocks, and excludes stalls of this process. SinceEntry returns -1 if index is 0.
 //
 // If this process did not apply the entry itself, because it has restarted or installed a snapshot, the wait
 // starts with the first call for that index. That is safe because the entry was applied before the call.
-func (s *Stamps) SinceEntry(now ClockReading, n ids.Node, b ids.Boot, index uint64) time.Duration {
+func (s *Stamps) SinceEntry(now ClockReading, index uint64) time.Duration {
 	if index == 0 {
 		return -1
-	}
-	m := s.grants[n]
-	for i := len(m) - 1; i >= 0; i-- {
-		if m[i].inc.Boot == b && m[i].index == index {
-			return m[i].elapsed(now)
-		}
 	}
 	if s.entries[index] == nil {
 		s.storeWaitStart(index, newStamp(now))

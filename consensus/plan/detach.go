@@ -62,9 +62,9 @@ func detachReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Re
 }
 
 // mayAbandonPrimary reports whether the standbys of g should fence a primary that cannot be stopped, because rule 22 does
-// not allow its node to be fenced. Before format 10, that primary would then block every promotion.
+// not allow its node to be fenced.
 func mayAbandonPrimary(s state.State, f Facts, v nodeViews, g *state.Group) bool {
-	return s.Has(state.RuleFormerOwners) && stopFailurePolicy(&s, g) != state.OnStopFailBlock &&
+	return stopFailurePolicy(&s, g) != state.OnStopFailBlock &&
 		fenceExemptionReason(s, f, v, g) != "" && isWantedElsewhere(s, f, v, g)
 }
 

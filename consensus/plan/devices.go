@@ -22,7 +22,7 @@ type DeviceFact struct {
 	// Wait is how long after this check the executor will log in again, if the device rejected its login, and
 	// otherwise 0. Many BMCs block an address after a few rejected logins.
 	Wait time.Duration `json:"wait,omitempty"`
-	// NoAnswer says that the check received no reply at all. Older versions never set it.
+	// NoAnswer says that the check received no reply at all.
 	NoAnswer bool `json:"no_answer,omitempty"`
 	// NoUUID says that the device works, but that only a drill can prove its identity. OK is set once one has.
 	NoUUID bool `json:"no_uuid,omitempty"`

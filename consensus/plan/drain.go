@@ -18,7 +18,7 @@ const longDrain = 30 * time.Minute
 // keeps a group down.
 func drainOps(s state.State, v nodeViews, placements []placement) []Op {
 	d := s.Drain
-	if d.IsZero() || !s.Has(state.RuleDrain) { // A forecast assumes a drain in any format.
+	if d.IsZero() {
 		return nil
 	}
 	op := func(step state.DrainStep, g ids.Group) []Op {

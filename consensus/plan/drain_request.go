@@ -35,8 +35,6 @@ func (d DrainDecision) ReliesOnSurvivors() bool { return d.Refused.IsZero() && d
 func DecideDrain(s state.State, f Facts, q DrainRequest) DrainDecision {
 	d, name := s.Drain, string(q.Node)
 	switch {
-	case !s.Has(state.RuleDrain):
-		return DrainDecision{Refused: s.MissingRuleReason("draining a node", state.RuleDrain)}
 	case q.Entry != 0 && (q.Entry != d.Entry || q.Node != d.Node):
 		return DrainDecision{Refused: reason.New(reason.DrainEnded, "node", name)}
 	case q.Entry != 0 && d.SuspendedFor != "": // Every further attempt would cause another outage.

@@ -108,7 +108,7 @@ func describeFailureExpiry(s *state.State, conf *state.GroupConfig, f state.Fail
 	switch {
 	case !f.Start:
 		return "a cleanup or the end of the restart period"
-	case conf == nil || conf.MovesBack() || !s.Has(state.RuleFailuresEndWhenRunning):
+	case conf == nil || conf.MovesBack():
 		return "a cleanup"
 	}
 	return "a cleanup, or until the restart period has ended and the group is running"

@@ -112,7 +112,7 @@ func expireAttemptOps(s *state.State, fe *state.Fence, ff FenceFact, x *nodeView
 			ops = append(ops, Op{fmt.Sprintf("end/%d/%d", fe.ID, a.N), state.FenceEnd{
 				Fence:  fe.ID,
 				N:      a.N,
-				Silent: s.Has(state.RulePowerCommandOrder) && x != nil && x.fact.Silent,
+				Silent: x != nil && x.fact.Silent,
 				Report: fencing.Report{
 					Op:       a.Op,
 					Outcome:  fencing.OutcomeExpired,
@@ -144,9 +144,7 @@ func nextFenceOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fe
 		}
 	}
 	if ev, ok := powerOffEvidence(s, ff, x, fe); ok {
-		if s.Has(state.RuleTimedByEntries) {
-			ev.Waited = ff.SinceProof
-		}
+		ev.Waited = ff.SinceProof
 		if drainedFor(ff, x, fe) >= fe.Drain && isTargetQuiet(s, x, fe) && !survivedPowerOff(s, x, fe, ev.Attempt) {
 			return confirm(ev)
 		}
@@ -269,10 +267,8 @@ func staleReadingDevice(s state.State, ff FenceFact, fe *state.Fence) string {
 	if n == 0 || !fe.ProvesOff(fe.Attempts[n-1]) {
 		return ""
 	}
-	if _, first := readingSpan(s, ff, fe.Target.Node, fe.OffProofsForLevel(fe.Attempts[n-1].N)); first != "" {
-		return first
-	}
-	return s.DeviceWithStaleOffReading(fe, fe.Attempts[n-1].N)
+	_, first := readingSpan(s, ff, fe.Target.Node, fe.OffProofsForLevel(fe.Attempts[n-1].N))
+	return first
 }
 
 // readingSpan returns an upper bound on the time between the "off" readings of one level's fence devices,
@@ -280,9 +276,9 @@ func staleReadingDevice(s state.State, ff FenceFact, fe *state.Fence) string {
 //
 // It returns 0 and the device to read again if that time is too long, if a device may have been switched on
 // again, or if another leader began one of the attempts, so that its time is unknown. It returns 0 and "" if
-// there are fewer than two readings or format 8 is not enabled.
+// there are fewer than two readings.
 func readingSpan(s state.State, ff FenceFact, target ids.Node, readings []state.Attempt) (d time.Duration, first string) {
-	if len(readings) < 2 || !s.Has(state.RuleParallelPowerOff) {
+	if len(readings) < 2 {
 		return 0, ""
 	}
 	for _, a := range readings {

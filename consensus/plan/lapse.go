@@ -71,7 +71,7 @@ func unawareOwnerWait(s state.State, g *state.Group) time.Duration {
 // if everything that the owner may be running expires automatically, and the owner is lost, is being fenced or
 // cannot stop the group.
 func addressLapseReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
-	if !s.Has(state.RuleAddressExpiry) || s.IsUnmanaged(g) {
+	if s.IsUnmanaged(g) {
 		return reason.Reason{}
 	}
 	switch g.Proof().Kind {
@@ -103,7 +103,7 @@ func reliesOnlyOnExpiry(s state.State, f Facts, v nodeViews, inc ids.Incarnation
 	if needsFenceDespiteStandbys(s, f, v, inc) {
 		return false
 	}
-	return s.Has(state.RuleAddressExpiry) && (nc == nil || len(nc.Fence) == 0) && s.OwnsOnlyExpiringGroups(inc.Node, inc.Boot)
+	return (nc == nil || len(nc.Fence) == 0) && s.OwnsOnlyExpiringGroups(inc.Node, inc.Boot)
 }
 
 // lapseWaitReason describes the progress of the wait for a group's addresses to expire.

@@ -39,13 +39,13 @@ func (c *situation) acceptsSlowOrFullDisk(verdict Verdict) bool {
 
 // acceptsQuarantine accepts a quarantined node, which may fail again, but without which the group would not run at all.
 func (c *situation) acceptsQuarantine(verdict Verdict) bool {
-	return verdict.Reason.Code == reason.NodeQuarantined && c.s.Has(state.RuleLastResort)
+	return verdict.Reason.Code == reason.NodeQuarantined
 }
 
 // acceptsRestartLimit accepts a node on which the group exceeded its restart limit, once restartLimitRetryDelay has passed,
 // because the cause may have gone away.
 func (c *situation) acceptsRestartLimit(verdict Verdict) bool {
-	if verdict.Reason.Code != reason.FailedOften || !c.s.Has(state.RuleLastResort) || c.f.restartLimitRetryDelay(c.group) != 0 {
+	if verdict.Reason.Code != reason.FailedOften || c.f.restartLimitRetryDelay(c.group) != 0 {
 		return false
 	}
 	excluded := c.furtherExclusion(verdict.Node)

@@ -118,7 +118,7 @@ func assessNodes(s state.State, f Facts) nodeViews {
 		}
 		if v.lost {
 			v.lostReason = withLeaderlessTime(v.lostReason, f, fact, t)
-			if v.lostReason.Code != reason.LostLease && s.GrantsLeasesByRounds() && fact.hasRenewedWithin(fact.Age-t.Dead) {
+			if v.lostReason.Code != reason.LostLease && fact.hasRenewedWithin(fact.Age-t.Dead) {
 				// Its heartbeats were blocked before it failed, so their age is not that of the outage.
 				v.lostReason = v.lostReason.With("renewed", formatDuration(fact.TickAge))
 			}
@@ -202,7 +202,7 @@ func detectLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Ti
 	}
 	tick := fact.TickAge
 	switch {
-	case tick < 0 && s.GrantsLeasesByRounds() && f.Settled < t.Dead/2:
+	case tick < 0 && f.Settled < t.Dead/2:
 		tick = f.Settled // A new leader has granted no renewal yet, and a live node will answer it soon.
 	case tick < 0:
 		tick = f.Uptime // There has been no renewal since this process could first have granted one.

@@ -58,9 +58,7 @@ func timeToBegin(s *state.State, g *state.Group) time.Duration {
 	return g.HeldStart
 }
 
-func pendingRestart(s *state.State, g *state.Group) uint64 {
-	return indexIf(s.Has(state.RuleRestartEnd), g.RestartAt)
-}
+func pendingRestart(s *state.State, g *state.Group) uint64 { return g.RestartAt }
 
 func restartsAfterFailure(g *state.Group) bool {
 	return slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })

@@ -34,7 +34,7 @@ func isPowerOffWorthRisking(s *state.State, f Facts, n ids.Node) bool {
 // mayHavePoweredOff reports whether fence fe finished powering its machine off after the given later incarnation had
 // announced itself. That explains why a fence of that incarnation found the machine already off.
 func mayHavePoweredOff(s *state.State, fe *state.Fence, later ids.Incarnation) bool {
-	return s.Has(state.RulePowerReturn) && slices.ContainsFunc(fe.Attempts, func(a state.Attempt) bool {
+	return slices.ContainsFunc(fe.Attempts, func(a state.Attempt) bool {
 		return reportsOff(a) && didPowerOff(a) && a.End > later.Gen
 	})
 }
@@ -42,7 +42,7 @@ func mayHavePoweredOff(s *state.State, fe *state.Fence, later ids.Incarnation) b
 // awaitsPowerOn reports whether a fence will power node n on, now or when its pending power-off has expired. The
 // machine is then not left off, even if a later fence found it already off.
 func awaitsPowerOn(s *state.State, n ids.Node) bool {
-	if !s.Has(state.RulePowerReturn) || s.Node(n) == nil || isConfirmedDownByOperator(s, s.Node(n)) {
+	if s.Node(n) == nil || isConfirmedDownByOperator(s, s.Node(n)) {
 		return false
 	}
 	return slices.ContainsFunc(s.Fences, func(fe state.Fence) bool {

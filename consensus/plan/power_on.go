@@ -33,7 +33,7 @@ func poweredOffDevices(s *state.State, fe *state.Fence) []string {
 		}
 	}
 	if k := fe.Evidence.Kind; k != state.PowerOff && k != state.ByWatchdog {
-		if n := s.Node(fe.Target.Node); !s.Has(state.RulePowerCommandOrder) || n == nil || n.Up.Boot == fe.Target.Boot {
+		if n := s.Node(fe.Target.Node); n == nil || n.Up.Boot == fe.Target.Boot {
 			return nil
 		}
 		return devices
@@ -86,7 +86,7 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 	}
 	offDevices, rejoined := fe.PoweredOffDevices(), s.HasBootedSincePowerOff(fe)
 	for _, dev := range poweredOffDevices(s, fe) {
-		if slices.Contains(offDevices, dev) && !isSupersededByLaterFence(s, fe, dev) && (!rejoined || s.Has(state.RulePowerOnEachDevice) && fe.HasOtherDevicesInLevel(dev)) {
+		if slices.Contains(offDevices, dev) && !isSupersededByLaterFence(s, fe, dev) && (!rejoined || fe.HasOtherDevicesInLevel(dev)) {
 			tries, _ := powerOnAttempts(fe, dev, 0)
 			return dev, tries
 		}
@@ -169,7 +169,7 @@ func isSafeToWake(s *state.State, fe *state.Fence) bool {
 // device dev, because that fence switched the device off itself or leaves the machine off.
 func isSupersededByLaterFence(s *state.State, fe *state.Fence, dev string) bool {
 	return slices.ContainsFunc(s.Fences, func(o state.Fence) bool {
-		if !s.Has(state.RulePowerCommandOrder) || o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.IsOpen() {
+		if o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.IsOpen() {
 			return false
 		}
 		return o.Evidence.Kind == state.Human || wasAlreadyOff(&o) && !mayHavePoweredOff(s, fe, o.Target) ||

@@ -173,7 +173,7 @@ func checkHeadlines(t *testing.T, pos string, s control.Status) {
 		if (h.Act == control.ActWait) != (h.DeadlineMS > 0) {
 			t.Errorf("%s: %q has urgency %s and a deadline of %d ms", pos, h.Text, h.Act, h.DeadlineMS)
 		}
-		if _, risky := reason.ParseRemedy(h.Action).Split(); len(risky) > 0 {
+		if risky := dangerousCommand.FindString(h.Action); risky != "" {
 			t.Errorf("%s: %q is offered as harmless", pos, risky)
 		}
 	}
@@ -184,3 +184,7 @@ func checkHeadlines(t *testing.T, pos string, s control.Status) {
 		}
 	}
 }
+
+// dangerousCommand matches the commands and settings that can destroy data.
+var dangerousCommand = regexp.MustCompile(`picket (fence confirm|group accept-loss|witness overrule|postgresql (recover|reinit)) |` +
+	`set 'single_node: accepted'|(^|; )set 'identity: trusted'|--accept-loss($|; )`)

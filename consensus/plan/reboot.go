@@ -18,7 +18,7 @@ func rebootEvidenceProblem(s *state.State, x *nodeView, fe *state.Fence) string 
 // of the new boot is expected to confirm the fence, or if the new boot is present and powering it off is
 // unnecessary or impossible.
 func shouldDeferPowerOff(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) bool {
-	if s.Has(state.RuleFenceAfterReboot) && rebootEvidenceProblem(&s, x, fe) != "" {
+	if rebootEvidenceProblem(&s, x, fe) != "" {
 		// The watchdog bound will confirm the fence without another reboot.
 		watchdogPending := fe.Bound > 0 && !watchdogBoundElapsed(fe, f.fence(fe.ID))
 		return x.self || watchdogPending || powerOffSkipReason(s, v, x, fe) != ""
@@ -61,7 +61,7 @@ func hasTrustedLevel(fe *state.Fence) bool {
 // survivedPowerOff reports whether a later boot that was already up when the attempt read "off" is still
 // sending heartbeats. If so, the device powered off a different machine.
 func survivedPowerOff(s state.State, x *nodeView, fe *state.Fence, attempt int) bool {
-	if !s.Has(state.RuleFenceAfterReboot) || x.node.Up.Boot == fe.Target.Boot {
+	if x.node.Up.Boot == fe.Target.Boot {
 		return false
 	}
 	for _, a := range fe.Attempts {
@@ -85,7 +85,7 @@ func (x *nodeView) isNewestBootHeard() bool {
 // beginning of attempt a and its report. The report can be delayed by a loss of quorum. It is then unknown
 // whether the power-off or the boot came first, so the attempt must be repeated.
 func racedWithReboot(s state.State, x *nodeView, fe *state.Fence, a state.Attempt) bool {
-	return s.Has(state.RuleFenceAfterReboot) && x != nil && x.node.Up.Boot != fe.Target.Boot && a.End != 0 &&
+	return x != nil && x.node.Up.Boot != fe.Target.Boot && a.End != 0 &&
 		a.Begin < x.node.Up.Gen && x.node.Up.Gen <= a.End && x.isNewestBootHeard()
 }
 
@@ -93,7 +93,7 @@ func racedWithReboot(s state.State, x *nodeView, fe *state.Fence, a state.Attemp
 // earlier boot. Another node must become leader to do that.
 func mustYieldLeadershipForPowerOff(s state.State, v nodeViews, x *nodeView) bool {
 	for i := range s.Fences {
-		if fe := &s.Fences[i]; fe.IsOpen() && fe.Target.Node == x.node.Name && s.Has(state.RuleFenceAfterReboot) && !s.IsFenceSuspended(fe) &&
+		if fe := &s.Fences[i]; fe.IsOpen() && fe.Target.Node == x.node.Name && !s.IsFenceSuspended(fe) &&
 			rebootEvidenceProblem(&s, x, fe) != "" && powerOffSkipReason(s, v, x, fe) == "" {
 			return true
 		}
@@ -111,14 +111,12 @@ func rebootWaitReason(s state.State, f Facts, v nodeViews, x *nodeView, fe *stat
 	if why == "" {
 		return reason.Reason{}
 	}
-	if s.Has(state.RuleFenceAfterReboot) {
-		if skip := powerOffSkipReason(s, v, x, fe); skip != "" {
-			why += "; " + skip
-		} else if p := powerOffWaitReason(s, f, v, fe, groups); p.Code == reason.FenceUnproven {
-			why += "; its fence device has not confirmed it yet either: " + p.Get("why")
-		} else {
-			why += "; picket is powering the node off and on to confirm it"
-		}
+	if skip := powerOffSkipReason(s, v, x, fe); skip != "" {
+		why += "; " + skip
+	} else if p := powerOffWaitReason(s, f, v, fe, groups); p.Code == reason.FenceUnproven {
+		why += "; its fence device has not confirmed it yet either: " + p.Get("why")
+	} else {
+		why += "; picket is powering the node off and on to confirm it"
 	}
 	return reason.New(reason.RebootUnproven, "node", string(fe.Target.Node), "why", why, "groups", groups)
 }

@@ -32,7 +32,7 @@ func stopFailureFenceReason(s state.State, f Facts, v nodeViews, inc ids.Incarna
 		if g.Epoch == 0 || !g.Owner.SameBoot(inc) {
 			continue
 		}
-		if g.Proof().NeedsOnlyTime() && s.Has(state.RuleAddressExpiry) {
+		if g.Proof().NeedsOnlyTime() {
 			continue // Address expiry ends the ownership without fencing.
 		}
 		if why := stopFailureReason(s, f, g); !why.IsZero() && fenceExemptionReason(s, f, v, g) == "" {
@@ -196,7 +196,7 @@ func (x *nodeView) isFitFor(s state.State, g *state.Group) bool {
 	if len(s.Replicas) > 0 && !(&placement{group: g, conf: conf}).replicaExclusion(&s, x.node.Name).IsZero() {
 		return false
 	}
-	return (s.Has(state.RuleLastResort) || s.QuarantineReason(x.node).IsZero()) && x.unfinishedStopExclusion(&s, conf).IsZero()
+	return x.unfinishedStopExclusion(&s, conf).IsZero()
 }
 
 // constraintsAdmit reports whether the constraints and the group limit would let a group run on node n after a failover. Fencing is

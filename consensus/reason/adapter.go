@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// This file interprets text that has no structure: the errors of resources and fence devices, the sentences in the Raft
-// log, and the messages of older nodes. No other code may base a decision on wording.
+// This file interprets text that has no structure: the errors of resources and fence devices, and the sentences in the Raft
+// log. No other code may base a decision on wording.
 
 // remedyPrefixes lists the beginnings of the commands that a resource may suggest in an error message, after
 // the cause and a colon.
@@ -89,9 +89,9 @@ func ParseIdentityConflict(message string) (conflict, remedy string) {
 }
 
 // AwaitsRestartedBMC reports whether the error of a fencing attempt says that it only waits until a restarted BMC can be
-// trusted. The Raft log has that fact only as text. The second wording is that of versions up to 0.2.0.
+// trusted. The Raft log has that fact only as text.
 func AwaitsRestartedBMC(message string) bool {
-	return strings.Contains(message, "the wait for a reliable status") || strings.Contains(message, "it is believed once it has answered")
+	return strings.Contains(message, "the wait for a reliable status")
 }
 
 // ParseChange interprets a sentence in which the Raft log describes a configuration change. It reports whether the change
@@ -101,24 +101,6 @@ func ParseChange(sentence, group string) (concernsGroup, mayCauseFailure bool) {
 	isHarmless := slices.ContainsFunc([]string{" is new", " client_check", "(client_check)", " before a planned stop"},
 		func(suffix string) bool { return strings.HasSuffix(sentence, suffix) })
 	return concernsGroup, concernsGroup && (!isHarmless || strings.Contains(sentence, " is removed, "))
-}
-
-var riskyCommandPattern = regexp.MustCompile(`picket (fence confirm|group accept-loss|witness overrule|postgresql (recover|reinit)) |` +
-	`set 'single_node: accepted'|^set 'identity: trusted'|--accept-loss$`)
-
-// ParseRemedy converts the advice of a node before version 0.4.0, which is one sentence.
-func ParseRemedy(advice string) (steps Remedy) {
-	for clause := range strings.SplitSeq(advice, clauseSeparator) {
-		isRisky, last := riskyCommandPattern.MatchString(clause), len(steps)-1
-		switch {
-		case clause == "":
-		case last >= 0 && !isRisky && !steps[last].DestroysData: // The semicolon may be part of a shell command.
-			steps[last].Text += clauseSeparator + clause
-		default:
-			steps = append(steps, Step{Text: clause, DestroysData: isRisky})
-		}
-	}
-	return steps
 }
 
 var (

@@ -7,7 +7,7 @@ import (
 
 // catalogue holds every entry. In a text, a semicolon separates statements that may be printed on lines of their own.
 // It is sorted by code during package initialization and is read-only afterward.
-var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, slotCatalogue, unsafeSetupCatalogue, []definition{
+var catalogue = mergeSorted(logCatalogue, databaseCatalogue, backupCatalogue, slotCatalogue, unsafeSetupCatalogue, migrationCatalogue, []definition{
 	{ResourceAcquiring, Info, Informs, "acquiring {what}", nil},
 	{ResourceAcquired, Info, Informs, "acquired {what} in {ms} ms", nil},
 	{ResourceReleasing, Info, Informs, "releasing {what}", nil},

@@ -237,7 +237,7 @@ func TestEveryCodeHasTraits(t *testing.T) {
 func TestDangerousCommandsAreMarked(t *testing.T) {
 	for _, e := range reason.All() {
 		harmless, _ := reason.New(e.Code).Remedy().Split()
-		if _, risky := reason.ParseRemedy(harmless.String()).Split(); len(risky) > 0 {
+		if risky := dangerousCommand.FindString(harmless.String()); risky != "" {
 			t.Errorf("%s: %q is not marked as risky", e.Code, risky)
 		}
 	}
@@ -255,3 +255,7 @@ func TestArgumentsStayText(t *testing.T) {
 		t.Errorf("remedy = %v, want %v", got, want)
 	}
 }
+
+// dangerousCommand matches the commands and settings that can destroy data.
+var dangerousCommand = regexp.MustCompile(`picket (fence confirm|group accept-loss|witness overrule|postgresql (recover|reinit)) |` +
+	`set 'single_node: accepted'|(^|; )set 'identity: trusted'|--accept-loss($|; )`)

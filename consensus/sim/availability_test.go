@@ -74,7 +74,7 @@ var availabilityMutants = []mutant{
 	{"availability: a reload lets the addresses of an unmanaged group expire", []sourceEdit{
 		{"core/owner_expiry.go", "if !l.leftover || g.Phase", "if true || g.Phase"}}, caughtByAvailability},
 	{"availability: the report of a former primary blocks a renamed group", []sourceEdit{
-		{"state/cmd_config_set.go", "if !c.has(RuleEpochFollowsReplica) ||", "if true ||"},
+		{"state/cmd_config_set.go", "if !c.has(ruleEpochFollowsReplica) ||", "if true ||"},
 		{"state/replicas_primary.go", "if s.IsFormerPrimary(x.Resource, c.Node, c.Boot) {", "if false {"}}, caughtByAvailability},
 	{"availability: a node that cannot stop a renamed group is not fenced", []sourceEdit{
 		{"plan/stop_failure.go", "if conf != nil && conf.Resource(r.ID) != nil {", "if true {"}}, caughtByPlan},
@@ -85,7 +85,7 @@ var availabilityMutants = []mutant{
 	{"sick nodes: an owner whose addresses have expired keeps its group", []sourceEdit{
 		{"core/owner_activity.go", "if age > minReportedSilence &&", "if false && age > 0 &&"}}, caughtByAvailability},
 	{"sick nodes: only a start and a stop have a deadline", []sourceEdit{
-		{"plan/orders.go", "s.Has(state.RuleRestartEnd), g.RestartAt", "false, g.RestartAt"},
+		{"plan/orders.go", "{ return g.RestartAt }", "{ return 0 }"},
 		{"plan/orders.go", "why := unattendedFailure(s, f, g); !why.IsZero()", "why := unattendedFailure(s, f, g); false"}}, "TestUnattendedFailureMovesTheGroup"},
 	{"sick nodes: an owner whose disk hangs is not told to stop", []sourceEdit{
 		{"core/notices.go", "if n.Session != c.opt.Session ||", "if true ||"}}, "TestUnreachedOwnerIsTold"},

@@ -31,7 +31,7 @@ type processAudit struct {
 
 // auditSend records outgoing renewals and lease grants, and checks the lease grants.
 func (w *World) auditSend(p *process, a core.Send) {
-	if r := a.Msg.Renewed; r != nil && p.raft.st.GrantsLeasesByRounds() {
+	if r := a.Msg.Renewed; r != nil {
 		w.checkLeaseGrant(p, *r)
 		w.recordLeaseGrant(r.Inc, r.K)
 		w.fireEventCallback("state.Lease")
@@ -241,16 +241,11 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	case state.NodeQuarantine:
 		w.stats.Quarantined++
 	case state.NodeUp:
-		if st.AvailableFormatUpgrade() != 0 && !w.opt.Format8 {
+		if st.AvailableFormatUpgrade() != 0 && !w.opt.Unfinalized && w.opt.SkippedFormat == 0 {
 			w.finalizeUpgrade()
 		}
 		w.checkNotMarkedForFencing(old, index, cmd.Node, cmd.Boot, "announces itself")
 		w.checkDrilledIdentity(old, st, index, cmd)
-	case state.LeaseTick:
-		for _, t := range r.Accepted {
-			w.checkNotMarkedForFencing(old, index, t.Inc.Node, t.Inc.Boot, "is given a tick")
-			w.recordLeaseGrant(t.Inc, t.K)
-		}
 	case state.FenceIntent:
 		w.stats.Fences++
 		if cmd.Operator == "" && len(old.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0 {

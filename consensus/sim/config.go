@@ -88,11 +88,13 @@ func sortGroups(c *state.Config) {
 	slices.SortFunc(c.Groups, func(a, b state.GroupConfig) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// daemonVersion returns the version that the machine's current process announces. With Options.Older, the first
-// process on each machine supports only log format 1.
+// daemonVersion returns the version that the machine's current process announces.
 func (w *World) daemonVersion(m *machine) string {
-	if w.opt.Older && m.startCounter == 1 {
-		return "sim"
+	switch {
+	case m.hasOutdatedProgram:
+		return fmt.Sprintf("sim+format%d", w.opt.SkippedFormat)
+	case w.opt.Older && m.startCounter == 1:
+		return fmt.Sprintf("sim+format%d", state.OldestWorkingFormat)
 	}
 	return state.VersionWithFormat("sim")
 }
@@ -127,9 +129,11 @@ func (w *World) bootstrapLog() {
 		log = append(log, entry{cmd: b})
 	}
 	switch {
-	case w.opt.Format8:
-		add(state.Raise{To: 8})
-	case !w.opt.Older:
+	case w.opt.SkippedFormat != 0:
+		add(state.Raise{To: w.opt.SkippedFormat})
+	case w.opt.Unfinalized, w.opt.Older:
+		add(state.Raise{To: state.OldestWorkingFormat})
+	default:
 		add(state.Raise{To: state.Format})
 	}
 	for i, m := range w.machines {

@@ -152,7 +152,7 @@ func (w *World) checkAcceptLossAdvice(p *process, why reason.Reason, advised *ma
 		return m.proc != nil && c != nil && c.Boot == m.boot && c.After == s.Group(dataGroup).LastEpoch &&
 			(c.Is == state.CopyLost) == (m.db.damage != "") && c.Is != state.CopyFailed && c.Is != state.CopyStopped
 	}
-	if !s.Has(state.RuleReplicaPosition) || s.Index != w.ledger.head.Index || advised.db.damage != "" && !reported(advised) {
+	if s.Index != w.ledger.head.Index || advised.db.damage != "" && !reported(advised) {
 		return // Status does not have the information to give better advice.
 	}
 	for _, o := range w.machines {

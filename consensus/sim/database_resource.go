@@ -181,7 +181,7 @@ type inSyncChange struct {
 func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 	w, v := p.m.w, plan.View
 	intact := p.m.db.damage == ""
-	if intact && !v.Node(v.Self).Complete && v.Has(state.RuleOwnerRejoinsInSyncSet) {
+	if intact && !v.Node(v.Self).Complete {
 		return &inSyncChange{plan.IncludeEntry(v.Self, v), func() {}}
 	}
 	for _, n := range v.Nodes {
@@ -245,7 +245,7 @@ func (p *process) promote(a core.Run) string {
 // the removal of the standbys that lack the rest from the in-sync set, without waiting for the commit.
 func (p *process) demote() {
 	w, plan := p.m.w, p.keeper.plan()
-	if primary := p.m.db.primary; primary != nil && !primary.byHand && plan.View.Epoch == primary.epoch && plan.View.Has(state.RuleWALRequests) {
+	if primary := p.m.db.primary; primary != nil && !primary.byHand && plan.View.Epoch == primary.epoch {
 		w.clients.switchover, w.clients.demotedBy = primary.epoch, p
 		for _, n := range plan.View.Nodes {
 			switch m := w.machine(n.Name); {

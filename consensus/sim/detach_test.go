@@ -14,7 +14,7 @@ func detachWorldOptions(seed uint64) Options {
 	if seed%4 == 3 {
 		o = ReplicaOptions(seed, defaultStore)
 	}
-	o.Detach, o.Expiry, o.Async, o.Format8 = true, true, false, false
+	o.Detach, o.Expiry, o.Async, o.Unfinalized = true, true, false, false
 	o.NoFence = seed/4%3 != 2
 	o.Watchdog = o.Watchdog && !o.NoFence
 	return o

@@ -36,7 +36,7 @@ func (a expiringAddresses) forget(r ids.Resource) {
 // maxKernelDelay is the longest time by which the kernel may be late in removing an expired address.
 const maxKernelDelay = time.Second
 
-// addAddressExpiry applies Options.Expiry to c. Once log format 7 is enabled, it gives a lifetime to the
+// addAddressExpiry applies Options.Expiry to c. Except in the first configuration, it gives a lifetime to the
 // resources of every group that consists only of addresses and reserved disks. With Options.NoFence, it also
 // removes all fence devices.
 func (w *World) addAddressExpiry(c *state.Config) {
@@ -48,7 +48,7 @@ func (w *World) addAddressExpiry(c *state.Config) {
 			c.Nodes[i].Fence = nil
 		}
 	}
-	if !w.ledger.head.Has(state.RuleAddressExpiry) && !w.opt.Detach {
+	if w.ledger.head.Index == 0 && !w.opt.Detach {
 		return
 	}
 	for i := range c.Groups {
@@ -78,10 +78,10 @@ func (w *World) addAddressExpiry(c *state.Config) {
 	}
 }
 
-// reapplyConfigAfterUpgrade applies the base configuration again after the log format was raised, because earlier
-// formats cannot store address lifetimes.
+// reapplyConfigAfterUpgrade applies the base configuration again after the log format was raised, so that
+// running addresses get their lifetimes.
 func (w *World) reapplyConfigAfterUpgrade() {
-	if w.opt.Expiry && w.ledger.head.Has(state.RuleAddressExpiry) {
+	if w.opt.Expiry {
 		w.after(w.randomDuration(0, 3*time.Second), func() { w.applyConfig(w.baseConfig()) })
 	}
 }

@@ -9,7 +9,7 @@ var alertMutants = []mutant{
 	{"alerts: a held-back resolution hides a new outage", []sourceEdit{
 		{alertsDir + "compose/damping.go", "return isNewCause || lasted >= recurrenceDelay || x.wasUrgent && lasted >= urgentRecurrenceDelay", "return lasted < 0"}}, caughtByAlerts},
 	{"alerts: a new outage joins an incident that is already open", []sourceEdit{
-		{alertsDir + "compose/parts.go", "cmd.NewIncident && s.Has(state.RuleOutagesPage)", "false"}}, caughtByAlerts},
+		{alertsDir + "compose/parts.go", "func fitToLimits(cmd *state.Alert) {", "func fitToLimits(cmd *state.Alert) {\n\tcmd.NewIncident = false"}}, caughtByAlerts},
 	{"alerts: only the first node reports the loss of the leader", []sourceEdit{
 		{alertsDir + "leaderless.go", "return min(turn, maxTurns)", "return 1000 * turn"}}, caughtByAlerts},
 	{"alerts: flapping leaders report nothing", []sourceEdit{

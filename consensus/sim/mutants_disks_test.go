@@ -3,11 +3,11 @@ package sim
 // diskMutants each remove a rule that keeps a disk from being mounted on two nodes (rule 4).
 var diskMutants = []mutant{
 	{"disks are reserved by mount point only, not by their identity", []sourceEdit{
-		{"state/reserve.go", "\tcase !s.Has(RuleObjectClaims):", "	case true:"},
-		{"state/check_claims.go", "\tif !old.Has(RuleObjectClaims) {", "	if true {"},
-		{"core/owner_disks.go", "\t\tcase !m.st.Has(state.RuleObjectClaims) && !l.keep.allowed:", "		case true:"}}, caughtByAnyWorld},
+		{"state/reserve.go", "\tcase !s.Has(ruleObjectClaims):", "	case true:"},
+		{"state/check_claims.go", "\tif !old.Has(ruleObjectClaims) {", "	if true {"},
+		{"core/owner_disks.go", "\t\tcase l == nil:", "\t\tcase l != nil:\nm.emit(DiskAnswer{Token: a.Token, OK: true})\nreturn true\n\t\tcase l == nil:"}}, caughtByAnyWorld},
 	{"a disk is mounted before the log has assigned it to the owner", []sourceEdit{
-		{"core/owner_disks.go", "\t\tcase !m.st.Has(state.RuleObjectClaims) && !l.keep.allowed:", "		case true:"}}, caughtByAnyWorld},
+		{"core/owner_disks.go", "\t\tcase l == nil:", "\t\tcase l != nil:\nm.emit(DiskAnswer{Token: a.Token, OK: true})\nreturn true\n\t\tcase l == nil:"}}, caughtByAnyWorld},
 	{"a disk claim does not wait for the previous owner to release the disk", []sourceEdit{
 		{"state/cmd_claim_disk.go", "d.Waits = c.s.Reserved().conflictingGroup(g.Name, d.Claims)", "d.Waits = \"\""},
 		{"state/disks.go", "o.group != g.Name && c.ConflictsWith(o.Claim)", "false"}}, caughtByAnyWorld},

@@ -19,7 +19,7 @@ var misconfigurationMutants = []mutant{
 	{"a new boot that does not prove a reboot is never powered off", []sourceEdit{
 		{"plan/reboot.go", "return x.self || watchdogPending || powerOffSkipReason(s, v, x, fe) != \"\"", "return x.self || watchdogPending || true"}}, caughtByAnyWorld},
 	{"a boot that predates the power-off cancels the pending power-on", []sourceEdit{
-		{"state/devices.go", "return !s.Has(RulePowerOnEachDevice) || n.Up.Gen > f.lastPowerOffIndex()", "return true"}}, caughtByAnyWorld},
+		{"state/devices.go", "return !s.Has(rulePowerOnEachDevice) || n.Up.Gen > f.lastPowerOffIndex()", "return true"}}, caughtByAnyWorld},
 	{"heartbeats of a newer boot do not contradict an off reading", []sourceEdit{
 		{"plan/reboot.go", "return x.self || !x.fact.Silent || x.fact.Others", "return false"}}, caughtByAnyWorld},
 }

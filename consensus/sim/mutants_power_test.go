@@ -3,12 +3,12 @@ package sim
 // powerMutants each remove a rule about powering machines off and on. TestPower or a scenario must detect them.
 var powerMutants = []mutant{
 	{"a power-on may overlap with the power-off of another fence", []sourceEdit{
-		{"state/power.go", "if !s.Has(RulePowerCommandOrder) {\n\t\treturn \"\"", "if true {\n		return \"\""},
+		{"state/power.go", "if !s.Has(rulePowerCommandOrder) {\n\t\treturn \"\"", "if true {\n		return \"\""},
 		{"state/evidence.go", "a.Op == fencing.OpOn && a.Device == off.Device && (a.End == 0 || a.End > off.Begin)", "false"}}, caughtByPower},
 	{"a machine that a delayed power-off has hit is not powered on again", []sourceEdit{
 		{"plan/power_on.go", "late := s.LatePowerOff(fe); late != nil", "late := s.LatePowerOff(fe); late != nil && late.N < 0"}}, caughtByPower},
 	{"a new boot that was powered off in place of the fenced boot is not powered on again", []sourceEdit{
-		{"plan/power_on.go", "!s.Has(state.RulePowerCommandOrder) || n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, caughtByAnyWorld},
+		{"plan/power_on.go", "n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, caughtByAnyWorld},
 	{"pending power-off: a group with data is granted", []sourceEdit{
 		{"state/power_last_resort.go", "isBeingFenced || holdsData(resources)", "isBeingFenced"}}, caughtByAnyWorld},
 	{"pending power-off: an address waits although no other node can serve", []sourceEdit{

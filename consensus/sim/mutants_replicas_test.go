@@ -16,7 +16,7 @@ var replicaMutants = []mutant{
 	{"replicas: a group is released before a lagging standby has left the in-sync set", []sourceEdit{
 		{"core/replica_requests.go", "return needed && cmd.Epoch == epoch", "return false && needed && cmd.Epoch == epoch"}}, caughtByReplicas},
 	{"replicas: an owner cannot return to the in-sync set", []sourceEdit{
-		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.has(RuleOwnerRejoinsInSyncSet)", "false"}}, caughtByReplicas},
+		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.has(ruleOwnerRejoinsInSyncSet)", "false"}}, caughtByReplicas},
 	{"replicas: a failover waits for every replica report without a timeout", []sourceEdit{
 		{"plan/placement.go", "c.f.outage(g).Unowned >= ReplicaReportTimeout", "false"}}, caughtByPlan},
 	{"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive", []sourceEdit{

@@ -159,4 +159,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, primaryChoiceMutants, singleInstanceMutants, detachMutants, availabilityMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants, deadlineMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, storageDrainMutants, isolationMutants, poolMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)
+	migrationMutants, stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, storageDrainMutants, isolationMutants, poolMutants, statusMutants, alertMutants, clientCheckMutants, unreachedMutants)

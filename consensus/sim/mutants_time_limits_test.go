@@ -4,16 +4,16 @@ package sim
 // which node (see state/expiry.go).
 var timeWindowMutants = []mutant{
 	{"the restart window is measured with the wall clock", []sourceEdit{
-		{"state/failure.go", "\tif c.has(RuleTimedByEntries) {\n\t\tf.Recent", "	if false {\n		f.Recent"},
-		{"state/failure.go", "if stays || c.has(RuleTimedByEntries) {", "if stays {"},
-		{"state/format.go", "if s.Has(RuleTimedByEntries) && hasWallClockTimes ||", "if false ||"}}, caughtByAnyWorld},
+		{"state/failure.go", "\tif c.has(ruleTimedByEntries) {\n\t\tf.Recent", "	if false {\n		f.Recent"},
+		{"state/failure.go", "if stays || c.has(ruleTimedByEntries) {", "if stays {"},
+		{"state/format.go", "if s.Has(ruleTimedByEntries) && hasWallClockTimes ||", "if false ||"}}, caughtByAnyWorld},
 	{"the leader never expires the failures of a group", []sourceEdit{
 		{"plan/expiry.go", "if f.pendingExpiryAge(e.Entry) < e.For {", "if f.pendingExpiryAge(e.Entry) < e.For || e.Group != \"\" {"}}, caughtByAnyWorld},
 	{"a site-wide power failure counts toward the quarantine of each node", []sourceEdit{
 		{"state/crash.go", "		alone = false\n", ""},
 		{"state/crash.go", "		o.Falls[last].Alone = false\n", ""}}, caughtByAnyWorld},
 	{"a quarantined node is not used as the last resort", []sourceEdit{
-		{"plan/last_resort.go", "verdict.Reason.Code == reason.NodeQuarantined && c.s.Has(state.RuleLastResort)", "false"}}, caughtByAnyWorld},
+		{"plan/last_resort.go", "verdict.Reason.Code == reason.NodeQuarantined", "false"}}, caughtByAnyWorld},
 	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{
 		{"core/leader_facts.go", "Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, caughtByCore},
 	{"an unconfirmed configuration waits again from the start after every restart", []sourceEdit{

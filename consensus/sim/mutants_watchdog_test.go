@@ -33,7 +33,7 @@ var watchdogMutants = []mutant{
 	{"a boot that is marked for fencing is still granted a lease", []sourceEdit{
 		{"core/leader_leases.go", " && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)", ""}}, caughtByCore},
 	{"a LeaseTick entry still grants a lease after the switch to rounds", []sourceEdit{
-		{"state/cmd_lease_tick.go", "\tif c.has(RuleLeaseRounds) {", "	if false {"}}, caughtByState},
+		{"state/cmd_lease_tick.go", "\tif c.has(ruleLeaseRounds) {", "	if false {"}}, caughtByState},
 	{"a follower measures the bound from its last renewal record instead of the intent", []sourceEdit{
 		{"lease/stamps.go", "	if leads {\n		m = ", "	if true {\n		m = "}}, caughtByLease},
 	{"a leader measures the bound from its own renewal records for an earlier leader's intent", []sourceEdit{

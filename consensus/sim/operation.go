@@ -7,7 +7,6 @@ import (
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -93,10 +92,9 @@ func (op *operation) finish(err string) {
 
 // runningResource describes a resource that is running on a machine.
 type runningResource struct {
-	group         ids.Group
-	epoch         ids.Epoch
-	disk          int  // number of the shared disk that it has mounted, or 0
-	claimsEnabled bool // whether the log format had disk claims when it started
+	group ids.Group
+	epoch ids.Epoch
+	disk  int // number of the shared disk that it has mounted, or 0
 	// reserved is set if the disk rejects this mount once another owner has registered.
 	reserved bool
 	// volumeDisks lists the disks of a volume group.
@@ -210,14 +208,13 @@ func (p *process) applyOp(a core.Run) string {
 			m.addrs.forget(r.Resource)
 		}
 		m.running[r.Resource] = &runningResource{
-			group:         r.Group,
-			epoch:         r.Epoch,
-			disk:          diskNumber(a.Resource),
-			claimsEnabled: p.raft.st.Has(state.RuleObjectClaims),
-			reserved:      a.Resource.ReservesDisk() && a.Resource.RenewalLifetime() > 0,
-			volumeDisks:   volumeDisks(a.Resource),
-			hung:          cur != nil && cur.hung,
-			startedBy:     p,
+			group:       r.Group,
+			epoch:       r.Epoch,
+			disk:        diskNumber(a.Resource),
+			reserved:    a.Resource.ReservesDisk() && a.Resource.RenewalLifetime() > 0,
+			volumeDisks: volumeDisks(a.Resource),
+			hung:        cur != nil && cur.hung,
+			startedBy:   p,
 		}
 		if cur == nil {
 			m.w.stats.Starts++

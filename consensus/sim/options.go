@@ -83,7 +83,7 @@ type Options struct {
 	Orders bool
 	// Policies selects the constraints between the groups: noPolicies, colocatedPolicies or chainedPolicies.
 	Policies int
-	// Older simulates a rolling upgrade. Every node starts with a version that supports only log format 1, and
+	// Older simulates a rolling upgrade. Every node starts with the previous release, and
 	// runs the current version after its first restart.
 	Older bool
 	// Ways adds misconfigured routes and fence devices, which are corrected later. NoUUID prevents machines
@@ -124,8 +124,10 @@ type Options struct {
 	Confirm bool
 	// ClientChecks gives every group a client check, and adds faults that make services unreachable from outside.
 	ClientChecks bool
-	// Format8 starts the cluster with log format 8.
-	Format8 bool
+	// Unfinalized starts the cluster with the log format of the previous release, until the operator finalizes the upgrade.
+	Unfinalized bool
+	// SkippedFormat, if not 0, starts the cluster with a log format that needs a migration, and with programs that support no other.
+	SkippedFormat int
 	// Adjust, if not nil, changes the cluster configuration that follows from the other options. The groups are in the
 	// order of their numbers.
 	Adjust func(*state.Config)

@@ -431,11 +431,11 @@ func (p *process) checkFenceDevice(b *bmc) {
 const deviceID = "ipmi-1"
 
 // mustSpareFromLatePowerOff reports whether m is not marked for fencing and owns a group that rule 16 protects. The
-// only other groups are those of format 9 whose resources are addresses or are declared to hold no data.
+// only other groups are those whose resources are addresses or are declared to hold no data.
 func (w *World) mustSpareFromLatePowerOff(m *machine) bool {
 	s := &w.ledger.head
 	hasData := func(r state.ResourceConfig) bool { return r.IP == nil && !r.Twice }
 	return !s.IsMarkedForFencing(m.name, m.boot) && slices.ContainsFunc(s.OwnedGroups(m.name, m.boot), func(g ids.Group) bool {
-		return !s.Has(state.RulePowerOffBarsOnlyData) || slices.ContainsFunc(s.Group(g).Held, hasData)
+		return slices.ContainsFunc(s.Group(g).Held, hasData)
 	})
 }

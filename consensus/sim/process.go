@@ -21,6 +21,7 @@ type process struct {
 	keeper         *replicaKeeper
 	session        uint64
 	replayFilter   *heartbeat.ReplayFilter // filters incoming heartbeats, as the daemon's sockets do
+	isOutdated     bool                    // see Options.SkippedFormat
 	dead           bool
 	terminating    bool
 	stall          coreStall
@@ -101,6 +102,7 @@ func (m *machine) startDaemon() {
 	m.startCounter++
 	p := &process{
 		m:              m,
+		isOutdated:     m.hasOutdatedProgram,
 		session:        w.rng.Uint64()>>8 | 1,
 		refused:        map[ids.Node]bool{},
 		attempts:       map[attemptID]*attempt{},
@@ -318,8 +320,6 @@ func (p *process) execute(a core.Action) {
 		p.identifyDisks(a)
 	case core.ReplicaAnswer:
 		p.keeper.completeRequest(a.Token, a.Refused.IsZero())
-	case core.ReportByCall:
-		p.sendReplicaReportByRPC(a)
 	case core.NotifyCommit:
 		p.raft.replicate()
 	case core.StepDown:

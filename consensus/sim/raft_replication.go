@@ -184,7 +184,7 @@ func (s *raftServer) installSnapshot(d *raftStorage) uint64 {
 	s.storage.term, s.storage.log, s.p.m.lastStoredAt = term, nil, w.now
 	s.commit, s.applied, s.st = d.snapIndex, d.snapIndex, st
 	s.loadConfiguration()
-	s.p.step(core.Restored{State: st})
+	s.adopt(st, core.Restored{State: st})
 	s.p.reportHeartbeatPaths()
 	return d.snapIndex
 }
@@ -275,9 +275,8 @@ func (s *raftServer) applyEntry(e entry) {
 		return
 	}
 	st, r := state.Apply(s.st, e.index, en)
-	s.st = st
 	w.ledger.checkState(w, s.p.m.name, st)
-	s.p.step(core.Applied{Index: e.index, Term: e.term, Entry: en, Result: r, State: st})
+	s.adopt(st, core.Applied{Index: e.index, Term: e.term, Entry: en, Result: r, State: st})
 	if s.p.dead {
 		return
 	}

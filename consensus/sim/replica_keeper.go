@@ -157,23 +157,3 @@ func (k *replicaKeeper) stopForShutdown() {
 		k.p.m.stopDatabase()
 	}
 }
-
-// sendReplicaReportByRPC simulates the remote call by which replica reports reach the leader before log format 9.
-func (p *process) sendReplicaReportByRPC(a core.ReportByCall) {
-	w := p.m.w
-	e, err := state.Decode(a.Entry)
-	if err != nil {
-		w.violationf("%s sends a message that cannot be decoded: %v", p.m.name, err)
-		return
-	}
-	w.stats.Calls++
-	w.sendTCP(p.m, w.machine(a.To), func(q *process) {
-		q.afterDiskWrite(func() {
-			q.raft.propose(e.Cmd, func(bool, bool) {
-				if q.raft.role == leaderRole {
-					q.raft.replicate()
-				}
-			})
-		})
-	})
-}

@@ -26,7 +26,7 @@ func TestReplicas(t *testing.T) {
 			window{normal: 6, slow: 100, required: func() map[string]int {
 				events := map[string]int{
 					"switchover": sum.Switchovers, "diverged standby": sum.Rewound, "accepted loss": sum.Accepted, "rejoin": sum.Rejoined,
-					"promotion by hand": sum.ByHand, "survived death": sum.Survived, "call of format 8": sum.Calls,
+					"promotion by hand": sum.ByHand, "survived death": sum.Survived,
 				}
 				if nodes == 2 {
 					events["overrule that discards entries"] = sum.Forks

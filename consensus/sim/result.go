@@ -50,8 +50,8 @@ type Stats struct {
 	// and left again, and StoreFaults the faults of witness stores.
 	Alone, Raced, Renewed, Overruled, Regrouped, StoreFaults int
 	// Acknowledged counts writes, Rewound the standbys that had diverged, Accepted the accept-loss commands, ByHand the
-	// promotions by an operator, and Calls the reports that took the route of format 8.
-	Acknowledged, Promotions, Switchovers, Rewound, Accepted, ByHand, DataFaults, Calls int
+	// promotions by an operator.
+	Acknowledged, Promotions, Switchovers, Rewound, Accepted, ByHand, DataFaults int
 	// Rejoined counts reinstalled nodes, Forks the overrules that discarded committed entries, and Survived the worlds that
 	// were served after the final death of a machine. Hazards counts the worlds that ended early, because an overruled node
 	// started without its peer while status was warning of that.

@@ -141,7 +141,7 @@ func (p *process) diskKey(a core.Run) ids.Epoch {
 // hasPassedDiskClaim reports whether a start can have got past its disk claim, because it needs none or the log has
 // assigned the disk.
 func (p *process) hasPassedDiskClaim(a core.Run) bool {
-	if diskNumber(a.Resource) == 0 || !p.raft.st.Has(state.RuleObjectClaims) {
+	if diskNumber(a.Resource) == 0 {
 		return true
 	}
 	g := p.raft.st.Group(a.Request.Group)
@@ -214,26 +214,10 @@ func (w *World) addSharedDisks(c *state.Config) {
 	}
 }
 
-// areAllMountsClaimed reports whether disks can safely be reassigned. The log format must support claims, and
-// every mounted disk must have been claimed, either at its start or later.
-func (w *World) areAllMountsClaimed() bool {
-	st := w.ledger.head
-	for _, m := range w.machines {
-		for _, r := range m.runningResources() {
-			run := m.running[r]
-			claimed := func(d state.Disk) bool { return d.Resource == r && d.Waits == "" }
-			if g := st.Group(run.group); run.disk != 0 && !run.claimsEnabled && (g == nil || !slices.ContainsFunc(g.Disks, claimed)) {
-				return false
-			}
-		}
-	}
-	return st.Has(state.RuleObjectClaims)
-}
-
 // applyRandomDiskReassignment applies a configuration that gives a disk a different group, mount point or device name in a
 // single step. It restores the base configuration later.
 func (w *World) applyRandomDiskReassignment() {
-	if !w.areAllMountsClaimed() {
+	if w.ledger.head.Index == 0 {
 		return
 	}
 	c := w.baseConfig()

@@ -21,7 +21,6 @@ func TestStorageDrain(t *testing.T) {
 	for name, tt := range map[string]struct {
 		kind    string
 		maxLoss int
-		format8 bool
 		beside  string // the type of another resource of the group
 		waits   bool
 	}{
@@ -30,10 +29,9 @@ func TestStorageDrain(t *testing.T) {
 		"asynchronous":            {kind: "postgresql", maxLoss: 1 << 20, waits: true},
 		"another replicated type": {kind: "drbd", waits: true},
 		"beside a service":        {kind: "postgresql", beside: "service", waits: true},
-		"with older nodes":        {kind: "postgresql", format8: true, waits: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(2, Options{Groups: 1, Sound: true, Replicas: true, Async: tt.maxLoss > 0, Format8: tt.format8, Adjust: func(c *state.Config) {
+			w := newWorld(2, Options{Groups: 1, Sound: true, Replicas: true, Async: tt.maxLoss > 0, Adjust: func(c *state.Config) {
 				withDatabaseKind(tt.kind, tt.maxLoss)(c)
 				c.Timing.Drain = drain
 				if tt.beside != "" {
@@ -57,7 +55,7 @@ func TestStorageDrain(t *testing.T) {
 func TestStorageDrainSeeds(t *testing.T) {
 	window{normal: 3, slow: 30}.run(t, func(seed uint64) bool {
 		o := replicaWorldOptions(seed, 2+int(seed%2))
-		o.Async, o.Format8, o.Adjust = false, false, withDatabaseKind("postgresql", 0)
+		o.Async, o.Unfinalized, o.Adjust = false, false, withDatabaseKind("postgresql", 0)
 		return checkResult(t, seed, Run(seed, o))
 	})
 }
@@ -73,5 +71,5 @@ var storageDrainMutants = []mutant{
 	{"storage drain: a database exempts its whole group", []sourceEdit{
 		{"state/storage_drain.go", "&& r.ToleratesLateWrites()", "&& g.Held[0].ToleratesLateWrites()"}}, caughtByStorageDrain},
 	{"storage drain: the exemption applies in older log formats", []sourceEdit{
-		{"state/storage_drain.go", "c.has(RuleNoDrainForOwnCopy) && ", ""}}, caughtByStorageDrain},
+		{"state/storage_drain.go", "c.has(ruleNoDrainForOwnCopy) && ", ""}}, caughtByStorageDrain},
 }

@@ -12,21 +12,21 @@ import (
 // is the address of the witness vote of a two-node cluster, or empty for three nodes.
 func ReplicaOptions(seed uint64, pair string) Options {
 	o := Options{
-		Replicas: true,
-		Operator: true,
-		Orders:   true,
-		Pair:     pair,
-		Class:    []Class{ClassAll, ClassNetwork, ClassProcess, ClassPower, ClassService}[seed%5],
-		Async:    seed/5%3 == 0,
-		Witness:  pair == "" && seed/15%3 == 0,
-		Groups:   1 + int(seed/45%2),
-		Failback: seed%7 == 0,
-		Watchdog: seed%4 == 0,
-		Relay:    pair == "" && seed%2 == 0,
-		Disk:     seed%11 == 0,
-		Format8:  seed%13 == 0,
-		Duration: time.Minute,
-		Settle:   5 * time.Minute,
+		Replicas:    true,
+		Operator:    true,
+		Orders:      true,
+		Pair:        pair,
+		Class:       []Class{ClassAll, ClassNetwork, ClassProcess, ClassPower, ClassService}[seed%5],
+		Async:       seed/5%3 == 0,
+		Witness:     pair == "" && seed/15%3 == 0,
+		Groups:      1 + int(seed/45%2),
+		Failback:    seed%7 == 0,
+		Watchdog:    seed%4 == 0,
+		Relay:       pair == "" && seed%2 == 0,
+		Disk:        seed%11 == 0,
+		Unfinalized: seed%13 == 0,
+		Duration:    time.Minute,
+		Settle:      5 * time.Minute,
 	}
 	if seed%3 == 0 {
 		o.Profile = "default"

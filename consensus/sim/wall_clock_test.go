@@ -10,9 +10,6 @@ import (
 func TestWallClocksHaveNoEffect(t *testing.T) {
 	window{normal: 1, slow: 30}.run(t, func(seed uint64) bool {
 		o := SeedOptions(seed)
-		if o.Older {
-			return true // Before log format 8, decisions do depend on wall clocks.
-		}
 		got := Run(seed, o)
 		o.Sound = true
 		want := Run(seed, o)

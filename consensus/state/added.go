@@ -42,7 +42,7 @@ func (g *Group) retryReplacementsOn(n ids.Node) {
 // a failure applies only to the parameters that failed. A failure of an unknown resource is cleared by any
 // change to the group's resources.
 func (c applyContext) clearFailuresOfChanged(g *Group, old, now *GroupConfig) {
-	if !c.has(RuleFailuresNameResource) || old == nil || now == nil || SameResources(old.Resources, now.Resources) {
+	if !c.has(ruleFailuresNameResource) || old == nil || now == nil || SameResources(old.Resources, now.Resources) {
 		return
 	}
 	changed := func(id ids.Resource) bool { return id == "" || !isResourceUnchanged(old.Resources, now.Resources, id) }
@@ -83,14 +83,14 @@ func (g *GroupConfig) Resource(id ids.Resource) *ResourceConfig { return findRes
 // recordAddedResources records in g.Added the resources in now that are new to the running group. A check
 // whose parameters have changed counts as new, so that a mistake in it cannot take a healthy service down.
 func (c applyContext) recordAddedResources(g *Group, now []ResourceConfig) {
-	if !c.has(RuleAddedResources) || g.Phase != PhaseStarted {
+	if !c.has(ruleAddedResources) || g.Phase != PhaseStarted {
 		return
 	}
 	for _, r := range now {
 		old := findResource(g.Held, r.ID)
 		if (old == nil || r.IsCheck() && !SameParameters(*old, r)) && g.FindAdded(r.ID) == nil {
 			added := AddedResource{Resource: r.ID}
-			if c.has(RuleReplacedResources) && replacesResource(r, g.Held, now) {
+			if c.has(ruleReplacedResources) && replacesResource(r, g.Held, now) {
 				added.ReplacedAt = c.index
 			}
 			g.Added = append(slices.Clone(g.Added), added)
@@ -110,7 +110,7 @@ func replacesResource(r ResourceConfig, old, now []ResourceConfig) bool {
 // resources that were appended to the list. A resource that precedes another may be needed by it, and is
 // started in the normal order.
 func (c applyContext) recordAddedDuringMove(g *Group, old, now *GroupConfig) {
-	if !c.has(RuleAddedDuringMove) || g.Phase != PhaseRevoked && g.Phase != PhaseGranted || g.Stopped || old == nil || now == nil {
+	if !c.has(ruleAddedDuringMove) || g.Phase != PhaseRevoked && g.Phase != PhaseGranted || g.Stopped || old == nil || now == nil {
 		return
 	}
 	had := len(old.Resources)

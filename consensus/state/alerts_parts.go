@@ -34,9 +34,9 @@ type AlertParts struct {
 	EarlierCauses []string `json:"earlier_causes,omitempty"`
 }
 
-// StorableAlertParts returns a copy of p within the size limits, or nil if the cluster's format cannot hold it.
-func (s *State) StorableAlertParts(p *AlertParts) *AlertParts {
-	if p == nil || !s.Has(RuleStructuredAlerts) {
+// Clipped returns a copy of p within the size limits, or nil if p is nil.
+func (p *AlertParts) Clipped() *AlertParts {
+	if p == nil {
 		return nil
 	}
 	out := *p

@@ -117,8 +117,8 @@ func (s *State) CountPossibleVoters() (count int) {
 
 // checkReplicaOnlyAdmission refuses to admit n with the role ReplicaOnly if commits would wait for it, now or after a rollback.
 func (c applyContext) checkReplicaOnlyAdmission(n ids.Node) Result {
-	if !c.has(RuleAsyncNodes) {
-		return Result{Refused: c.s.MissingRuleReason("the role replica", RuleAsyncNodes)}
+	if !c.has(ruleAsyncNodes) {
+		return Result{Refused: c.s.MissingRuleReason("the role replica", ruleAsyncNodes)}
 	}
 	if len(c.s.Nodes) == 0 {
 		return refuse(reason.RefusedConfig, "why", "the first node must vote")

@@ -278,7 +278,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 			violate("orders", "group %s is revoked by %T although it is unmanaged or its node is in maintenance mode", o.Name, cmd)
 		case o.Epoch == 0 && n.Epoch != 0 && isAgainstOrders(old.Node(n.Owner.Node), o):
 			violate("orders", "group %s is granted to %s against an operator's order", o.Name, n.Owner)
-		case o.Epoch == 0 && n.Epoch != 0 && old.Node(n.Owner.Node).Quarantined != 0 && (!old.Has(RuleLastResort) || n.Why.Code != reason.LastResort):
+		case o.Epoch == 0 && n.Epoch != 0 && old.Node(n.Owner.Node).Quarantined != 0 && (!old.Has(ruleLastResort) || n.Why.Code != reason.LastResort):
 			violate("orders", "group %s is granted to %s, which is quarantined", o.Name, n.Owner)
 		case o.Epoch == 0 && n.Epoch != 0 && n.Epoch <= o.LastEpoch:
 			violate("rule 1", "group %s: epoch %d is not greater than %d", o.Name, n.Epoch, o.LastEpoch)

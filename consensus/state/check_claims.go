@@ -17,7 +17,7 @@ type claimUse struct {
 // they may predate format 7.
 func checkStepClaims(old, new State, cmd Command) []Violation {
 	var v []Violation
-	if !old.Has(RuleObjectClaims) {
+	if !old.Has(ruleObjectClaims) {
 		return nil
 	}
 	var changed []int

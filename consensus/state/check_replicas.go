@@ -64,7 +64,7 @@ func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
 		}
 		_, accepted := cmd.(ReplicaAccept)
 		_, changed := cmd.(ReplicaSet)
-		addsSelf := changed && was != nil && new.Has(RuleOwnerRejoinsInSyncSet) &&
+		addsSelf := changed && was != nil && new.Has(ruleOwnerRejoinsInSyncSet) &&
 			!slices.ContainsFunc(n.Complete, func(x ids.Node) bool { return x != was.Owner.Node && !slices.Contains(o.Complete, x) })
 		if !(accepted && was == nil || addsSelf || changed && was != nil && slices.Contains(o.Complete, was.Owner.Node)) {
 			violate("%T changes the in-sync replicas of %s from %s to %s", cmd, n.Resource, JoinNodes(o.Complete), JoinNodes(n.Complete))

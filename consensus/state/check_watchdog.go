@@ -24,7 +24,7 @@ func checkWatchdogs(s State, violate func(rule, f string, a ...any)) {
 			continue
 		}
 		if f.Watchdog == nil || len(f.Groups) == 0 || f.TickIndex == 0 || f.TickIndex > f.ID ||
-			f.TickIndex == f.ID && !s.Has(RuleLeaseRounds) {
+			f.TickIndex == f.ID && !s.Has(ruleLeaseRounds) {
 			violate("rule 12", "fence %d has a watchdog bound but no watchdog, no groups or no earlier lease renewal", f.ID)
 			continue
 		}

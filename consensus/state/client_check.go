@@ -140,7 +140,7 @@ func (c applyContext) recordStart(g *Group) {
 // recordClientFailure counts a revocation that the client check has caused. It also cancels an operator's move to
 // the owner, which would bring the group straight back.
 func (c applyContext) recordClientFailure(g *Group) {
-	if g.Why.Code != reason.ClientCheckFailed || !c.has(RuleClientCheck) {
+	if g.Why.Code != reason.ClientCheckFailed || !c.has(ruleClientCheck) {
 		return
 	}
 	f, owner := &g.ClientFailures, g.Owner.Node

@@ -79,7 +79,7 @@ func (cmd Alert) apply(c applyContext) Result {
 // lists.
 func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 	list := slices.DeleteFunc(slices.Clone(c.s.Alerts.Topics), func(t AlertTopic) bool {
-		if c.has(RuleTimedByEntries) {
+		if c.has(ruleTimedByEntries) {
 			return t.Thread == 0 && slices.Contains(cmd.Forget, t.Key)
 		}
 		return t.Thread == 0 && c.at-t.Over > AlertTopicRetention.Milliseconds()
@@ -92,7 +92,7 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 		i, known := at(key)
 		if !known && len(list) == MaxAlertTopics {
 			old := slices.IndexFunc(list, func(t AlertTopic) bool { return t.Thread == 0 })
-			if old < 0 && b.Item.Kind == AlertDown && c.has(RuleOutagesPage) {
+			if old < 0 && b.Item.Kind == AlertDown && c.has(ruleOutagesPage) {
 				old = slices.IndexFunc(list, func(t AlertTopic) bool { return t.Item.Kind != AlertDown })
 			}
 			if old < 0 {
@@ -109,7 +109,7 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 			t.Thread, t.Over = thread, 0
 			t.Times++
 		}
-		if cmd.NewIncident && c.has(RuleOutagesPage) {
+		if cmd.NewIncident && c.has(ruleOutagesPage) {
 			t.Thread = c.index
 		}
 		t.Item, t.Stale = c.clipAlertItem(b.Item), false
@@ -126,9 +126,12 @@ func (cmd Alert) updateTopics(c applyContext, thread uint64) {
 func (c applyContext) clipAlertItem(i AlertItem) AlertItem {
 	i.Kind, i.Code = clip(i.Kind), reason.Code(clip(string(i.Code)))
 	i.Text, i.Action, i.Subject, i.Node = clip(i.Text), clip(i.Action), clip(i.Subject), ids.Node(clip(string(i.Node)))
-	i.Parts = c.s.StorableAlertParts(i.Parts)
+	i.Parts = i.Parts.Clipped()
+	if !c.has(ruleStructuredAlerts) {
+		i.Parts = nil
+	}
 	limit := maxAlertGroups
-	if !c.has(RuleAlertDetails) {
+	if !c.has(ruleAlertDetails) {
 		limit = maxAlertGroupsBeforeFormat8
 	}
 	i.Groups = i.Groups[:min(len(i.Groups), limit)]

@@ -29,8 +29,8 @@ type ConfigSet struct {
 }
 
 func (cmd ConfigSet) apply(c applyContext) Result {
-	if cmd.ConfirmWithin != 0 && !c.has(RuleAutomaticRollback) { // This refusal must come first, because it keeps the entry out of the log.
-		return Result{Refused: c.s.MissingRuleReason("an automatic rollback", RuleAutomaticRollback)}
+	if cmd.ConfirmWithin != 0 && !c.has(ruleAutomaticRollback) { // This refusal must come first, because it keeps the entry out of the log.
+		return Result{Refused: c.s.MissingRuleReason("an automatic rollback", ruleAutomaticRollback)}
 	}
 	if cmd.Base != c.s.Revision {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Base))
@@ -96,7 +96,7 @@ func (cmd ConfigSet) install(c applyContext) {
 // count as current.
 func (cmd ConfigSet) inheritLastEpoch(c applyContext, g *Group) {
 	gc := cmd.Config.Group(g.Name)
-	if !c.has(RuleEpochFollowsReplica) || gc == nil || g.Epoch != 0 {
+	if !c.has(ruleEpochFollowsReplica) || gc == nil || g.Epoch != 0 {
 		return
 	}
 	for i := range gc.Resources {
@@ -112,7 +112,7 @@ func (cmd ConfigSet) inheritLastEpoch(c applyContext, g *Group) {
 // introduces the group, so that no grant can precede it.
 func (cmd ConfigSet) pinRunningGroup(c applyContext, g *Group) {
 	to, gc := cmd.Running[g.Name], cmd.Config.Group(g.Name)
-	if c.has(RuleAdoptRunningGroup) && g.Epoch == 0 && gc != nil && slices.Contains(gc.Nodes, to) && cmd.Config.StartDisabledBy(g.Name) == "" {
+	if c.has(ruleAdoptRunningGroup) && g.Epoch == 0 && gc != nil && slices.Contains(gc.Nodes, to) && cmd.Config.StartDisabledBy(g.Name) == "" {
 		g.MoveTo, g.MoveTerm, g.Why = to, OverrideExpiry{}, reason.New(reason.RanAlready, "node", string(to))
 	}
 }

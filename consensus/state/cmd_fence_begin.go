@@ -43,7 +43,7 @@ func (cmd FenceBegin) apply(c applyContext) Result {
 		return refuse(reason.RefusedOpen, "what", "the fence's state", "why", "fencing is already confirmed")
 	case cmd.Op == fencing.OpOn && f.IsOpen():
 		return refuse(reason.RefusedOpen, "what", "the fence's state", "why", "power is restored only after fencing is confirmed")
-	case cmd.Op == fencing.OpOn && c.s.HasBootedSincePowerOff(f) && !(c.has(RulePowerOnEachDevice) && slices.Contains(f.PoweredOffDevices(), cmd.Device)) &&
+	case cmd.Op == fencing.OpOn && c.s.HasBootedSincePowerOff(f) && !(c.has(rulePowerOnEachDevice) && slices.Contains(f.PoweredOffDevices(), cmd.Device)) &&
 		(late == nil || cmd.Device != late.Device):
 		return refuse(reason.RefusedStale, "node", string(f.Target.Node))
 	case cmd.Op != fencing.OpOff && cmd.Op != fencing.OpOn:
@@ -130,7 +130,7 @@ func (s *State) trimAttempts(f *Fence) {
 	}
 	drop := len(f.Attempts) - MaxAttempts
 	f.Attempts = slices.DeleteFunc(f.Attempts, func(a Attempt) bool {
-		if keep(a) || drop <= 0 || s.Has(RulePowerCommandOrder) && !f.IsOpen() && a.Op == fencing.OpOff {
+		if keep(a) || drop <= 0 || s.Has(rulePowerCommandOrder) && !f.IsOpen() && a.Op == fencing.OpOff {
 			return false
 		}
 		drop--

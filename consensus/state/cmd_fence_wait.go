@@ -44,7 +44,7 @@ func (cmd FenceWait) apply(c applyContext) Result {
 // yet.
 func (s *State) NeedsFenceWait(f *Fence, a Attempt, boot ids.Boot) bool {
 	n := s.Node(f.Target.Node)
-	return s.Has(RulePowerCommandOrder) && a.End != 0 && a.MayStillPowerOff() && n != nil && n.Up.Boot == boot && boot != f.Target.Boot &&
+	return s.Has(rulePowerCommandOrder) && a.End != 0 && a.MayStillPowerOff() && n != nil && n.Up.Boot == boot && boot != f.Target.Boot &&
 		a.EndedBy.Boot != boot
 }
 

@@ -36,7 +36,7 @@ func (cmd Grant) apply(c applyContext) Result {
 		return refuse(reason.RefusedNotAllowed, "node", string(cmd.To.Node), "group", string(cmd.Group), "why", why)
 	}
 	n, act := c.s.Node(cmd.To.Node), ActGrant
-	if c.has(RuleLastResort) && cmd.Why.Code == reason.LastResort {
+	if c.has(ruleLastResort) && cmd.Why.Code == reason.LastResort {
 		act = ActLastResort
 	}
 	restriction := c.s.Restrictions(n, g).Forbidding(act).First()
@@ -61,7 +61,7 @@ func (cmd Grant) apply(c applyContext) Result {
 	if r, b := c.s.OutOfSyncResource(gc, cmd.To.Node); b != nil {
 		return deny("it may lack acknowledged writes of " + string(r))
 	}
-	if why := c.s.PrimaryElsewhereReason(gc, cmd.To.Node); !why.IsZero() && c.has(RuleUnexpectedPrimary) {
+	if why := c.s.PrimaryElsewhereReason(gc, cmd.To.Node); !why.IsZero() && c.has(ruleUnexpectedPrimary) {
 		return Result{Refused: why}
 	}
 	if why := c.s.whyPolicyDenies(gc, cmd.To.Node); why != "" {
@@ -86,7 +86,7 @@ func (cmd Grant) apply(c applyContext) Result {
 	c.preserveUnexpectedPrimaries(gc)
 	c.initInSyncSets(gc)
 	g = c.mutableGroup(cmd.Group)
-	if c.has(RuleSwitchoverTriedOnce) && addsPromotable(nil, gc.Resources) || c.has(RulePreferences) && g.Why.Code == reason.MovesApart {
+	if c.has(ruleSwitchoverTriedOnce) && addsPromotable(nil, gc.Resources) || c.has(rulePreferences) && g.Why.Code == reason.MovesApart {
 		c.backOffIfSwitchoverFailed(g, cmd.To.Node)
 	}
 	if len(gc.PreferApart) > 0 && !gc.Failback && g.MoveTo != cmd.To.Node && g.MoveTerm.IsZero() {

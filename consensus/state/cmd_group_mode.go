@@ -24,7 +24,7 @@ func (cmd GroupMode) apply(c applyContext) Result {
 		return r
 	}
 	g.setStopped(cmd.Stopped)
-	if cmd.Stopped && c.has(RuleStoppedByConfig) {
+	if cmd.Stopped && c.has(ruleStoppedByConfig) {
 		g.StoppedBy = clip(cmd.Operator)
 	}
 	return Result{}

@@ -4,10 +4,6 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// GrantsLeasesByRounds reports whether the leader grants leases after a round of confirmations from the voters, as
-// opposed to through LeaseTick entries.
-func (s *State) GrantsLeasesByRounds() bool { return s.Has(RuleLeaseRounds) }
-
 // Tick is one lease renewal. K is its sequence number within the incarnation.
 type Tick struct {
 	Inc ids.Incarnation `json:"inc"`
@@ -25,7 +21,7 @@ type LeaseTick struct {
 // mechanisms must never be active together.
 func (cmd LeaseTick) apply(c applyContext) Result {
 	var r Result
-	if c.has(RuleLeaseRounds) {
+	if c.has(ruleLeaseRounds) {
 		return r
 	}
 	for _, t := range cmd.Ticks {

@@ -62,7 +62,7 @@ func (cmd MonitorFailed) apply(c applyContext) Result {
 		// Nodes compare a hash of their state across versions, so this text must not depend on the reason
 		// catalogue.
 		g.Halted = "resource " + g.Why.Get("resource") + " failed on " + g.Why.Get("node") + ": " + g.Why.Get("why")
-		if c.has(RuleFailuresNameResource) {
+		if c.has(ruleFailuresNameResource) {
 			g.HaltedBy = cmd.Resource
 		}
 	}

@@ -49,7 +49,7 @@ func (cmd Move) apply(c applyContext) Result {
 	g := c.mutableGroup(cmd.Group)
 	g.MoveTo, g.MoveTerm = cmd.To, c.overrideExpiry(cmd.For)
 	// An owner that is stopping the group needs a new grant, so the move must be kept.
-	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.has(RuleMoveToStoppingOwner))
+	stays := g.Owner.Node == cmd.To && (g.Phase != PhaseRevoked || !c.has(ruleMoveToStoppingOwner))
 	if cmd.To == "" || (stays && !c.s.keepsCompletedMove(gc, cmd.To, false) && cmd.For == 0) {
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 	}

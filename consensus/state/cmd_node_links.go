@@ -17,7 +17,7 @@ type NodeLinks struct {
 
 func (cmd NodeLinks) apply(c applyContext) Result {
 	n := c.s.Node(cmd.Inc.Node)
-	isNewest := c.has(RuleLinksOfAbsentNodes) && n != nil &&
+	isNewest := c.has(ruleLinksOfAbsentNodes) && n != nil &&
 		// Accept the latest incarnation even if it has left or was fenced, because its successor must be
 		// reachable before it can announce itself.
 		n.Up == cmd.Inc

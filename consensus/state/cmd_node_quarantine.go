@@ -94,7 +94,7 @@ func (s *State) ExceedsFenceLimit(n ids.Node) (count int, window time.Duration, 
 
 // countedFences returns the IDs of the fences that count toward the node's quarantine, newest first.
 func (s *State) countedFences(node *Node) []uint64 {
-	if !s.Has(RuleTimedByEntries) {
+	if !s.Has(ruleTimedByEntries) {
 		return s.countedFencesByWallClock(node)
 	}
 	var out []uint64

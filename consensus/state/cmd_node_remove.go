@@ -35,7 +35,7 @@ func (cmd NodeRemove) apply(c applyContext) Result {
 			"why", "it may still take effect on "+string(cmd.Name)+"; try again in two minutes, when it has expired")
 	}
 	c.s.Nodes = slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
-	if c.has(RuleRemovedNodes) {
+	if c.has(ruleRemovedNodes) {
 		others := slices.DeleteFunc(slices.Clone(c.s.Removed), func(n ids.Node) bool { return n == cmd.Name })
 		c.s.Removed = keepLast(append(others, cmd.Name), maxRemovedNodes)
 	}

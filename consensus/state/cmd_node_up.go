@@ -140,7 +140,7 @@ func (c applyContext) adoptGroups(old, inc ids.Incarnation) {
 	for i := range c.s.Groups {
 		if g := &c.s.Groups[i]; g.Epoch != 0 && g.Owner.SameBoot(old) {
 			g.Owner = inc
-			if g.Phase == PhaseStopFailed && c.has(RuleStopFailurePolicy) {
+			if g.Phase == PhaseStopFailed && c.has(ruleStopFailurePolicy) {
 				continue // Keep Why, which still explains the failed stop.
 			}
 			if !c.s.needsStopReason(g) {

@@ -20,24 +20,27 @@ func (cmd Raise) apply(c applyContext) Result {
 	case cmd.To > c.s.AvailableFormatUpgrade():
 		return Result{Refused: c.s.FormatNotEnabledReason("Raft log format "+strconv.Itoa(cmd.To), cmd.To)}
 	}
-	if cmd.enables(c.s, RulePowerCutRecords) {
-		c.migrateFences()
-	}
-	if cmd.enables(c.s, RuleTimedByEntries) {
-		c.migrateWallClockWindows()
-	}
-	if cmd.enables(c.s, RuleBootstrapSecretExpires) && c.s.Bootstrap.Secret.Key != "" {
-		c.s.Bootstrap.Expires = c.at + DefaultSecretLifetime.Milliseconds()
-	}
-	if cmd.enables(c.s, RuleStandbyByDefault) {
-		c.migrateStandbys()
-	}
-	c.s.Format = cmd.To
+	c.enableFormat(cmd.To)
 	return Result{}
 }
 
-// enables reports whether the command enables a rule that s does not have yet.
-func (cmd Raise) enables(s *State, r Rule) bool { return cmd.To >= r.Format() && !s.Has(r) }
+// enableFormat converts what the rules up to the given format store differently, and enables them.
+func (c applyContext) enableFormat(to int) {
+	enables := func(r Rule) bool { return to >= r.Format() && !c.has(r) }
+	if enables(rulePowerCutRecords) {
+		c.migrateFences()
+	}
+	if enables(ruleTimedByEntries) {
+		c.migrateWallClockWindows()
+	}
+	if enables(RuleBootstrapSecretExpires) && c.s.Bootstrap.Secret.Key != "" {
+		c.s.Bootstrap.Expires = c.at + DefaultSecretLifetime.Milliseconds()
+	}
+	if enables(RuleStandbyByDefault) {
+		c.migrateStandbys()
+	}
+	c.s.Format = to
+}
 
 func (Raise) describe() string { return "upgrade of the Raft log format" }
 

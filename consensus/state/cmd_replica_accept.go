@@ -38,8 +38,8 @@ func (cmd ReplicaAccept) apply(c applyContext) Result {
 		}
 	}
 	resource, behind := c.s.OutOfSyncResource(gc, cmd.Node)
-	if cmd.Restored != "" && !c.has(RuleAcceptRestoredData) {
-		return Result{Refused: c.s.MissingRuleReason("the recovery of restored data", RuleAcceptRestoredData)}
+	if cmd.Restored != "" && !c.has(ruleAcceptRestoredData) {
+		return Result{Refused: c.s.MissingRuleReason("the recovery of restored data", ruleAcceptRestoredData)}
 	}
 	if cmd.Restored == "" && behind == nil {
 		cmd.Restored = c.s.ResourceBehindStop(gc, cmd.Node)

@@ -15,8 +15,8 @@ type ReplicaReport struct {
 
 func (cmd ReplicaReport) apply(c applyContext) Result {
 	report := cmd.Copy.Clipped()
-	if report.Detached != 0 && !c.has(RuleFencingByReplication) {
-		return Result{Refused: c.s.MissingRuleReason("proof: replication", RuleFencingByReplication)}
+	if report.Detached != 0 && !c.has(ruleFencingByReplication) {
+		return Result{Refused: c.s.MissingRuleReason("proof: replication", ruleFencingByReplication)}
 	}
 	if n := c.s.Node(report.Node); n == nil || n.Up.Boot != report.Boot {
 		return refuse(reason.RefusedStale, "node", clip(string(report.Node)))
@@ -24,14 +24,14 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 	if !slices.Contains([]CopyState{CopyReady, CopyBusy, CopyFailed, CopyLost, CopyStopped}, report.Is) {
 		return refuse(reason.RefusedUnknown, "what", "replica state", "name", clip(string(report.Is)))
 	}
-	if report.Position.Known() && !c.has(RuleReplicaPosition) {
-		return Result{Refused: c.s.MissingRuleReason("the position of a replica", RuleReplicaPosition)}
+	if report.Position.Known() && !c.has(ruleReplicaPosition) {
+		return Result{Refused: c.s.MissingRuleReason("the position of a replica", ruleReplicaPosition)}
 	}
-	if report.Cause != "" && !c.has(RuleReplicaCauses) {
-		return Result{Refused: c.s.MissingRuleReason("the cause of a replica's state", RuleReplicaCauses)}
+	if report.Cause != "" && !c.has(ruleReplicaCauses) {
+		return Result{Refused: c.s.MissingRuleReason("the cause of a replica's state", ruleReplicaCauses)}
 	}
-	if report.Async != (AsyncProgress{}) && !c.has(RuleAsyncNodes) {
-		return Result{Refused: c.s.MissingRuleReason("async_nodes", RuleAsyncNodes)}
+	if report.Async != (AsyncProgress{}) && !c.has(ruleAsyncNodes) {
+		return Result{Refused: c.s.MissingRuleReason("async_nodes", ruleAsyncNodes)}
 	}
 	if report.Unreplicated != "" && !c.has(RuleUnreplicatedData) {
 		return Result{Refused: c.s.MissingRuleReason("the report of unreplicated data", RuleUnreplicatedData)}

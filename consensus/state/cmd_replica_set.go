@@ -48,11 +48,11 @@ func (cmd ReplicaSet) apply(c applyContext) Result {
 	if cmd.Stop.Known() {
 		return c.recordStop(cmd)
 	}
-	addsSelf := cmd.Complete && cmd.Node == cmd.Inc.Node && c.has(RuleOwnerRejoinsInSyncSet)
+	addsSelf := cmd.Complete && cmd.Node == cmd.Inc.Node && c.has(ruleOwnerRejoinsInSyncSet)
 	if c.s.Node(cmd.Node) == nil || cmd.Node == cmd.Inc.Node && !addsSelf {
 		return refuse(reason.RefusedUnknown, "what", "other node", "name", clip(string(cmd.Node)))
 	}
-	if cmd.Complete && !addsSelf && c.has(RuleOnlyListedNodesJoinSync) && !c.s.listsNodeFor(cmd.Resource, cmd.Node) {
+	if cmd.Complete && !addsSelf && c.has(ruleOnlyListedNodesJoinSync) && !c.s.listsNodeFor(cmd.Resource, cmd.Node) {
 		return refuse(reason.RefusedLate, "resource", string(cmd.Resource))
 	}
 	r := c.mutableReplica(cmd.Resource)

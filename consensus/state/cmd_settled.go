@@ -24,7 +24,7 @@ func (cmd Settled) apply(c applyContext) Result {
 		return r
 	}
 	g := c.mutableGroup(cmd.Group)
-	if g.HeldAt != cmd.At || len(g.Dropped) == 0 || g.LapseAt != 0 && c.has(RuleLapseFixesResources) {
+	if g.HeldAt != cmd.At || len(g.Dropped) == 0 || g.LapseAt != 0 && c.has(ruleLapseFixesResources) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
 	g.Dropped = nil

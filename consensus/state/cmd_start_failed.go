@@ -24,7 +24,7 @@ func (cmd StartFailed) apply(c applyContext) Result {
 	// the failure is not counted against the node.
 	first, outdated := true, false
 	if g := c.s.Group(cmd.Group); g != nil {
-		first, outdated = g.Phase == PhaseGranted, c.has(RuleFailuresNameResource) && cmd.At != g.HeldAt
+		first, outdated = g.Phase == PhaseGranted, c.has(ruleFailuresNameResource) && cmd.At != g.HeldAt
 	}
 	r := c.applyRelease(cmd.Group, cmd.Inc, cmd.Epoch,
 		reason.New(reason.StartFailedHere, "node", string(cmd.Inc.Node), "group", string(cmd.Group), "why", clip(cmd.Why)))
@@ -40,7 +40,7 @@ func (c applyContext) recordFailedStart(cmd StartFailed, first bool) {
 	f.Start, f.Barred, f.Away = f.Start || first, true, true
 	// A move is attempted only once, so that a service that runs elsewhere is not stopped repeatedly for
 	// further attempts.
-	if g := c.mutableGroup(cmd.Group); c.has(RuleMoveTriedOnce) && first && g.MoveTo == cmd.Inc.Node {
+	if g := c.mutableGroup(cmd.Group); c.has(ruleMoveTriedOnce) && first && g.MoveTo == cmd.Inc.Node {
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}
 	}
 }

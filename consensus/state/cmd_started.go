@@ -20,7 +20,7 @@ func (cmd Started) apply(c applyContext) Result {
 		return r
 	}
 	g := c.mutableGroup(cmd.Group)
-	if c.has(RuleRestartEnd) && cmd.Restart != 0 && g.Phase == PhaseStarted && g.RestartAt == cmd.Restart {
+	if c.has(ruleRestartEnd) && cmd.Restart != 0 && g.Phase == PhaseStarted && g.RestartAt == cmd.Restart {
 		g.Restart, g.RestartAt, g.Since = "", 0, c.at
 		c.forgetCoverage(g)
 		c.recordStart(g)

@@ -24,7 +24,7 @@ func (cmd StopFailed) apply(c applyContext) Result {
 		return r
 	}
 	// No StartFailed follows this report, so a move or a failback would otherwise bring the group straight back.
-	if c.has(RuleStuckStartCounts) && c.s.Group(cmd.Group).Phase == PhaseGranted {
+	if c.has(ruleStuckStartCounts) && c.s.Group(cmd.Group).Phase == PhaseGranted {
 		c.recordFailedStart(StartFailed{Group: cmd.Group, Inc: cmd.Inc, Why: cmd.Why}, true)
 	}
 	g := c.mutableGroup(cmd.Group)

@@ -37,18 +37,7 @@ func (cmd TokenEnd) event(*State, uint64) Event {
 // TokenID returns the short identifier that is displayed for the token with the given hash.
 func TokenID(hash string) string { return hash[:min(len(hash), 8)] }
 
-// RevokeTokenCommand returns the command that revokes a join token. Before format 8, that is a note, which
-// Apply does not enforce. A leader of this version enforces it through TokenRevokedBy, but a leader of an older
-// version still accepts the token.
-func (s *State) RevokeTokenCommand(hash, by string) Command {
-	if !s.Has(RuleTokenRevocation) {
-		return NoteCmd{Operator: by, Text: revocationNote(hash)}
-	}
-	return TokenEnd{Hash: hash, By: by}
-}
-
-// TokenRevokedBy reports whether t was revoked by either of the commands that RevokeTokenCommand returns, and
-// by whom.
+// TokenRevokedBy reports whether t was revoked, by a TokenEnd or by a stored note, and by whom.
 func (s *State) TokenRevokedBy(t Token) (by string, ended bool) {
 	if i := slices.IndexFunc(s.Notes, func(n Note) bool { return n.Text == revocationNote(t.Hash) }); i >= 0 {
 		return s.Notes[i].Operator, true

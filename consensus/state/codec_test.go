@@ -91,6 +91,7 @@ func sampleCommands(t testing.TB) []state.Command {
 		state.ServicesCovered{Group: "web", Inc: inc, Epoch: 9, Applied: 12, Gap: "none"},
 		state.KeepEnded{Group: "web", Inc: inc, Epoch: 9, Revision: 12},
 		state.DrillSurvived{Fence: 12},
+		state.Migrate{To: 11},
 		state.FormerOwnerStopped{Inc: inc, Epochs: []ids.Epoch{9, 11}},
 		state.Alert{After: 7, Told: 9, Thread: 7, Well: true, Items: []state.AlertItem{item}, More: 2,
 			Begun: []state.OpenAlertTopic{{Key: "down web", Item: item}}, Over: []string{"node n1"}},

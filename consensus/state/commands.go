@@ -88,6 +88,7 @@ var commands = [...]commandKind{
 	61: kindOf[KeepEnded](10),
 	62: kindOf[ServicesCovered](10),
 	63: kindOf[DrillSurvived](11),
+	64: kindOf[Migrate](11),
 }
 
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.

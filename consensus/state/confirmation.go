@@ -228,7 +228,7 @@ func (c applyContext) requireUnconfirmed(revision uint64) Result {
 // checkConfirmation checks the invariants of the pending confirmation and of the record of the last rollback.
 func checkConfirmation(s *State, violate func(rule, f string, a ...any)) {
 	p := s.Confirmation
-	if !s.Has(RuleAutomaticRollback) && (p != nil || s.RolledBack != RollbackRecord{}) {
+	if !s.Has(ruleAutomaticRollback) && (p != nil || s.RolledBack != RollbackRecord{}) {
 		violate("format", "a confirmation of the configuration requires format 9")
 	}
 	if p == nil {

@@ -27,7 +27,7 @@ type Crash struct {
 // about the same time count against none of them, because they suggest a site-wide power failure. Each node is
 // excused only once per incident: if it crashes again, that crash counts.
 func (c applyContext) recordCrash(name ids.Node, fenced bool) {
-	if !c.has(RuleTimedByEntries) || c.s.Config.quarantineLimit().Count <= 0 || c.s.IsReplicaOnly(name) {
+	if !c.has(ruleTimedByEntries) || c.s.Config.quarantineLimit().Count <= 0 || c.s.IsReplicaOnly(name) {
 		return
 	}
 	n, before, alone := c.mutableNode(name), uint64(0), true

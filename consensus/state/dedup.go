@@ -31,8 +31,8 @@ func (c applyContext) refuseDuplicateOrRecordID(e Entry) Result {
 	if e.ID == "" {
 		return Result{}
 	}
-	if !c.has(RuleCommandIDs) {
-		return Result{Refused: c.s.MissingRuleReason("the id of "+e.Cmd.describe(), RuleCommandIDs)}
+	if !c.has(ruleCommandIDs) {
+		return Result{Refused: c.s.MissingRuleReason("the id of "+e.Cmd.describe(), ruleCommandIDs)}
 	}
 	id := clip(e.ID)
 	if at := c.s.IndexOfCommand(id); at != 0 {

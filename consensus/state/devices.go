@@ -14,7 +14,7 @@ import (
 // such as "ipmi-1" are reassigned, an address may lead to a different machine, and an operator's assertion that
 // a device belongs to the node does not cover earlier readings.
 func (c applyContext) refreshFenceDevices() {
-	if !c.has(RuleDevicesFollowConfig) {
+	if !c.has(ruleDevicesFollowConfig) {
 		return
 	}
 	for i := range c.s.Fences {
@@ -71,7 +71,7 @@ func (s *State) HasBootedSincePowerOff(f *Fence) bool {
 	if n == nil || n.Up.Boot == f.Target.Boot {
 		return false
 	}
-	return !s.Has(RulePowerOnEachDevice) || n.Up.Gen > f.lastPowerOffIndex()
+	return !s.Has(rulePowerOnEachDevice) || n.Up.Gen > f.lastPowerOffIndex()
 }
 
 // lastPowerOffIndex returns the log index at which the latest successful power-off attempt ended, or 0 if there
@@ -92,7 +92,7 @@ func (s *State) IsPoweredOff(n *Node) bool {
 	return slices.ContainsFunc(s.Fences, func(f Fence) bool { return f.Target.Node == n.Name && f.lastPowerOffIndex() > n.Up.Gen })
 }
 
-// checkStepDevices checks that only a new configuration or a Raise changes the devices of a fence, and that no
+// checkStepDevices checks that only a new configuration or format changes the devices of a fence, and that no
 // attempt is attributed to a device other than the one that it used.
 func checkStepDevices(old, new State, cmd Command) []Violation {
 	var v []Violation
@@ -103,7 +103,8 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 			continue
 		}
 		_, isRaise := cmd.(Raise)
-		mayChange := (ReplacesConfig(cmd) || isRaise) && o.IsOpen() && new.Has(RuleDevicesFollowConfig)
+		_, isMigrate := cmd.(Migrate)
+		mayChange := (ReplacesConfig(cmd) || isRaise || isMigrate) && o.IsOpen() && new.Has(ruleDevicesFollowConfig)
 		if !mayChange && !slices.EqualFunc(o.Devices, n.Devices, sameDevice) {
 			v = append(v, Violation{"rule 11", "the fence devices of a fence of " + string(n.Target.Node) + " changed"})
 		}

@@ -138,7 +138,7 @@ func checkDisks(s *State, violate func(rule, f string, a ...any)) {
 	all := map[string][]has{}
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if len(g.Disks) > 0 && (g.Epoch == 0 || !s.Has(RuleObjectClaims)) {
+		if len(g.Disks) > 0 && (g.Epoch == 0 || !s.Has(ruleObjectClaims)) {
 			violate("rule 4", "group %s has claimed a disk without an owner, or before format 7", g.Name)
 		}
 		for _, d := range g.Disks {

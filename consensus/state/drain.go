@@ -145,7 +145,7 @@ func checkDrain(s *State, violate func(rule, f string, a ...any)) {
 	d := s.Drain
 	switch {
 	case d.IsZero():
-	case !s.Has(RuleDrain):
+	case !s.Has(ruleDrain):
 		violate("format", "the drain of %s requires format 9", d.Node)
 	case s.Node(d.Node) == nil || d.Entry == 0 || d.Entry > s.Index:
 		violate("rule 26", "the drain lock of entry %d is held by %s, which is not a node at index %d", d.Entry, d.Node, s.Index)

@@ -16,8 +16,8 @@ func (c applyContext) checkDrill(n *Node, cmd FenceIntent) Result {
 	deny := func(what, why string) Result { return refuse(reason.RefusedOpen, "what", what, "why", why) }
 	nc := c.s.Config.Node(n.Name)
 	switch {
-	case !c.has(RuleFenceDrill):
-		return Result{Refused: c.s.MissingRuleReason("a drill of a fence device", RuleFenceDrill)}
+	case !c.has(ruleFenceDrill):
+		return Result{Refused: c.s.MissingRuleReason("a drill of a fence device", ruleFenceDrill)}
 	case nc == nil || nc.Device(cmd.Drill) == nil:
 		return refuse(reason.RefusedUnknown, "what", "fence device", "name", clip(cmd.Drill))
 	case cmd.Operator == "":

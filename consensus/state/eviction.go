@@ -24,7 +24,7 @@ type Eviction struct {
 // recordEviction records that g had to leave its owner, if the reason is a fault or a shutdown. The first clean
 // shutdown is recorded with a count of 0, because that is how planned maintenance begins.
 func (c applyContext) recordEviction(g *Group, why reason.Reason) {
-	if !c.has(RuleEvictions) {
+	if !c.has(ruleEvictions) {
 		return
 	}
 	counts := 1

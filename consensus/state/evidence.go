@@ -66,7 +66,7 @@ func WhyInadmissible(s *State, f *Fence, ev Evidence) string {
 	switch ev.Kind {
 	case PowerOff:
 		why := whyPowerOffUnproven(f, ev.Attempt)
-		if why == "" && s.Has(RuleStrictOffReadings) && whyPowerOffUnproven(f.withoutUnsentAttempts(), ev.Attempt) != "" {
+		if why == "" && s.Has(ruleStrictOffReadings) && whyPowerOffUnproven(f.withoutUnsentAttempts(), ev.Attempt) != "" {
 			return "the device reported off, but no power-off command had been sent"
 		}
 		if why == "" && !s.wereOffTogether(f, ev) {
@@ -114,9 +114,9 @@ const defaultReadingGap = time.Minute
 func (s *State) wereOffTogether(f *Fence, ev Evidence) bool {
 	parts := f.OffProofsForLevel(ev.Attempt)
 	switch {
-	case !s.Has(RuleStrictOffReadings) || len(parts) < 2:
+	case !s.Has(ruleStrictOffReadings) || len(parts) < 2:
 		return true
-	case s.Has(RuleParallelPowerOff):
+	case s.Has(ruleParallelPowerOff):
 		return ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts) &&
 			!slices.ContainsFunc(parts, func(a Attempt) bool { return s.MayBePoweredOnSince(f.Target.Node, a) })
 	}

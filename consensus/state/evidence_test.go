@@ -35,22 +35,18 @@ func TestPowerSuppliesOffTogether(t *testing.T) {
 	for name, c := range map[string]struct {
 		f      *Fence
 		format int
-		stale  string
 		proves bool
 	}{
-		"both at once":               {fence(off(1, "a", 0), off(2, "b", time.Second)), 7, "", true},
-		"one long ago":               {fence(off(1, "a", 0), off(2, "b", time.Hour)), 7, "a", false},
-		"one long ago, by old rules": {fence(off(1, "a", 0), off(2, "b", time.Hour)), 1, "", true},
-		"read again":                 {fence(off(1, "a", 0), off(2, "b", time.Hour), off(3, "a", time.Hour)), 7, "", true},
-		"one only":                   {fence(off(2, "b", time.Hour)), 7, "", false},
-		"the next level is complete": {fence(off(1, "a", 0), off(2, "c", time.Hour)), 7, "", true},
-		"the calendar was set back":  {fence(off(1, "a", time.Hour), off(2, "b", 0)), 7, "b", false},
+		"both at once":               {fence(off(1, "a", 0), off(2, "b", time.Second)), 7, true},
+		"one long ago":               {fence(off(1, "a", 0), off(2, "b", time.Hour)), 7, false},
+		"one long ago, by old rules": {fence(off(1, "a", 0), off(2, "b", time.Hour)), 1, true},
+		"read again":                 {fence(off(1, "a", 0), off(2, "b", time.Hour), off(3, "a", time.Hour)), 7, true},
+		"one only":                   {fence(off(2, "b", time.Hour)), 7, false},
+		"the next level is complete": {fence(off(1, "a", 0), off(2, "c", time.Hour)), 7, true},
+		"the calendar was set back":  {fence(off(1, "a", time.Hour), off(2, "b", 0)), 7, false},
 	} {
 		s := &State{Format: c.format}
 		last := c.f.Attempts[len(c.f.Attempts)-1].N
-		if got := s.DeviceWithStaleOffReading(c.f, last); got != c.stale {
-			t.Errorf("%s: StaleDevice = %q, want %q", name, got, c.stale)
-		}
 		if why := WhyInadmissible(s, c.f, Evidence{Kind: PowerOff, Attempt: last}); (why == "") != c.proves {
 			t.Errorf("%s: %q", name, why)
 		}

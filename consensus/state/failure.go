@@ -39,10 +39,10 @@ func (c applyContext) recordFailure(name ids.Group, node ids.Node, id ids.Resour
 	}
 	f := &g.Failures[i]
 	f.Count, f.Why, f.Index = f.Count+1, clip(why), c.index
-	if c.has(RuleFailuresNameResource) {
+	if c.has(ruleFailuresNameResource) {
 		f.Resource = ids.Resource(clip(string(id)))
 	}
-	if c.has(RuleTimedByEntries) {
+	if c.has(ruleTimedByEntries) {
 		f.Recent = keepLast(append(slices.Clone(f.Recent), c.index), MaxRestarts+1)
 	} else {
 		f.Times = c.recordFailureTime(f.Times, c.s.Config.Group(name).RestartLimit().Window)
@@ -53,7 +53,7 @@ func (c applyContext) recordFailure(name ids.Group, node ids.Node, id ids.Resour
 // clearExclusion removes the failure record that excludes the owner of g, because the group has now started on
 // that node.
 func (c applyContext) clearExclusion(g *Group) {
-	if c.has(RuleFailuresEndWhenRunning) {
+	if c.has(ruleFailuresEndWhenRunning) {
 		g.Failures = nilIfEmpty(
 			slices.DeleteFunc(slices.Clone(g.Failures), func(f Failure) bool { return f.Node == g.Owner.Node && f.ExcludesNode() }))
 	}
@@ -73,8 +73,8 @@ func (c applyContext) pruneFailures() {
 		}
 		expired := func(f Failure) bool {
 			g, gc := &c.s.Groups[i], c.s.Config.Group(c.s.Groups[i].Name)
-			stays := f.Start && !(c.has(RuleFailuresEndWhenRunning) && g.Phase == PhaseStarted && gc != nil && !gc.MovesBack())
-			if stays || c.has(RuleTimedByEntries) {
+			stays := f.Start && !(c.has(ruleFailuresEndWhenRunning) && g.Phase == PhaseStarted && gc != nil && !gc.MovesBack())
+			if stays || c.has(ruleTimedByEntries) {
 				return !stays && len(f.Recent) == 0
 			}
 			return len(f.Times) > 0 && c.isOlderThan(f.Times[len(f.Times)-1], gc.RestartLimit().Window)

@@ -106,7 +106,8 @@ func (n *Node) SupportsFormat(format int) bool {
 // checkCommandFormat refuses a command whose format is not enabled, because a node that does not support the
 // command would exit on such an entry.
 func (s *State) checkCommandFormat(cmd Command) Result {
-	if f := commands[kindByType[reflect.TypeOf(cmd)]].format; !s.FormatEnabled(f) {
+	_, enablesItsFormat := cmd.(Migrate)
+	if f := commands[kindByType[reflect.TypeOf(cmd)]].format; !s.FormatEnabled(f) && !enablesItsFormat {
 		return Result{Refused: s.FormatNotEnabledReason(cmd.describe(), f)}
 	}
 	return Result{}
@@ -138,32 +139,32 @@ func RequiredFormat(c *Config) (format int, what string) {
 		}
 	}
 	if c.Timing.AddressDeadline != 0 {
-		needs(RuleAddressDeadline, "address_deadline")
+		needs(ruleAddressDeadline, "address_deadline")
 	}
 	if len(c.MayCommitAlone) > 0 {
 		needs(RuleStandbyByDefault, "min_standbys: 0")
 	}
 	if len(c.Alerts) > 0 {
-		needs(RuleAlerts, "alerts")
+		needs(ruleAlerts, "alerts")
 	}
 	for _, t := range c.Alerts {
 		if w := t.Webhook; w != nil && w.Format+w.RoutingKeyFile != "" {
-			needs(RuleAlertDetails, "the format of a webhook")
+			needs(ruleAlertDetails, "the format of a webhook")
 		}
 		if t.Program != nil && t.Program.RecipientInFile {
 			needs(RuleArgumentFiles, "{file: PATH} in 'to'")
 		}
 		if t.Keepalive != 0 {
-			needs(RuleAlertKeepalive, "'keepalive'")
+			needs(ruleAlertKeepalive, "'keepalive'")
 		}
 		if t.Link != "" {
-			needs(RuleAlertDetails, "the link of an alert")
+			needs(ruleAlertDetails, "the link of an alert")
 		}
 	}
 	for i := range c.Nodes {
 		for _, d := range c.Nodes[i].Fence {
 			if d.Other != nil {
-				needs(RuleOtherKinds, d.Other.Kind)
+				needs(ruleOtherKinds, d.Other.Kind)
 			}
 		}
 	}
@@ -171,80 +172,80 @@ func RequiredFormat(c *Config) (format int, what string) {
 		for j := range c.Groups[i].Resources {
 			r := &c.Groups[i].Resources[j]
 			if r.Other != nil {
-				needs(RuleOtherKinds, r.Other.Kind)
+				needs(ruleOtherKinds, r.Other.Kind)
 			}
 			if r.Other != nil && (r.Other.Format != 0 || r.Settings() != "") {
-				needs(max(RuleReplicaSettings, Rule(r.Other.Format)), "a newer key of "+string(r.ID))
+				needs(max(ruleReplicaSettings, Rule(r.Other.Format)), "a newer key of "+string(r.ID))
 			}
 			if r.Twice || r.IP != nil && r.IP.Lifetime != 0 {
-				needs(RuleAddressExpiry, "proof: expiry")
+				needs(ruleAddressExpiry, "proof: expiry")
 			}
 			if r.IP != nil && r.IP.Announce+r.IP.BGPSocket != "" {
-				needs(RuleAnnounceModes, "'announce'")
+				needs(ruleAnnounceModes, "'announce'")
 			}
 			if r.Filesystem != nil && r.Filesystem.Reserve {
-				needs(RuleReservedDisks, "reserve")
+				needs(ruleReservedDisks, "reserve")
 			}
 			if r.Disks != nil || r.IsStorage() && r.Other != nil {
-				needs(RuleStorageStacks, string(r.ID))
+				needs(ruleStorageStacks, string(r.ID))
 			}
 			if r.Script != nil && len(r.Script.FileArgs) > 0 {
 				needs(RuleArgumentFiles, "{file: PATH} in 'args'")
 			}
 			if r.IsCheck() {
-				needs(RuleBuiltInChecks, "'checks'")
+				needs(ruleBuiltInChecks, "'checks'")
 			}
 			if r.PausesClients() {
-				needs(RulePoolPause, PoolKind)
+				needs(rulePoolPause, PoolKind)
 			}
 			if r.ProofLife != 0 {
-				needs(RuleFencingByReplication, "proof: replication")
+				needs(ruleFencingByReplication, "proof: replication")
 			}
 			if r.IsReplicatedDisk() {
-				needs(RuleReplicatedDisks, "'proof: replication' for DRBD")
+				needs(ruleReplicatedDisks, "'proof: replication' for DRBD")
 			}
 			if r.NetworkLife != 0 {
-				needs(RuleServiceDeadline, "the service deadline")
+				needs(ruleServiceDeadline, "the service deadline")
 			}
 			if r.MayEscape {
 				needs(RuleUncoveredNeedsFencing, "'may_run_twice' for "+string(r.ID))
 			}
 			if r.MinStandbys != 0 {
-				needs(RuleMinStandbys, "min_standbys")
+				needs(ruleMinStandbys, "min_standbys")
 			}
 			if r.Copies != "" {
-				needs(RuleReplicas, "a replicated or cloned resource")
+				needs(ruleReplicas, "a replicated or cloned resource")
 			}
 		}
 		if hasLongMonitorTimeout(&c.Groups[i]) {
-			needs(RuleLongHealthChecks, "a health check that may take longer than half of the stop_timeout")
+			needs(ruleLongHealthChecks, "a health check that may take longer than half of the stop_timeout")
 		}
 		if x := c.Groups[i].ClientCheck; x != nil {
-			needs(RuleClientCheck, "client_check")
+			needs(ruleClientCheck, "client_check")
 			needs(Rule(x.Probe.Format), "a client_check with "+x.Probe.Kind)
 		}
 		if len(c.Groups[i].Async) > 0 {
-			needs(RuleAsyncNodes, "async_nodes")
+			needs(ruleAsyncNodes, "async_nodes")
 		}
 		if c.Groups[i].ReplicaOf != nil {
-			needs(RuleReadGroups, "replica_of")
+			needs(ruleReadGroups, "replica_of")
 		}
 		for _, l := range c.Groups[i].preferences() {
 			if len(l.names) > 0 {
-				needs(RulePreferences, l.key)
+				needs(rulePreferences, l.key)
 			}
 		}
 		if c.Groups[i].Stopped {
-			needs(RuleStoppedByConfig, "'start: false'")
+			needs(ruleStoppedByConfig, "'start: false'")
 		}
 		if c.Groups[i].ConnectionDrain != 0 {
-			needs(RuleConnectionDrain, "connection_drain")
+			needs(ruleConnectionDrain, "connection_drain")
 		}
 		if c.Groups[i].KeepWithoutQuorum {
-			needs(RuleKeepWithoutQuorum, "on_quorum_loss")
+			needs(ruleKeepWithoutQuorum, "on_quorum_loss")
 		}
 		if c.Groups[i].OnStopFail != "" {
-			needs(RuleStopFailurePolicy, "on_stop_fail")
+			needs(ruleStopFailurePolicy, "on_stop_fail")
 		}
 	}
 	return format, what
@@ -268,7 +269,7 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 			hasWallClockTimes, entries = hasWallClockTimes || f.Times != nil, entries || f.Recent != nil
 		}
 	}
-	if s.Has(RuleTimedByEntries) && hasWallClockTimes || !s.Has(RuleTimedByEntries) && entries {
+	if s.Has(ruleTimedByEntries) && hasWallClockTimes || !s.Has(ruleTimedByEntries) && entries {
 		violate("format", "the time windows belong to a different format than the cluster uses")
 	}
 	for i := range s.Replicas {
@@ -277,24 +278,24 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 		}
 	}
 	for i := range s.Fences {
-		if f := &s.Fences[i]; !s.Has(RulePowerReturn) && slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.PowerReturned }) {
+		if f := &s.Fences[i]; !s.Has(rulePowerReturn) && slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.PowerReturned }) {
 			violate("format", "fence %d has fields that require format 9", f.ID)
 		}
 	}
-	if !s.Has(RulePowerCutRecords) {
+	if !s.Has(rulePowerCutRecords) {
 		checkFirstFormat(s, violate)
 	}
 }
 
 // hasNewerReplicaFields reports whether x has a field of a rule that is not enabled.
 func (s *State) hasNewerReplicaFields(x *Replica) bool {
-	return !s.Has(RuleRejoinedReplicas) && slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
-		!s.Has(RuleAsyncNodes) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Async != AsyncProgress{} }) ||
+	return !s.Has(ruleRejoinedReplicas) && slices.ContainsFunc(x.Behind, func(b OutOfSyncNode) bool { return b.Rejoined }) ||
+		!s.Has(ruleAsyncNodes) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Async != AsyncProgress{} }) ||
 		!s.Has(RuleUnreplicatedData) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Unreplicated != "" }) ||
 		!s.Has(RuleStalledStandbys) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Stalled != "" }) ||
-		!s.Has(RuleStopPosition) && x.Stop.Known() ||
+		!s.Has(ruleStopPosition) && x.Stop.Known() ||
 		!s.Has(RuleStandbyByDefault) && x.PeakStandbys != 0 ||
-		!s.Has(RuleReplicaCauses) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Cause != "" }) ||
-		!s.Has(RuleReplicaPosition) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() }) ||
-		!s.Has(RuleFencingByReplication) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Detached != 0 })
+		!s.Has(ruleReplicaCauses) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Cause != "" }) ||
+		!s.Has(ruleReplicaPosition) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Position.Known() }) ||
+		!s.Has(ruleFencingByReplication) && slices.ContainsFunc(x.Copies, func(c Copy) bool { return c.Detached != 0 })
 }

@@ -111,7 +111,7 @@ func (s *State) IsFormerPrimary(r ids.Resource, n ids.Node, b ids.Boot) bool {
 
 // recordFormerOwner records the ownership of g, which is about to lapse. An owner whose machine has rebooted runs nothing.
 func (c applyContext) recordFormerOwner(g *Group) {
-	if !c.has(RuleFormerOwners) || c.s.Node(g.Owner.Node).Up.Boot != g.Owner.Boot {
+	if !c.has(ruleFormerOwners) || c.s.Node(g.Owner.Node).Up.Boot != g.Owner.Boot {
 		return
 	}
 	list := c.s.FormerOwners
@@ -137,7 +137,7 @@ func (c applyContext) forgetFormerOwners(ended func(FormerOwner) bool) {
 func checkFormerOwners(s *State, violate func(rule, f string, a ...any)) {
 	for i := range s.FormerOwners {
 		f := &s.FormerOwners[i]
-		if n := s.Node(f.Owner.Node); !s.Has(RuleFormerOwners) || n == nil || n.Up.Boot != f.Owner.Boot || n.Left {
+		if n := s.Node(f.Owner.Node); !s.Has(ruleFormerOwners) || n == nil || n.Up.Boot != f.Owner.Boot || n.Left {
 			violate("rule 31", "%s is recorded as a former owner of group %s, but is not running", f.Owner, f.Group)
 		}
 	}

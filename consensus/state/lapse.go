@@ -79,7 +79,7 @@ func checkLapses(s State, violate func(rule, f string, a ...any)) {
 		}
 		checkLapseDeadline(&s, g, violate)
 		proof := g.Proof()
-		if proof.NeedsFencing() || !s.Has(RuleAddressExpiry) || g.LapseFor != g.lapseWait(proof.Lifetime) || g.LapseAt > s.Index ||
+		if proof.NeedsFencing() || !s.Has(ruleAddressExpiry) || g.LapseFor != g.lapseWait(proof.Lifetime) || g.LapseAt > s.Index ||
 			g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 			violate(
 				"rule 2",

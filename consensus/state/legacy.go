@@ -11,7 +11,7 @@ import (
 // migrateFences applies the rules of format 7 to the fences of format 1.
 func (c applyContext) migrateFences() {
 	// Evaluate past fences under that format and no later one, because they were recorded with wall-clock times.
-	c.s.Format = RulePowerCutRecords.Format()
+	c.s.Format = rulePowerCutRecords.Format()
 	c.refreshFenceDevices()
 	for i := range c.s.Fences {
 		c.recordPowerCuts(c.s.Fences[i].ID)
@@ -58,7 +58,7 @@ func (c applyContext) recordFailureTime(times []int64, window time.Duration) []i
 	return keepLast(append(times, c.at), MaxRestarts+1)
 }
 
-// countedFencesByWallClock implements countedFences without RuleTimedByEntries. The time between two fences is the
+// countedFencesByWallClock implements countedFences without ruleTimedByEntries. The time between two fences is the
 // difference between the wall-clock times of their intents.
 func (s *State) countedFencesByWallClock(node *Node) []uint64 {
 	var out []uint64
@@ -80,16 +80,6 @@ func (s *State) countedFencesByWallClock(node *Node) []uint64 {
 	return out
 }
 
-// DeviceWithStaleOffReading returns the device in the level of the given attempt whose off reading is too much older than the
-// others, or "" if there is none. It uses the wall-clock times of the entries, and always returns "" outside
-// format 7.
-func (s *State) DeviceWithStaleOffReading(f *Fence, attempt int) string {
-	if oldest, ok := withinGapByWallClock(f.OffProofsForLevel(attempt)); !ok && s.Has(RuleStrictOffReadings) && !s.Has(RuleParallelPowerOff) {
-		return oldest
-	}
-	return ""
-}
-
 // withinGapByWallClock reports whether the attempts ended within defaultReadingGap of each other by the
 // wall-clock times of their entries. It also returns the device of the oldest attempt.
 func withinGapByWallClock(parts []Attempt) (oldest string, ok bool) {
@@ -103,8 +93,7 @@ func withinGapByWallClock(parts []Attempt) (oldest string, ok bool) {
 	return oldest, last-first <= defaultReadingGap.Milliseconds()
 }
 
-// revocationNote returns the text of the note that RevokeTokenCommand creates. Existing logs contain this text,
-// so it cannot be reworded.
+// revocationNote returns the text of the note that revokes a token without ruleTokenRevocation.
 func revocationNote(hash string) string { return "join token " + TokenID(hash) + " was ended" }
 
 // checkFirstFormat checks that a state in format 1 contains no fields of format 7.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,7 +37,8 @@ func releasedLogs(t *testing.T) []string {
 // An assertionRunner runs one assertion about an entry of a log, and returns its result. It may repeat the assertion.
 type assertionRunner func(assertion func() error) error
 
-func replayLog(t *testing.T, file string, run assertionRunner) {
+// replayLog returns the state after each entry.
+func replayLog(t *testing.T, file string, run assertionRunner) (states []state.State) {
 	f, err := os.Open(file)
 	if err != nil {
 		t.Fatal(err)
@@ -52,10 +54,12 @@ func replayLog(t *testing.T, file string, run assertionRunner) {
 		if s, err = replayLine(s, lines.Text(), run); err != nil {
 			t.Fatalf("%s: %.60s: %v", file, lines.Text(), err)
 		}
+		states = append(states, s)
 	}
 	if lines.Err() != nil || s.Index == 0 {
 		t.Fatalf("%s ends at entry %d: %v", file, s.Index, lines.Err())
 	}
+	return states
 }
 
 // replayLine applies and checks the entry on one line of a recorded log. The line holds the index, the digest
@@ -109,4 +113,29 @@ func verifyInvariants(before, after state.State, cmd state.Command) error {
 		return fmt.Errorf("%T violates invariants: %v", cmd, v)
 	}
 	return nil
+}
+
+// TestMigrationOfReleasedLogs checks that a Migrate is accepted after every entry that an older release has written, and
+// that it violates no invariant and changes no ownership.
+func TestMigrationOfReleasedLogs(t *testing.T) {
+	migrated := 0
+	for _, file := range releasedLogs(t) {
+		for _, s := range replayLog(t, file, func(func() error) error { return nil }) {
+			cmd := state.Migrate{To: state.Format}
+			next, result := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
+			if result.OK() != s.NeedsMigration() || next.NeedsMigration() {
+				t.Fatalf("%s: entry %d: format %d, result %v", file, s.Index, s.Format, result.Refused)
+			}
+			keepsOwner := func(a, b state.Group) bool { return a.Owner == b.Owner && a.Epoch == b.Epoch && a.Phase == b.Phase }
+			if err := verifyInvariants(s, next, cmd); err != nil || !slices.EqualFunc(s.Groups, next.Groups, keepsOwner) {
+				t.Fatalf("%s: entry %d: the migration changes an owner, or %v", file, s.Index, err)
+			}
+			if result.OK() {
+				migrated++
+			}
+		}
+	}
+	if migrated == 0 {
+		t.Error("no state was migrated")
+	}
 }

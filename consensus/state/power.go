@@ -15,7 +15,7 @@ import (
 // direction in parallel. A power-off that takes effect after its attempt has ended only costs the machine
 // another boot; see [State.LatePowerOff].
 func (s *State) DescribePowerConflict(n ids.Node, op fencing.Op) string {
-	if !s.Has(RulePowerCommandOrder) {
+	if !s.Has(rulePowerCommandOrder) {
 		return ""
 	}
 	for i := range s.Fences {
@@ -66,7 +66,7 @@ func (a Attempt) MayStillPowerOff() bool { return a.Op == fencing.OpOff && a.may
 // IsAttemptUnsettled reports whether the leader must still wait for attempt a to end or for its command to expire.
 // Before format 8, a power-on command is considered finished as soon as its attempt has ended.
 func (s *State) IsAttemptUnsettled(a Attempt) bool {
-	return a.End == 0 || a.MayStillPowerOff() || s.Has(RulePowerCommandOrder) && a.mayTakeEffect()
+	return a.End == 0 || a.MayStillPowerOff() || s.Has(rulePowerCommandOrder) && a.mayTakeEffect()
 }
 
 // HasPendingPowerOff reports whether a power-off command for node n may still take effect. While it may,
@@ -89,7 +89,7 @@ func (s *State) HasPendingPowerOff(n ids.Node) bool {
 // another boot has announced itself or the power was restored. It is always false before format 8.
 func (s *State) hasTargetRestarted(f *Fence) bool {
 	n := s.Node(f.Target.Node)
-	return s.Has(RulePowerCommandOrder) && !f.IsOpen() && n != nil && (n.Up.Boot != f.Target.Boot ||
+	return s.Has(rulePowerCommandOrder) && !f.IsOpen() && n != nil && (n.Up.Boot != f.Target.Boot ||
 		slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.Report != nil && a.Report.Outcome == fencing.OutcomeOn }))
 }
 

@@ -32,7 +32,7 @@ func (s *State) ProvesPowerCut(f *Fence, a Attempt) bool {
 			last, end = max(last, o.DoneAt), max(end, o.End)
 		}
 	}
-	if s.Has(RuleTimedByEntries) {
+	if s.Has(ruleTimedByEntries) {
 		return end > f.Confirmed || f.Evidence.Kind == PowerOff && f.Evidence.Waited <= f.Drain+maxSilenceDelay
 	}
 	return f.DoneAt-last <= (f.Drain + maxSilenceDelay).Milliseconds()
@@ -52,7 +52,7 @@ func (n *Node) LastPowerCut(device string) *PowerCut {
 // recordPowerCuts updates Node.Cuts from the attempts of a confirmed fence.
 func (c applyContext) recordPowerCuts(fence uint64) {
 	f := c.s.Fence(fence)
-	if !c.has(RulePowerCutRecords) || f.IsOpen() {
+	if !c.has(rulePowerCutRecords) || f.IsOpen() {
 		return
 	}
 	n, nc := c.s.Node(f.Target.Node), c.s.Config.Node(f.Target.Node)

@@ -16,7 +16,7 @@ func (s *State) IsBarredByPowerOff(n ids.Node, resources []ResourceConfig) bool 
 		return false
 	}
 	isBeingFenced := slices.ContainsFunc(s.Fences, func(f Fence) bool { return f.Target.Node == n && f.IsOpen() })
-	return !s.Has(RulePowerOffBarsOnlyData) || isBeingFenced || holdsData(resources)
+	return !s.Has(rulePowerOffBarsOnlyData) || isBeingFenced || holdsData(resources)
 }
 
 // holdsData reports whether a loss of power could cost any of the resources data.
@@ -27,7 +27,7 @@ func holdsData(resources []ResourceConfig) bool {
 // exposesDataToPowerOff reports whether changing the running group g to the given resources would put data on a
 // machine that a delayed command may still power off. Such a group is stopped instead, and needs a new grant.
 func (s *State) exposesDataToPowerOff(g *Group, resources []ResourceConfig) bool {
-	return s.Has(RulePowerOffBarsOnlyData) && !s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) && s.HasPendingPowerOff(g.Owner.Node) && holdsData(resources)
+	return s.Has(rulePowerOffBarsOnlyData) && !s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot) && s.HasPendingPowerOff(g.Owner.Node) && holdsData(resources)
 }
 
 // MayHoldData reports whether node n owns, or is configured to run, a group that holds data.

@@ -15,7 +15,7 @@ import (
 // affect the reading of an outlet, and a machine that was already off is expected to be switched on manually.
 func (c applyContext) recordPowerReturn(node ids.Node) {
 	n := c.s.Node(node)
-	if !c.has(RulePowerReturn) || n == nil {
+	if !c.has(rulePowerReturn) || n == nil {
 		return
 	}
 	for _, f := range c.s.Fences {

@@ -279,7 +279,7 @@ func (s *State) DataLoss(r ids.Resource, n ids.Node) (number uint64, cost string
 	if c == nil || c.Is != CopyLost {
 		return b.Since, b.DescribeLoss()
 	}
-	if s.Has(RuleDamageNumber) {
+	if s.Has(ruleDamageNumber) {
 		b.Since = x.Since // The number that an operator read before the damage is no longer accepted.
 	}
 	return b.Since, OutOfSyncNode{Node: n}.DescribeLoss()
@@ -392,12 +392,12 @@ func (c applyContext) dropNodeReplicas(n ids.Node) {
 		r := c.mutableReplica(old.Resource)
 		if slices.Contains(r.Complete, n) {
 			c.removeFromSync(r, n, "", 0)
-		} else if c.has(RuleRejoinedReplicas) && r.Version != 0 {
+		} else if c.has(ruleRejoinedReplicas) && r.Version != 0 {
 			r.Version = c.index // Invalidate any addition in flight, which was meant for the old machine.
 		}
 		gc := c.s.Config.Group(c.s.GroupOf(r.Resource))
 		r.Behind = cloneWithout(r.Behind, func(b OutOfSyncNode) bool {
-			return c.s.Node(b.Node) == nil && !(c.has(RuleRejoinedReplicas) && b.At != 0 && gc != nil && slices.Contains(gc.Nodes, b.Node))
+			return c.s.Node(b.Node) == nil && !(c.has(ruleRejoinedReplicas) && b.At != 0 && gc != nil && slices.Contains(gc.Nodes, b.Node))
 		})
 		if i := slices.IndexFunc(r.Behind, func(b OutOfSyncNode) bool { return b.Node == n }); i >= 0 {
 			r.Behind[i].Rejoined, r.Behind[i].Why = true, cmp.Or(r.Behind[i].Why, "it was removed from the cluster")

@@ -94,7 +94,7 @@ func (s *State) PrimaryElsewhereReason(gc *GroupConfig, n ids.Node) reason.Reaso
 // preserveUnexpectedPrimaries keeps the reports of unexpected primaries valid across a grant, which is about to change the
 // group's latest epoch.
 func (c applyContext) preserveUnexpectedPrimaries(gc *GroupConfig) {
-	if !c.has(RuleUnexpectedPrimary) {
+	if !c.has(ruleUnexpectedPrimary) {
 		return
 	}
 	for _, p := range c.s.UnexpectedPrimaries() {

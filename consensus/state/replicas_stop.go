@@ -16,8 +16,8 @@ func (p Position) Precedes(stop Position) bool {
 // recordStop applies a ReplicaSet with a Stop. A position stays valid until an operator accepts a loss, because every later
 // primary continues the same history, so an earlier one never replaces it.
 func (c applyContext) recordStop(cmd ReplicaSet) Result {
-	if !c.has(RuleStopPosition) {
-		return Result{Refused: c.s.MissingRuleReason("the position at which a primary stopped", RuleStopPosition)}
+	if !c.has(ruleStopPosition) {
+		return Result{Refused: c.s.MissingRuleReason("the position at which a primary stopped", ruleStopPosition)}
 	}
 	if cmd.Complete || cmd.Node != cmd.Inc.Node {
 		return refuse(reason.RefusedLate, "resource", string(cmd.Resource))

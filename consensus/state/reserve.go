@@ -96,9 +96,9 @@ func (r Reserved) add(s *State, g *Group) {
 // resource's ID.
 func (s *State) effectiveClaims(r *ResourceConfig, buf []Claim) []Claim {
 	switch {
-	case !s.Has(RuleObjectClaims):
+	case !s.Has(ruleObjectClaims):
 		return []Claim{{What: string(r.ID)}}
-	case !s.Has(RuleSharedDeviceDirectories):
+	case !s.Has(ruleSharedDeviceDirectories):
 		return r.unfilteredClaims(buf)
 	}
 	return r.claimsIn(buf)

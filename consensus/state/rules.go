@@ -24,213 +24,213 @@ func (s *State) MissingRuleReason(what string, r Rule) reason.Reason {
 
 // The rules of format 7.
 const (
-	// RuleLeaseRounds grants leases after a round of confirmations from the voters, without a log entry. The
+	// ruleLeaseRounds grants leases after a round of confirmations from the voters, without a log entry. The
 	// watchdog bound is measured from the fence intent.
-	RuleLeaseRounds Rule = 7
-	// RuleObjectClaims reserves the objects that resources use, such as addresses and disks, and not only their IDs.
-	RuleObjectClaims Rule = 7
-	// RuleDevicesFollowConfig updates the devices of an open fence when the configuration changes.
-	RuleDevicesFollowConfig Rule = 7
-	// RuleFenceDrill lets an operator test a fence device.
-	RuleFenceDrill Rule = 7
-	// RulePowerCutRecords records when each fence device last cut the power.
-	RulePowerCutRecords Rule = 7
-	// RulePowerOnEachDevice switches every device on again, even if the machine is back on another power supply.
-	RulePowerOnEachDevice Rule = 7
-	// RuleStrictOffReadings accepts an off reading only after a power-off command, and the readings of several
+	ruleLeaseRounds Rule = 7
+	// ruleObjectClaims reserves the objects that resources use, such as addresses and disks, and not only their IDs.
+	ruleObjectClaims Rule = 7
+	// ruleDevicesFollowConfig updates the devices of an open fence when the configuration changes.
+	ruleDevicesFollowConfig Rule = 7
+	// ruleFenceDrill lets an operator test a fence device.
+	ruleFenceDrill Rule = 7
+	// rulePowerCutRecords records when each fence device last cut the power.
+	rulePowerCutRecords Rule = 7
+	// rulePowerOnEachDevice switches every device on again, even if the machine is back on another power supply.
+	rulePowerOnEachDevice Rule = 7
+	// ruleStrictOffReadings accepts an off reading only after a power-off command, and the readings of several
 	// power supplies only if they were taken at about the same time.
-	RuleStrictOffReadings Rule = 7
-	// RuleFenceAfterReboot defines how a fence continues when its machine is back with a boot that proves nothing.
-	RuleFenceAfterReboot Rule = 7
-	// RuleAddressExpiry lets a group whose addresses expire fail over without fencing.
-	RuleAddressExpiry Rule = 7
-	// RuleReservedDisks lets a file system hold a persistent reservation on its disk.
-	RuleReservedDisks Rule = 7
-	// RuleOtherKinds allows resources and fence devices of types for which the log has no fields.
-	RuleOtherKinds Rule = 7
-	// RuleAlerts records alerts and their delivery.
-	RuleAlerts Rule = 7
-	// RuleFailuresNameResource applies a failure only to the resource and the parameters that failed.
-	RuleFailuresNameResource Rule = 7
-	// RuleFailuresEndWhenRunning forgets a failed start once the group is running and would not fail back.
-	RuleFailuresEndWhenRunning Rule = 7
-	// RuleAddedResources tracks the resources that are added to a running group, whose failure does not stop it.
-	RuleAddedResources Rule = 7
-	// RuleStopFailurePolicy adds on_stop_fail, and remembers which group's failure caused a fence.
-	RuleStopFailurePolicy Rule = 7
-	// RuleLinksOfAbsentNodes accepts new addresses from a node that has left or was fenced.
-	RuleLinksOfAbsentNodes Rule = 7
-	// RuleRareConnectivityReports lets nodes repeat their connectivity reports less often.
-	RuleRareConnectivityReports Rule = 7
+	ruleStrictOffReadings Rule = 7
+	// ruleFenceAfterReboot defines how a fence continues when its machine is back with a boot that proves nothing.
+	ruleFenceAfterReboot Rule = 7
+	// ruleAddressExpiry lets a group whose addresses expire fail over without fencing.
+	ruleAddressExpiry Rule = 7
+	// ruleReservedDisks lets a file system hold a persistent reservation on its disk.
+	ruleReservedDisks Rule = 7
+	// ruleOtherKinds allows resources and fence devices of types for which the log has no fields.
+	ruleOtherKinds Rule = 7
+	// ruleAlerts records alerts and their delivery.
+	ruleAlerts Rule = 7
+	// ruleFailuresNameResource applies a failure only to the resource and the parameters that failed.
+	ruleFailuresNameResource Rule = 7
+	// ruleFailuresEndWhenRunning forgets a failed start once the group is running and would not fail back.
+	ruleFailuresEndWhenRunning Rule = 7
+	// ruleAddedResources tracks the resources that are added to a running group, whose failure does not stop it.
+	ruleAddedResources Rule = 7
+	// ruleStopFailurePolicy adds on_stop_fail, and remembers which group's failure caused a fence.
+	ruleStopFailurePolicy Rule = 7
+	// ruleLinksOfAbsentNodes accepts new addresses from a node that has left or was fenced.
+	ruleLinksOfAbsentNodes Rule = 7
+	// ruleRareConnectivityReports lets nodes repeat their connectivity reports less often.
+	ruleRareConnectivityReports Rule = 7
 )
 
 // The rules of format 8.
 const (
-	// RuleTimedByEntries lets wall clocks decide nothing. The leader measures each time on its own clock, and
+	// ruleTimedByEntries lets wall clocks decide nothing. The leader measures each time on its own clock, and
 	// ends time-limited records with an entry.
-	RuleTimedByEntries Rule = 8
-	// RuleEvictions records when a group had to leave a node.
-	RuleEvictions Rule = 8
-	// RuleAdoptRunningGroup grants a new group to the node on which it already runs.
-	RuleAdoptRunningGroup Rule = 8
-	// RuleAddedDuringMove extends RuleAddedResources to a group that is moving.
-	RuleAddedDuringMove Rule = 8
-	// RuleLongHealthChecks lets a health check take longer than half of the group's stop timeout.
-	RuleLongHealthChecks Rule = 8
-	// RuleParallelPowerOff switches several power supplies off in parallel. The leader measures the time between
+	ruleTimedByEntries Rule = 8
+	// ruleEvictions records when a group had to leave a node.
+	ruleEvictions Rule = 8
+	// ruleAdoptRunningGroup grants a new group to the node on which it already runs.
+	ruleAdoptRunningGroup Rule = 8
+	// ruleAddedDuringMove extends ruleAddedResources to a group that is moving.
+	ruleAddedDuringMove Rule = 8
+	// ruleLongHealthChecks lets a health check take longer than half of the group's stop timeout.
+	ruleLongHealthChecks Rule = 8
+	// ruleParallelPowerOff switches several power supplies off in parallel. The leader measures the time between
 	// their readings.
-	RuleParallelPowerOff Rule = 8
-	// RulePowerCommandOrder keeps the power commands for one machine from conflicting across fences and leaders.
-	RulePowerCommandOrder Rule = 8
-	// RuleAlertDetails lets an alert list all its groups and have a link, and gives webhooks payload formats.
-	RuleAlertDetails Rule = 8
-	// RuleCommandIDs lets an entry carry the ID of an operator command, which is then applied only once.
-	RuleCommandIDs Rule = 8
-	// RuleCARotation lets an operator replace the CA.
-	RuleCARotation Rule = 8
-	// RuleTokenRevocation enforces the revocation of a join token in the state machine.
-	RuleTokenRevocation Rule = 8
-	// RuleJoinDeclaresFormat refuses a joining machine that does not declare support for the log's format.
-	RuleJoinDeclaresFormat Rule = 8
-	// RuleStoppedByConfig lets the configuration keep a group stopped, and records who has stopped a group.
-	RuleStoppedByConfig Rule = 8
-	// RuleSharedDeviceDirectories no longer reserves device directories.
-	RuleSharedDeviceDirectories Rule = 8
-	// RuleReplicas lets a resource have a replica or a clone on each node, and records the in-sync set.
-	RuleReplicas Rule = 8
-	// RuleWitnessStore lets a two-node cluster keep its witness vote in a store.
-	RuleWitnessStore Rule = 8
-	// RuleLastResort grants a group that would otherwise not run to a quarantined node, or to one on which it
+	ruleParallelPowerOff Rule = 8
+	// rulePowerCommandOrder keeps the power commands for one machine from conflicting across fences and leaders.
+	rulePowerCommandOrder Rule = 8
+	// ruleAlertDetails lets an alert list all its groups and have a link, and gives webhooks payload formats.
+	ruleAlertDetails Rule = 8
+	// ruleCommandIDs lets an entry carry the ID of an operator command, which is then applied only once.
+	ruleCommandIDs Rule = 8
+	// ruleCARotation lets an operator replace the CA.
+	ruleCARotation Rule = 8
+	// ruleTokenRevocation enforces the revocation of a join token in the state machine.
+	ruleTokenRevocation Rule = 8
+	// ruleJoinDeclaresFormat refuses a joining machine that does not declare support for the log's format.
+	ruleJoinDeclaresFormat Rule = 8
+	// ruleStoppedByConfig lets the configuration keep a group stopped, and records who has stopped a group.
+	ruleStoppedByConfig Rule = 8
+	// ruleSharedDeviceDirectories no longer reserves device directories.
+	ruleSharedDeviceDirectories Rule = 8
+	// ruleReplicas lets a resource have a replica or a clone on each node, and records the in-sync set.
+	ruleReplicas Rule = 8
+	// ruleWitnessStore lets a two-node cluster keep its witness vote in a store.
+	ruleWitnessStore Rule = 8
+	// ruleLastResort grants a group that would otherwise not run to a quarantined node, or to one on which it
 	// exceeded its restart limit.
-	RuleLastResort Rule = 8
-	// RuleMoveTriedOnce cancels a move when the group fails to start on its target.
-	RuleMoveTriedOnce Rule = 8
-	// RuleMoveToStoppingOwner keeps a move to the node that is stopping the group.
-	RuleMoveToStoppingOwner Rule = 8
-	// RuleRestartEnd records the end of a restart in place.
-	RuleRestartEnd Rule = 8
-	// RuleReportedAges lets a node report how long a health check has been failing, and how long its daemon was down.
-	RuleReportedAges Rule = 8
-	// RuleHeartbeatDetails adds the Raft term and the state of the disk to heartbeats.
-	RuleHeartbeatDetails Rule = 8
-	// RuleEverHeardQuery lets a node ask the others whether they have ever received a heartbeat from a machine.
-	RuleEverHeardQuery Rule = 8
+	ruleLastResort Rule = 8
+	// ruleMoveTriedOnce cancels a move when the group fails to start on its target.
+	ruleMoveTriedOnce Rule = 8
+	// ruleMoveToStoppingOwner keeps a move to the node that is stopping the group.
+	ruleMoveToStoppingOwner Rule = 8
+	// ruleRestartEnd records the end of a restart in place.
+	ruleRestartEnd Rule = 8
+	// ruleReportedAges lets a node report how long a health check has been failing, and how long its daemon was down.
+	ruleReportedAges Rule = 8
+	// ruleHeartbeatDetails adds the Raft term and the state of the disk to heartbeats.
+	ruleHeartbeatDetails Rule = 8
+	// ruleEverHeardQuery lets a node ask the others whether they have ever received a heartbeat from a machine.
+	ruleEverHeardQuery Rule = 8
 )
 
 // The rules of format 9.
 const (
-	// RuleReplicasReportAsOwners lets replicas report to the leader in the same way as owners do.
-	RuleReplicasReportAsOwners Rule = 9
-	// RuleReplicaPosition lets replicas report their position.
-	RuleReplicaPosition Rule = 9
-	// RuleOwnerRejoinsInSyncSet lets an owner return to the in-sync set.
-	RuleOwnerRejoinsInSyncSet Rule = 9
-	// RuleFencingByReplication lets a standby fence a synchronous primary by detaching from it.
-	RuleFencingByReplication Rule = 9
-	// RuleRejoinedReplicas remembers when a node that joins again left the in-sync set.
-	RuleRejoinedReplicas Rule = 9
-	// RuleUnexpectedPrimary refuses to grant a group while there is an unexpected primary.
-	RuleUnexpectedPrimary Rule = 9
-	// RuleSwitchoverTriedOnce attempts the switchover of a replicated resource only once.
-	RuleSwitchoverTriedOnce Rule = 9
-	// RuleDamageNumber gives the data loss of a damaged replica its own number.
-	RuleDamageNumber Rule = 9
-	// RuleAcceptRestoredData lets an operator accept restored data on the last in-sync node.
-	RuleAcceptRestoredData Rule = 9
-	// RuleReplicaSettings gives a replicated resource more keys, and settings that change without a restart.
-	RuleReplicaSettings Rule = 9
-	// RuleOperatorQueries lets a replica tell an operator's query from that of another replica.
-	RuleOperatorQueries Rule = 9
-	// RuleWALRequests lets PostgreSQL replicas ask each other about their WAL, and accept an order to recover.
-	RuleWALRequests Rule = 9
-	// RuleSlotLedger makes every PostgreSQL primary record its replication slots.
-	RuleSlotLedger Rule = 9
-	// RuleReadGroups lets a group follow a replica of another group.
-	RuleReadGroups Rule = 9
-	// RulePowerReturn makes a power-off pending again if its machine comes back on without a power-on command.
-	RulePowerReturn Rule = 9
-	// RulePowerOffBarsOnlyData lets a pending power-off keep only groups with data off a node.
-	RulePowerOffBarsOnlyData Rule = 9
-	// RuleStopDowntime lets an owner report when a stop removed its first resource.
-	RuleStopDowntime Rule = 9
-	// RuleVoteRecord records replaced and overruled witness votes.
-	RuleVoteRecord Rule = 9
-	// RuleDrain lets one node at a time hold the drain lock.
-	RuleDrain Rule = 9
-	// RuleBootstrapSecret lets machines join with a bootstrap secret, which can be revoked.
-	RuleBootstrapSecret Rule = 9
-	// RuleAutomaticRollback rolls a configuration back unless it is confirmed in time.
-	RuleAutomaticRollback Rule = 9
-	// RuleRemovedNodes records the names of removed nodes.
-	RuleRemovedNodes Rule = 9
-	// RuleAnnounceModes lets a virtual IP be announced with BGP, or not at all.
-	RuleAnnounceModes Rule = 9
-	// RuleAddressDeadline lets a node declare an address deadline, which shortens the wait for address expiry.
-	RuleAddressDeadline Rule = 9
-	// RuleConnectionDrain lets a group drain its connections before a planned stop.
-	RuleConnectionDrain Rule = 9
-	// RuleBuiltInChecks lets a resource be a built-in health check.
-	RuleBuiltInChecks Rule = 9
-	// RuleClientCheck lets a group have a client check, and records the moves that it causes.
-	RuleClientCheck Rule = 9
-	// RuleRoutedHeartbeats lets heartbeats cross routers.
-	RuleRoutedHeartbeats Rule = 9
-	// RuleManyInterfaces lets a connectivity report cover more than 64 interfaces.
-	RuleManyInterfaces Rule = 9
-	// RuleBundledReports lets the reports for several groups travel in one message.
-	RuleBundledReports Rule = 9
-	// RuleEarlierRounds lets a node tell a new leader about the lease rounds of earlier terms.
-	RuleEarlierRounds Rule = 9
-	// RuleStateChecksums lets nodes compare checksums of their states.
-	RuleStateChecksums Rule = 9
-	// RuleUnansweredChecks lets an owner announce a health check that has not answered.
-	RuleUnansweredChecks Rule = 9
+	// ruleReplicasReportAsOwners lets replicas report to the leader in the same way as owners do.
+	ruleReplicasReportAsOwners Rule = 9
+	// ruleReplicaPosition lets replicas report their position.
+	ruleReplicaPosition Rule = 9
+	// ruleOwnerRejoinsInSyncSet lets an owner return to the in-sync set.
+	ruleOwnerRejoinsInSyncSet Rule = 9
+	// ruleFencingByReplication lets a standby fence a synchronous primary by detaching from it.
+	ruleFencingByReplication Rule = 9
+	// ruleRejoinedReplicas remembers when a node that joins again left the in-sync set.
+	ruleRejoinedReplicas Rule = 9
+	// ruleUnexpectedPrimary refuses to grant a group while there is an unexpected primary.
+	ruleUnexpectedPrimary Rule = 9
+	// ruleSwitchoverTriedOnce attempts the switchover of a replicated resource only once.
+	ruleSwitchoverTriedOnce Rule = 9
+	// ruleDamageNumber gives the data loss of a damaged replica its own number.
+	ruleDamageNumber Rule = 9
+	// ruleAcceptRestoredData lets an operator accept restored data on the last in-sync node.
+	ruleAcceptRestoredData Rule = 9
+	// ruleReplicaSettings gives a replicated resource more keys, and settings that change without a restart.
+	ruleReplicaSettings Rule = 9
+	// ruleOperatorQueries lets a replica tell an operator's query from that of another replica.
+	ruleOperatorQueries Rule = 9
+	// ruleWALRequests lets PostgreSQL replicas ask each other about their WAL, and accept an order to recover.
+	ruleWALRequests Rule = 9
+	// ruleSlotLedger makes every PostgreSQL primary record its replication slots.
+	ruleSlotLedger Rule = 9
+	// ruleReadGroups lets a group follow a replica of another group.
+	ruleReadGroups Rule = 9
+	// rulePowerReturn makes a power-off pending again if its machine comes back on without a power-on command.
+	rulePowerReturn Rule = 9
+	// rulePowerOffBarsOnlyData lets a pending power-off keep only groups with data off a node.
+	rulePowerOffBarsOnlyData Rule = 9
+	// ruleStopDowntime lets an owner report when a stop removed its first resource.
+	ruleStopDowntime Rule = 9
+	// ruleVoteRecord records replaced and overruled witness votes.
+	ruleVoteRecord Rule = 9
+	// ruleDrain lets one node at a time hold the drain lock.
+	ruleDrain Rule = 9
+	// ruleBootstrapSecret lets machines join with a bootstrap secret, which can be revoked.
+	ruleBootstrapSecret Rule = 9
+	// ruleAutomaticRollback rolls a configuration back unless it is confirmed in time.
+	ruleAutomaticRollback Rule = 9
+	// ruleRemovedNodes records the names of removed nodes.
+	ruleRemovedNodes Rule = 9
+	// ruleAnnounceModes lets a virtual IP be announced with BGP, or not at all.
+	ruleAnnounceModes Rule = 9
+	// ruleAddressDeadline lets a node declare an address deadline, which shortens the wait for address expiry.
+	ruleAddressDeadline Rule = 9
+	// ruleConnectionDrain lets a group drain its connections before a planned stop.
+	ruleConnectionDrain Rule = 9
+	// ruleBuiltInChecks lets a resource be a built-in health check.
+	ruleBuiltInChecks Rule = 9
+	// ruleClientCheck lets a group have a client check, and records the moves that it causes.
+	ruleClientCheck Rule = 9
+	// ruleRoutedHeartbeats lets heartbeats cross routers.
+	ruleRoutedHeartbeats Rule = 9
+	// ruleManyInterfaces lets a connectivity report cover more than 64 interfaces.
+	ruleManyInterfaces Rule = 9
+	// ruleBundledReports lets the reports for several groups travel in one message.
+	ruleBundledReports Rule = 9
+	// ruleEarlierRounds lets a node tell a new leader about the lease rounds of earlier terms.
+	ruleEarlierRounds Rule = 9
+	// ruleStateChecksums lets nodes compare checksums of their states.
+	ruleStateChecksums Rule = 9
+	// ruleUnansweredChecks lets an owner announce a health check that has not answered.
+	ruleUnansweredChecks Rule = 9
 )
 
 // The rules of format 10.
 const (
-	// RuleFormerOwners remembers an owner whose ownership has lapsed, until it reports its stop or is confirmed down.
-	RuleFormerOwners Rule = 10
-	// RuleEpochFollowsReplica gives a group the latest epoch of the group from which it takes over a promotable resource.
-	RuleEpochFollowsReplica Rule = 10
-	// RuleLapseFixesResources refuses to release dropped resources while their group is waiting for expiry.
-	RuleLapseFixesResources Rule = 10
-	// RuleOnlyListedNodesJoinSync refuses to add a node to the in-sync set unless the resource's group lists it.
-	RuleOnlyListedNodesJoinSync Rule = 10
-	// RuleStopPosition records where a primary has stopped, so that a replica with older data is not promoted.
-	RuleStopPosition Rule = 10
-	// RuleReplicaCauses lets a replica report the cause of its state as a value.
-	RuleReplicaCauses Rule = 10
-	// RuleMinStandbys lets writes wait while there are too few in-sync standbys.
-	RuleMinStandbys Rule = 10
-	// RuleAsyncNodes lets a group have replicas for which no write waits, and a node join without ever voting.
-	RuleAsyncNodes Rule = 10
-	// RuleKeepWithoutQuorum lets a group keep running when its owner loses quorum.
-	RuleKeepWithoutQuorum Rule = 10
-	// RulePreferences lets a group prefer to run apart from other groups, or to recover beside one.
-	RulePreferences Rule = 10
-	// RuleServiceDeadline lets the deadline cover a group's services, and records whether it does.
-	RuleServiceDeadline Rule = 10
-	// RuleStuckStartCounts records a failed start even if the stop that follows it fails too.
-	RuleStuckStartCounts Rule = 10
-	// RuleNoDrainForOwnCopy omits the drain time for a database that tolerates the late writes of a fenced node.
-	RuleNoDrainForOwnCopy Rule = 10
-	// RuleStorageStacks lets a group reserve disks for the resources that are stored on them.
-	RuleStorageStacks Rule = 10
-	// RuleReplicatedDisks allows 'proof: replication' for DRBD and for the resources that are stored on it.
-	RuleReplicatedDisks Rule = 10
-	// RulePoolPause lets a resource pause a connection pool during a switchover.
-	RulePoolPause Rule = 10
-	// RuleStructuredAlerts stores the parts of an alert item, and not only its sentences.
-	RuleStructuredAlerts Rule = 10
-	// RuleOutagesPage lets an alert move open topics to a new incident, and an outage displace another topic.
-	RuleOutagesPage Rule = 10
-	// RuleReportedProbes lets an owner report every failed probe, which an older leader would take for an outage.
-	RuleReportedProbes Rule = 10
-	// RuleAlertKeepalive lets an alert target be a dead man's switch.
-	RuleAlertKeepalive Rule = 10
-	// RuleReplacedResources records that an added resource takes the place of another, so that its failure counts as an outage.
-	RuleReplacedResources Rule = 10
+	// ruleFormerOwners remembers an owner whose ownership has lapsed, until it reports its stop or is confirmed down.
+	ruleFormerOwners Rule = 10
+	// ruleEpochFollowsReplica gives a group the latest epoch of the group from which it takes over a promotable resource.
+	ruleEpochFollowsReplica Rule = 10
+	// ruleLapseFixesResources refuses to release dropped resources while their group is waiting for expiry.
+	ruleLapseFixesResources Rule = 10
+	// ruleOnlyListedNodesJoinSync refuses to add a node to the in-sync set unless the resource's group lists it.
+	ruleOnlyListedNodesJoinSync Rule = 10
+	// ruleStopPosition records where a primary has stopped, so that a replica with older data is not promoted.
+	ruleStopPosition Rule = 10
+	// ruleReplicaCauses lets a replica report the cause of its state as a value.
+	ruleReplicaCauses Rule = 10
+	// ruleMinStandbys lets writes wait while there are too few in-sync standbys.
+	ruleMinStandbys Rule = 10
+	// ruleAsyncNodes lets a group have replicas for which no write waits, and a node join without ever voting.
+	ruleAsyncNodes Rule = 10
+	// ruleKeepWithoutQuorum lets a group keep running when its owner loses quorum.
+	ruleKeepWithoutQuorum Rule = 10
+	// rulePreferences lets a group prefer to run apart from other groups, or to recover beside one.
+	rulePreferences Rule = 10
+	// ruleServiceDeadline lets the deadline cover a group's services, and records whether it does.
+	ruleServiceDeadline Rule = 10
+	// ruleStuckStartCounts records a failed start even if the stop that follows it fails too.
+	ruleStuckStartCounts Rule = 10
+	// ruleNoDrainForOwnCopy omits the drain time for a database that tolerates the late writes of a fenced node.
+	ruleNoDrainForOwnCopy Rule = 10
+	// ruleStorageStacks lets a group reserve disks for the resources that are stored on them.
+	ruleStorageStacks Rule = 10
+	// ruleReplicatedDisks allows 'proof: replication' for DRBD and for the resources that are stored on it.
+	ruleReplicatedDisks Rule = 10
+	// rulePoolPause lets a resource pause a connection pool during a switchover.
+	rulePoolPause Rule = 10
+	// ruleStructuredAlerts stores the parts of an alert item, and not only its sentences.
+	ruleStructuredAlerts Rule = 10
+	// ruleOutagesPage lets an alert move open topics to a new incident, and an outage displace another topic.
+	ruleOutagesPage Rule = 10
+	// ruleReportedProbes lets an owner report every failed probe, which an older leader would take for an outage.
+	ruleReportedProbes Rule = 10
+	// ruleAlertKeepalive lets an alert target be a dead man's switch.
+	ruleAlertKeepalive Rule = 10
+	// ruleReplacedResources records that an added resource takes the place of another, so that its failure counts as an outage.
+	ruleReplacedResources Rule = 10
 )
 
 // The rules of format 11.

@@ -29,7 +29,7 @@ func (f *Fence) IsForGroupFailure() bool {
 // markFencedByOwnFailure sets g.Fenced if g's own failed stop, or its "on_fail: fence" policy, was the reason for the
 // confirmed fence f.
 func (c applyContext) markFencedByOwnFailure(f *Fence, g *Group) {
-	if !c.has(RuleStopFailurePolicy) || !f.IsForGroupFailure() || f.Reason.Get("group") != string(g.Name) {
+	if !c.has(ruleStopFailurePolicy) || !f.IsForGroupFailure() || f.Reason.Get("group") != string(g.Name) {
 		return
 	}
 	g.Fenced = &StopFence{Fence: f.ID, Node: f.Target.Node, Why: clip(f.Reason.Get("why"))}

@@ -14,7 +14,7 @@ func (c applyContext) drainTime(groups []ids.Group) time.Duration {
 	for _, name := range groups {
 		g := c.s.Group(name)
 		for _, r := range slices.Concat(g.Held, g.Dropped) {
-			exempt := c.has(RuleNoDrainForOwnCopy) && r.ToleratesLateWrites()
+			exempt := c.has(ruleNoDrainForOwnCopy) && r.ToleratesLateWrites()
 			if r.NeedsDrain() && !exempt {
 				return c.s.Config.Timing.Drain
 			}

@@ -152,7 +152,7 @@ func (c applyContext) pinWatchdogBound(f *Fence, n *Node) {
 	f.Watchdog.Longest = max(n.Guard.Longest, f.Watchdog.Timeout+t.WatchdogMargin)
 	f.Watchdog.Held = n.Guard.Held
 	f.TickIndex, f.BoundDrain = max(n.TickIndex, n.Guard.Since), t.Drain
-	if c.has(RuleLeaseRounds) {
+	if c.has(ruleLeaseRounds) {
 		f.TickIndex = f.ID // The boot gets no lease grant after this entry, so the wait for the bound starts no later than it.
 	}
 	f.Bound = lease.WatchdogBound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held)

@@ -36,7 +36,7 @@ type echoTest struct {
 func (s *Service) TestEcho(ctx context.Context, nonce wire.EchoNonce, remote []Link) []EchoResult {
 	test := &echoTest{answered: make(chan struct{}, 1)}
 	s.mu.Lock()
-	pairs := pairLinks(s.links, Peer{Links: remote[:min(len(remote), MaxLinks)]}, true)
+	pairs := pairLinks(s.links, Peer{Links: remote[:min(len(remote), MaxLinks)]})
 	for _, p := range pairs {
 		test.results = append(test.results, EchoResult{Local: p.local.Link, Remote: p.remote})
 	}

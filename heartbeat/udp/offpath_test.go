@@ -1,6 +1,7 @@
 package udp
 
 import (
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,13 +10,13 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestOffPath checks that heartbeats from a peer whose address is in none of the local subnets, as happens with
-// a wrong netmask, are passed to OnOffPath and create no link.
+// TestOffPath checks that heartbeats from an interface of a peer that this node does not know of
+// are passed to OnOffPath and create no link.
 func TestOffPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _ := startPair(t, "0.17", 50*time.Millisecond)
 		wait.Until(t, waitTimeout, "b is heard", func() bool { return a.peer("b").Up == 1 })
-		a.setPeers(t, Peer{Name: "b", Links: []Link{loopbackLink("192.0.2.2")}})
+		a.setPeers(t, Peer{Name: "b", Links: []Link{{Interface: "eth9", Addr: netip.MustParseAddr("192.0.2.2")}}})
 		newest := func() uint64 {
 			a.mu.Lock()
 			defer a.mu.Unlock()

@@ -87,9 +87,9 @@ func PathsBetween(locals []LocalSubnet, peers []Peer) []heartbeat.Path {
 // pairLinks returns the pairs between the local links and those of one peer, without any history.
 //
 // Every combination of two links in the same subnet is a pair. If nodes have two NICs in one subnet, all combinations
-// therefore exchange packets. Each packet names both NICs, and counts for the path of the NIC that receives it. If
-// routing is set, the candidates among the remaining links follow, best first.
-func pairLinks(links []*link, peer Peer, routing bool) []*linkPair {
+// therefore exchange packets. Each packet names both NICs, and counts for the path of the NIC that receives it. The
+// candidates among the remaining links follow, best first.
+func pairLinks(links []*link, peer Peer) []*linkPair {
 	var inSubnet, candidates []*linkPair
 	for _, l := range links {
 		for _, k := range peer.Links {
@@ -98,7 +98,7 @@ func pairLinks(links []*link, peer Peer, routing bool) []*linkPair {
 			case l.subnet.Contains(k.Addr):
 				p.adopted = true
 				inSubnet = append(inSubnet, p)
-			case routing && l.Addr.Is4() == k.Addr.Is4():
+			case l.Addr.Is4() == k.Addr.Is4():
 				p.routed = true
 				candidates = append(candidates, p)
 			}
@@ -115,7 +115,7 @@ func (s *Service) rebuildPairsLocked() {
 	previous := s.pairs
 	s.pairs = nil
 	for _, peer := range s.peers {
-		s.pairs = append(s.pairs, pairLinks(s.links, peer, s.routing)...)
+		s.pairs = append(s.pairs, pairLinks(s.links, peer)...)
 	}
 	for _, p := range s.pairs {
 		if old := findPair(previous, p.local, p.peer, p.remote.Interface); old != nil {

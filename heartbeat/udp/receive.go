@@ -94,7 +94,7 @@ func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, pack
 }
 
 // handleOffPathLocked handles a heartbeat from a peer to which no path is known on this link, as happens when
-// the local netmask is wrong and routing is not enabled. It counts the packet as dropped, and passes it to OnOffPath if the filter accepts
+// the peer has a new interface. It counts the packet as dropped, and passes it to OnOffPath if the filter accepts
 // it or merely cannot verify it. The caller must hold s.receiveMu.
 func (s *Service) handleOffPathLocked(now time.Duration, l *link, b heartbeat.Beat) {
 	s.recordDropLocked(now, l.Interface, b.From, wire.Unknown)
@@ -132,7 +132,7 @@ func (s *Service) checkSenderLink(l *link, peer ids.Node, iface string) (*linkPa
 		return p.Name == peer && slices.ContainsFunc(p.Links, func(k Link) bool { return k.Interface == iface })
 	}
 	switch {
-	case s.routing && slices.ContainsFunc(s.peers, hasLink):
+	case slices.ContainsFunc(s.peers, hasLink):
 		return nil, ""
 	case slices.ContainsFunc(s.pairs, func(p *linkPair) bool { return p.local == l && p.peer == peer && !p.routed }):
 		return nil, wire.Misdirected

@@ -26,17 +26,6 @@ type RoutedPath struct {
 	PeerAddr netip.Addr `json:"peer_addr"`
 }
 
-// EnableRouting lets the Service pair links that share no subnet. It cannot be undone. Call it only when every peer
-// supports routed paths, because older versions reject the heartbeats that the Service sends from then on.
-func (s *Service) EnableRouting() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.routing {
-		s.routing = true
-		s.rebuildPairsLocked()
-	}
-}
-
 // RoutedPaths returns the value that Options.RoutedPaths should have in the next process. It omits a failed path that
 // another one has replaced, so that a restart forgets the path if the routes have changed for good.
 func (s *Service) RoutedPaths() []RoutedPath {

@@ -62,8 +62,6 @@ func testRoutedLinks(t *testing.T, addr func(link, host, last int) netip.Prefix)
 	const interval = 50 * time.Millisecond
 	a := startHost(t, hostConfig{name: "a", links: la, port: 6940, session: 100, start: 1, interval: interval, system: namespaceSystem{hosts[0]}})
 	b := startHost(t, hostConfig{name: "b", links: lb, port: 6940, session: 200, start: 1, interval: interval, system: namespaceSystem{hosts[1]}})
-	a.EnableRouting()
-	b.EnableRouting()
 	a.setPeers(t, Peer{"b", lb})
 	b.setPeers(t, Peer{"a", la})
 	await := func(what string, second heartbeat.LinkState) {

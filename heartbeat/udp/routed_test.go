@@ -83,7 +83,6 @@ func parseLinks(list string) (out []Link) {
 func (r *routedSystem) start(t *testing.T, c hostConfig, links string, peer ids.Node, peerLinks string) *testHost {
 	c.links, c.port, c.interval, c.system = parseLinks(links), testPort, 100*time.Millisecond, r
 	h := startHost(t, c)
-	h.EnableRouting()
 	h.setPeers(t, Peer{peer, parseLinks(peerLinks)})
 	return h
 }
@@ -216,25 +215,6 @@ func TestPathSurvivesNewAddress(t *testing.T) {
 		a.setPeers(t, Peer{"b", parseLinks("eth0=10.9.2.1")})
 		time.Sleep(2 * moveGrace)
 		a.expectPaths(t, "")
-	})
-}
-
-// TestNoRoutingUntilEnabled checks that a node sends nothing that an older peer would reject until routing is enabled.
-func TestNoRoutingUntilEnabled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRoutedSystem()
-		a := startHost(t, hostConfig{name: "a", session: 100, links: parseLinks(twoLinksA), port: testPort, interval: time.Second, system: r})
-		const linksB = "eth0=10.1.1.2 eth1=10.2.2.1"
-		a.setPeers(t, Peer{"b", parseLinks(linksB)})
-		b := r.start(t, hostConfig{name: "b", session: 200}, linksB, "a", twoLinksA)
-		r.route(everywhere)
-		a.expectPaths(t, "eth0-eth0:up")
-		b.mu.Lock()
-		offPath := len(b.offPath)
-		b.mu.Unlock()
-		if targets, _ := a.sendableTargets(""); len(targets) != 1 || targets[0].receiving || offPath != 0 {
-			t.Errorf("a sends to %+v, and b has received %d heartbeats outside the subnet", targets, offPath)
-		}
 	})
 }
 

@@ -144,7 +144,7 @@ func (s *Service) sendableTargets(only ids.Node) ([]sendTarget, *wire.Codec) {
 	for _, p := range s.pairs {
 		if (only == "" || p.peer == only) && p.local.sock != nil && p.claimSend(now, s.dead) {
 			// The flag is also needed within a subnet, because a peer with a longer prefix regards the pair as routed.
-			out = append(out, sendTarget{sock: p.local.sock, pair: *p, receiving: s.routing && now-p.heardAt <= s.dead})
+			out = append(out, sendTarget{sock: p.local.sock, pair: *p, receiving: now-p.heardAt <= s.dead})
 		}
 	}
 	return out, s.codec

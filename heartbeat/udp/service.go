@@ -98,7 +98,7 @@ type Options struct {
 }
 
 // Service sends one heartbeat per interval on each path, and delivers the heartbeats of the peers. A local NIC has a path
-// to each peer address in its connected subnet, and after EnableRouting also finds paths across routers. A Service is safe
+// to each peer address in its connected subnet, and also finds paths across routers. A Service is safe
 // for concurrent use.
 type Service struct {
 	opts     Options
@@ -121,7 +121,6 @@ type Service struct {
 	links        []*link // in the order of Options.Links
 	peers        []Peer  // sorted by name
 	dead         time.Duration
-	routing      bool         // see EnableRouting
 	pairs        []*linkPair  // sorted by peer, and then as by pairLinks
 	remembered   []RoutedPath // the entries of Options.RoutedPaths whose links are not known yet
 	destinations []Destination

@@ -86,7 +86,7 @@ func TestOldCommands(t *testing.T) {
 	r := lastRelease(t)
 	old := r.program
 	oldCommands, flags := parseCommands(t, old), 0
-	root := cli.Commands() // Unlike the help, the tree includes the older spellings.
+	root := cli.Commands()
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for _, c := range oldCommands {
@@ -325,7 +325,7 @@ func (s *scenario) undoCommand(words []string) {
 			s.runPicket(s.Nodes[0], "node", "undrain", placeholderValues["NODE"])
 		}
 		s.runPicket(s.Nodes[0], "node", "online", placeholderValues["NODE"])
-	case "group", "switchover":
+	case "group":
 		for _, order := range []string{"manage busy", "unban busy", "start busy"} {
 			s.runPicket(s.Nodes[0], append([]string{"group"}, strings.Fields(order)...)...)
 		}

@@ -106,7 +106,7 @@ func TestLyingBMC(t *testing.T) {
 	})
 	tc.runSlowScenario("operator-fence-against-a-lie", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
-		s.runPicket(s.otherMembers()[0], "fence", s.owner, "--reason", "a test")
+		s.runPicket(s.otherMembers()[0], "node", "fence", s.owner, "--reason", "a test")
 		// A lab machine reboots in half a second, so the rebooted node may get the group before another node
 		// does.
 		st := s.awaitStatus("it is owned anew once the condemned boot is dead", func(st cluster.Status) bool {

@@ -113,7 +113,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 		unchanged(s, s.Nodes...)
 	})
 	tc.runStep("a fence on paper", func(s *scenario) {
-		s.runPicket("node1", "fence", "node3")
+		s.runPicket("node1", "node", "fence", "node3")
 		s.awaitStatus("node3 is back as after a reboot", func(st cluster.Status) bool {
 			return st.State == "ok" && strings.Contains(s.eventLog(), "node3 would have been reset")
 		})

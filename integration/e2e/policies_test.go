@@ -46,7 +46,7 @@ func TestPolicies(t *testing.T) {
 	tc.runScenario("an operator fences the leader", func(s *scenario) {
 		n := s.before.Leader
 		other := s.Nodes[(slices.Index(s.Nodes, n)+1)%len(s.Nodes)]
-		if output := s.runPicket(other, "fence", n, "--reason", "a test"); !strings.Contains(output, n+" is marked for fencing") {
+		if output := s.runPicket(other, "node", "fence", n, "--reason", "a test"); !strings.Contains(output, n+" is marked for fencing") {
 			s.Errorf("the operator is not told what happens: %s", output)
 		}
 		s.awaitStatus(n+" was off, and is back", func(st cluster.Status) bool {

@@ -150,7 +150,7 @@ func TestShadow(t *testing.T) {
 		s.awaitStatus("it is over", func(st cluster.Status) bool { return !hasCondition(st, "SHADOW_TWICE") })
 	})
 	tc.runStep("a fence on paper", func(s *scenario) {
-		s.runPicket("node3", "fence", "node1")
+		s.runPicket("node3", "node", "fence", "node1")
 		s.awaitStatus("node1 is back as after a reboot", func(st cluster.Status) bool {
 			return st.State == "ok" && strings.Contains(s.eventLog(), "node1 would have been reset")
 		})

@@ -18,7 +18,7 @@ func TestWait(t *testing.T) {
 	tc := newCluster(t)
 	const web = cluster.WebGroup
 	tc.runStep("apply", func(s *scenario) {
-		s.runForJSON(0, "node2", "switchover", web, "--to", "node1", "--wait")
+		s.runForJSON(0, "node2", "group", "move", web, "--to", "node1", "--wait")
 		s.setFileOnAllNodes("scripts/app", gatedScript)
 		s.writeNodeFile("node2", "/etc/picket/new.yaml", clusterFile(s.Nodes, "", "")+"      - script: /etc/picket/scripts/app\n")
 		s.runForJSON(0, "node2", "apply", "/etc/picket/new.yaml", "--wait")
@@ -46,7 +46,7 @@ func TestWait(t *testing.T) {
 	})
 	tc.runStep("failed-move", func(s *scenario) {
 		s.writeNodeFile("node2", "/etc/picket/broken", "x")
-		if to := s.runForJSON(8, "node3", "switchover", web, "--wait").To; to != "node2" {
+		if to := s.runForJSON(8, "node3", "group", "move", web, "--wait").To; to != "node2" {
 			s.Errorf("the target is %q, want node2", to)
 		}
 		s.assertAppOnlyOn("node1")
@@ -131,7 +131,7 @@ func TestWait(t *testing.T) {
 	})
 	tc.runScenario("fence", func(s *scenario) {
 		other := s.otherMembers()[0]
-		s.runForJSON(0, other, "fence", s.owner, "--wait")
+		s.runForJSON(0, other, "node", "fence", s.owner, "--wait")
 		s.assertFencedOnce(s.owner)
 		s.runForJSON(0, other, "wait", "group", web, "--timeout", "0")
 		s.runForJSON(0, other, "wait", "healthy")

@@ -35,7 +35,7 @@ func faultSteps(bed *harness.Testbed) []step {
 			return errors.Join(lab.SetPower(ctx, victim, false), harness.Sleep(ctx, 6*time.Second))
 		})},
 		{"fence", 3, withRecovery(func(ctx context.Context) error {
-			_, err := bed.PicketChecked(ctx, measuredNodes[0], "fence", victim, "--confirm", victim, "--reason", "endurance")
+			_, err := bed.PicketChecked(ctx, measuredNodes[0], "node", "fence", victim, "--confirm", victim, "--reason", "endurance")
 			return err
 		})},
 		{"leader changes", 2, func(ctx context.Context, _ *rand.Rand) error { return forceElection(ctx, bed) }},

@@ -233,15 +233,14 @@ func TestUpdateInSyncSet(t *testing.T) {
 
 func TestPrimaryReturnsToTheSet(t *testing.T) {
 	for _, c := range []struct {
-		disk   string
-		format int
-		want   string
-	}{{"UpToDate", 9, "+a"}, {"Inconsistent", 9, ""}, {"UpToDate", 8, ""}} {
+		disk string
+		want string
+	}{{"UpToDate", "+a"}, {"Inconsistent", ""}} {
 		s, log := snapshotFromEvents(t, events84, " disk:UpToDate", " disk:"+c.disk), &fakeCluster{}
-		s.view.Nodes[0].Complete, s.view.Nodes[1].Complete, s.view.Format = false, true, c.format
+		s.view.Nodes[0].Complete, s.view.Nodes[1].Complete = false, true
 		_ = (&replica{cluster: log, appliedConfig: configXML}).updateInSyncSet(t.Context(), s)
 		if got := strings.Join(log.calls, " "); got != c.want {
-			t.Errorf("disk %s, format %d: calls = %q, want %q", c.disk, c.format, got, c.want)
+			t.Errorf("disk %s: calls = %q, want %q", c.disk, got, c.want)
 		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -70,7 +69,7 @@ func (r *replica) updateInSyncSet(ctx context.Context, s snapshot) error {
 // disk again. DRBD attaches a disk to a primary only if the disk has the current data or is resynchronized
 // first.
 func (s snapshot) canRejoinInSyncSet() bool {
-	return s.primary && s.hasGoodData() && !s.view.Node(s.view.Self).Complete && s.view.Has(state.RuleOwnerRejoinsInSyncSet)
+	return s.primary && s.hasGoodData() && !s.view.Node(s.view.Self).Complete
 }
 
 // resumeIO resumes suspended writes. "drbdadm resume-io" ends the suspension for all connections, including one

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -46,7 +45,7 @@ func (k *archiveKeeper) updateArchiveLedger(ctx context.Context, disk *diskState
 	k.ledgerMu.Lock()
 	defer k.ledgerMu.Unlock()
 	v := k.cluster.View()
-	if v.Owner != v.Self || v.Epoch != disk.rec.Epoch || !v.Has(state.RuleWALRequests) || ctx.Err() != nil {
+	if v.Owner != v.Self || v.Epoch != disk.rec.Epoch || ctx.Err() != nil {
 		return errors.New("this node is not the primary")
 	}
 	l := disk.readArchiveLedger(v)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -123,7 +124,7 @@ func (k *slotKeeper) prepareSlotsForPromotion(ctx context.Context, v resources.V
 // a newer record of the running transactions. A busy server writes one every 15 seconds, and an idle one writes none.
 func (k *slotKeeper) promptSlotAdvance(ctx context.Context, v resources.View) {
 	if k.hasFailoverSlots() && time.Since(k.promptedAt) >= promptInterval &&
-		slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Up && reportsMissingSlots(p.Copy) }) {
+		slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Up && p.Copy.Cause == state.CauseMissingSlots }) {
 		k.promptedAt = time.Now()
 		_, _ = k.query(ctx, "select pg_log_standby_snapshot()") // The next Tend tries again.
 	}

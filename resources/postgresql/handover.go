@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -23,7 +22,7 @@ const requestReceived = "received"
 // a failed health check, the demotion is the beginning of a failover, which needs the standbys to stay in the
 // in-sync set.
 func (d *Database) isHealthyAsyncPrimary(v resources.View) bool {
-	return d.MaxLoss > 0 && !d.monitorFailed && v.Has(state.RuleWALRequests) && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
+	return d.MaxLoss > 0 && !d.monitorFailed && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
 		(d.rec.HandingOver || d.rec.Promoted && d.isRunningPrimary())
 }
 

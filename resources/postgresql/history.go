@@ -8,7 +8,6 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -55,9 +54,6 @@ type historyCheck struct {
 // pollWALDivergence compares this standby's WAL with the primary's. The
 // comparison runs in the background, because the owner may be dead.
 func (sb *standby) pollWALDivergence(v resources.View, replayed int64) walComparison {
-	if !v.Has(state.RuleWALRequests) {
-		return walMatches
-	}
 	c := sb.history
 	if c != nil && c.epoch == v.Epoch && c.position == replayed {
 		switch {

@@ -122,7 +122,7 @@ func readMinStandbys(e *clusterfile.Entry, f clusterfile.Field, maxLoss int64) i
 func encodeConfig(o options, declared declaredSettings) *state.Other {
 	other := state.NewOther(kindName, o)
 	if o != (options{Version: o.Version, Name: o.Name, MaxLoss: o.MaxLoss}) {
-		other.Format = state.RuleReplicaSettings.Format()
+		other.Format = 9 // This stored value must not change, or the resource would count as reconfigured.
 	}
 	if encoded := state.NewOther(kindName, declared).Options; string(encoded) != "{}" {
 		other.Settings = encoded

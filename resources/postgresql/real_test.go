@@ -99,7 +99,7 @@ func TestPairLifecycle(t *testing.T) {
 	b.boot()
 	p.awaitInSync()
 	p.tendUntil("b has replayed", func() bool { return b.sql("select max(n) from public.t") == "3" })
-	if !p.sawEvent(whyDiverged) || b.sql("select n from public.t order by n") != "1 2 3" {
+	if !p.sawEvent("on a timeline that the primary does not come from") || b.sql("select n from public.t order by n") != "1 2 3" {
 		t.Fatal("the standby did not detect and repair its divergence from a different timeline with the same number")
 	}
 

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
 )
@@ -80,8 +79,6 @@ func (d *Database) recoveryStatus(context.Context, request) (any, error) {
 // checkOrderAllowed fails if this node can neither recover nor reinitialize its replica on request.
 func checkOrderAllowed(v resources.View) error {
 	switch {
-	case !v.Has(state.RuleWALRequests):
-		return errors.New("the upgrade of the cluster is not complete: upgrade all nodes, and run: picket upgrade finalize")
 	case v.Passive:
 		return errors.New("the group is unmanaged or has never been started, or the node is in maintenance mode")
 	}

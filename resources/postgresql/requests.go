@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -95,14 +94,13 @@ func (d *Database) publishSnapshot() {
 }
 
 // askOtherNodes sends a request to all other nodes at once, and returns their responses in the order of otherNodes. A node
-// that does not respond has the zero value. So have all nodes while one of them may run a version that would take an
-// unknown request for requestPrimaryInfo.
+// that does not respond has the zero value.
 func askOtherNodes[T any](ctx context.Context, c resources.Cluster, v resources.View, args ...string) []T {
 	peers := otherNodes(v)
 	responses := make([]T, len(peers))
 	var wg sync.WaitGroup
 	for i, p := range peers {
-		if !p.Up || !v.Has(state.RuleWALRequests) {
+		if !p.Up {
 			continue
 		}
 		wg.Go(func() {

@@ -151,7 +151,7 @@ func (k *slotKeeper) updateLedger(epoch ids.Epoch) {
 		return
 	}
 	v, p := k.cluster.View(), k.instanceConfig // The view must include the previous write.
-	if v.Epoch != epoch || !v.Has(state.RuleSlotLedger) {
+	if v.Epoch != epoch {
 		return
 	}
 	changes := p.readLedger(v).changes(ledgerEntry{System: k.rec.System, Node: v.Self, Epoch: epoch}, k.userSlots, k.rec.AbandonedSlots)

@@ -183,9 +183,6 @@ func (k *slotKeeper) tendSlots(ctx context.Context, v resources.View, st serverS
 
 func (k *slotKeeper) primarySlotFindings(v resources.View) findings {
 	found, obstacle := k.readLedger(v).findings(), k.slotSyncObstacle()
-	if !v.Has(state.RuleSlotLedger) {
-		obstacle = "the upgrade of picket has not been finalized"
-	}
 	found[reason.DatabaseSlotInvalid] = k.userSlots.names(func(s userSlot) bool { return s.invalid })
 	if len(v.Nodes) > 1 {
 		found[reason.DatabaseSlotAtRisk] = k.slotsAtRisk(k.userSlots, obstacle)

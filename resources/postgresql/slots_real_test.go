@@ -325,7 +325,7 @@ func TestTemporaryCopy(t *testing.T) {
 	if out, _, err := p.a.db.Answer(p.ctx(), "", []string{RequestSwitchoverLoss, "b"}); !strings.Contains(out, "feed (not known to be copied to b") {
 		p.Errorf("a switchover loses %s: %v", out, err)
 	}
-	if why := p.b.tend().Why; !strings.Contains(why, warnLacksSlots) {
+	if why := p.b.tend().Why; !strings.Contains(why, "not synchronized all failover slots") {
 		t.Errorf("a failover would not prefer another standby: %q", why)
 	}
 	p.switchOver(p.a, p.b)

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -164,7 +163,7 @@ func (k *slotKeeper) trackAbandonedSlots(v resources.View, ledger slotLedger, ob
 	if observed {
 		stale := k.userSlots.names(func(s userSlot) bool {
 			if _, listed := ledger[slotKey+s.name]; s.synced {
-				return !listed && s.isLasting() && v.Has(state.RuleSlotLedger)
+				return !listed && s.isLasting()
 			}
 			return isIdle(s)
 		})

@@ -32,9 +32,9 @@ const (
 )
 
 var causeTexts = map[resyncCause]string{
-	causeAhead:          whyAhead,
-	causeDiverged:       whyDiverged,
-	causeOrdered:        whyReinit,
+	causeAhead:          "it has writes that the primary has not got",
+	causeDiverged:       "it is on a timeline that the primary does not come from",
+	causeOrdered:        "an operator has requested its reinitialization",
 	causeWALRemoved:     "the primary no longer has the WAL that the standby needs",
 	causeCheckpointLost: "the server does not start because the WAL of its last checkpoint is missing or damaged",
 	causeRewindFailed:   "the server does not start after pg_rewind",

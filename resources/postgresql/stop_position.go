@@ -30,7 +30,7 @@ func (d *Database) StopPosition() state.Position { return d.stoppedAt }
 // replayedByStandbys returns how far each standby that is in the in-sync set, or is joining it, was last seen to have replayed.
 // It returns nil unless the server has been tended as the primary of the current epoch.
 func (k *inSyncKeeper) replayedByStandbys(v resources.View) map[ids.Node]int64 {
-	if s := k.snapshot.Load(); s == nil || s.epoch != v.Epoch || !v.Has(state.RuleStopPosition) {
+	if s := k.snapshot.Load(); s == nil || s.epoch != v.Epoch {
 		return nil
 	}
 	replayed := map[ids.Node]int64{}

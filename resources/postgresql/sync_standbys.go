@@ -86,7 +86,7 @@ func unavailableReason(p resources.Peer) string {
 		return "the node is not sending heartbeats"
 	case p.Copy.Is == state.CopyStopped:
 		return "the replica is stopped"
-	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, reportsResync(p.Copy):
+	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, p.Copy.Cause == state.CauseResync:
 		return p.Copy.Why
 	}
 	return ""
@@ -172,7 +172,7 @@ func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resour
 		return failedStatus(err)
 	}
 	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders, walMark{position, askedAt.UnixMilli()}, k.slotErr, k.listener.listenPlan})
-	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && !p.Async && reportsResync(p.Copy) }) {
+	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && !p.Async && p.Copy.Cause == state.CauseResync }) {
 		_, _ = k.query(ctx, fmt.Sprintf(freeConnectionsForRewind, k.commits.waitingCondition())) // The next call tries again.
 	}
 	c := readyStatus()

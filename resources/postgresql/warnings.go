@@ -71,6 +71,6 @@ func (w warnings) String() string {
 	add(len(w.missingLocales) > 0, "clients cannot connect to some databases, because this node lacks the locale "+
 		strings.Join(w.missingLocales, ", ")+"; install it and restart the server")
 	add(w.lacksAddress != "", "the server does not listen on "+w.lacksAddress+"; set the sysctl ip_nonlocal_bind to 1 and restart it")
-	add(w.lacksSlots, warnLacksSlots)
+	add(w.lacksSlots, "the standby has not synchronized all failover slots yet")
 	return strings.Join(all, "; ")
 }

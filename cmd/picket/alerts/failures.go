@@ -47,7 +47,7 @@ func (r *Notifier) deliveryFailureLookup(ctx context.Context, s *state.State) fu
 	if leader := r.Leader(); hasPending && leader != "" && leader != r.Self() {
 		ctx, cancel := context.WithTimeout(ctx, failuresTimeout)
 		defer cancel()
-		b, _ := r.CallIdempotent(ctx, leader, callFailures, nil) // Errors are ignored; older versions lack this RPC.
+		b, _ := r.CallIdempotent(ctx, leader, callFailures, nil) // Without an answer, the reason is left out.
 		list = decodeFailures(b)
 	}
 	return func(message uint64, d state.AlertDelivery) string {

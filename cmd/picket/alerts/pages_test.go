@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -139,19 +138,6 @@ func TestPageIsNeverAbandoned(t *testing.T) {
 		time.Sleep(maxPageRetryDelay + time.Second)
 		w.wantIncidents(1, 1)
 	})
-}
-
-// TestOlderFormat checks that an entry has no field on which an older node would exit.
-func TestOlderFormat(t *testing.T) {
-	v := core.View{State: newHarness(t).c.State()}
-	v.State.Format = state.RuleStructuredAlerts.Format() - 1
-	snap := NewSnapshot(v, control.Status{Troubles: []control.Trouble{{Groups: []string{"web"}, State: control.TroubleDown}}}, nil, 0)
-	var c compose.Composer
-	c.NextAlert(&v.State, snap)
-	snap.Now = time.Minute
-	if cmd, ok := c.NextAlert(&v.State, snap); !ok || cmd.NewIncident || cmd.Items[0].Parts != nil || cmd.Begun[0].Item.Parts != nil {
-		t.Errorf("got %+v", cmd)
-	}
 }
 
 // TestKeepalive checks that keepalives need no log entries, and arrive only while an outage could be reported.

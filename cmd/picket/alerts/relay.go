@@ -115,7 +115,7 @@ func (r *Notifier) requestRelay(ctx context.Context, to ids.Node, body []byte) s
 	defer cancel()
 	b, err := r.Call(ctx, to, callRelay, body)
 	switch {
-	case cluster.IsRemoteError(err): // The node runs an older version that lacks this RPC.
+	case cluster.IsRemoteError(err):
 		return relayUnsent
 	case err != nil:
 		return relayUnknown

@@ -119,7 +119,7 @@ func (r *runner) whyNoPrompt() string {
 // printFailureJSON prints err as the JSON output of a changing command, unless the command was not asked for JSON
 // or has already printed its result.
 func (r *runner) printFailureJSON(cmd *cobra.Command, err error) {
-	if r.printedJSON || !slices.Contains(changingCommands, currentPath(cmd)) || !isJSONRequested(cmd, r.args) {
+	if r.printedJSON || !slices.Contains(changingCommands, cmd.CommandPath()) || !isJSONRequested(cmd, r.args) {
 		return
 	}
 	e, ok := errors.AsType[*control.Error](err)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -76,9 +75,6 @@ func TestEveryCommandIsClassified(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(c *cobra.Command) {
 		path := c.CommandPath()
-		if c.Hidden && movedCommands[path] != "" {
-			return
-		}
 		if i := slices.Index(classified, path); i < 0 {
 			t.Errorf("add %q to changingCommands in changing.go, or to one of the lists in this file", path)
 		} else {
@@ -139,7 +135,7 @@ func runForJSON(t *testing.T, args ...string) (exit int, o jsonOutcome) {
 
 // TestChangingCommandsPrintJSONOnInvalidUsage checks the JSON output of a command line that cannot even be parsed.
 func TestChangingCommandsPrintJSONOnInvalidUsage(t *testing.T) {
-	for _, path := range slices.AppendSeq(slices.Clone(changingCommands), maps.Keys(movedCommands)) {
+	for _, path := range changingCommands {
 		exit, o := runForJSON(t, append(strings.Fields(path)[1:], "--no-such-flag")...)
 		if exit != control.ExitUsage || *o.Changed || o.Error == nil || o.Error.Class != control.ClassUsage {
 			t.Errorf("%s: exit code %d, changed %t, error %+v", path, exit, *o.Changed, o.Error)
@@ -195,7 +191,7 @@ func TestNoPromptInScripts(t *testing.T) {
 		t.Errorf("reading a token from a terminal with --json: exit code %d", exit)
 	}
 	// These commands ask only a person at a terminal.
-	for _, line := range []string{"fence node2", "node standby node2"} {
+	for _, line := range []string{"node fence node2", "node standby node2"} {
 		if exit, o := runForJSON(t, append(strings.Fields(line), "--socket", sock)...); exit != 0 {
 			t.Errorf("%s --json: exit code %d: %+v", line, exit, o.Error)
 		}

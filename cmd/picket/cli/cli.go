@@ -177,7 +177,7 @@ func (r *runner) execute(args []string) int {
 		if code, ok := r.interruptExitCode(cmdErr.err); ok {
 			return code
 		}
-		r.printError("picket: " + sanitize(strings.TrimSpace(cmdErr.err.Error()+"\n"+findSuggestion(cmd, args))))
+		r.printError("picket: " + sanitize(strings.TrimSpace(cmdErr.err.Error())))
 		return control.ExitCode(cmdErr.err)
 	}
 	message := usageMessage(cmd, args, err)
@@ -230,7 +230,6 @@ func (r *runner) rootCommand() *cobra.Command {
 		parentCommand("token", "setup", "Create, list or revoke join tokens", r.verbCommands("token")...))
 	root.SetUsageFunc(printUsage)
 	r.addWaitFlags(root)
-	r.addOlderSpellings(root)
 	reflowHelp(root)
 	return root
 }

@@ -174,7 +174,7 @@ func TestRenderStatus(t *testing.T) {
 	hostile.Cluster, hostile.Groups[0].Reason.Text, hostile.Nodes[0].Name = "p\x1b]0;x\a", "a\nb\tc\u202e", ""
 	for name, s := range map[string]control.Status{"healthy": healthy, "degraded": cannedStatus(), "no_quorum": alone, "many": many, "hostile": hostile, "empty": {}} {
 		t.Run(name, func(t *testing.T) {
-			got := colorize(fitToWidth(renderStatus(s, now, false), defaultWidth), nil)
+			got := colorize(fitToWidth(renderStatus(withHeadlines(s), now, false), defaultWidth), nil)
 			checkConsoleText(t, got)
 			checkGolden(t, "status_"+name+".txt", got)
 		})
@@ -217,7 +217,7 @@ func TestHelp(t *testing.T) {
 	var walk func(c *cobra.Command)
 	var all strings.Builder
 	walk = func(c *cobra.Command) {
-		if c.Name() == "help" || c.Name() == "completion" || c.Hidden && currentPath(c) != c.CommandPath() {
+		if c.Name() == "help" || c.Name() == "completion" {
 			return
 		}
 		if c.Short == "" {
@@ -252,7 +252,7 @@ func TestConfirmAtTerminal(t *testing.T) {
 		{"nothing", "", "", 4, "canceled:"},
 		{"no reason", "node2\n\n", "", 4, "a reason is required"},
 		{"name by flag", "cords pulled\n", "--confirm=node2", 0, `reason="cords pulled"`},
-		{"wrong flag", "cords pulled\n", "--yes-i-mean=node3", 4, "'node3' does not match the node name 'node2'"},
+		{"wrong flag", "cords pulled\n", "--confirm=node3", 4, "'node3' does not match the node name 'node2'"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer

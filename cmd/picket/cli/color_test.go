@@ -19,7 +19,7 @@ func TestColorize(t *testing.T) {
 	hostile := cannedStatus()
 	hostile.Groups[0].Reason.Text = "\x01red\x05 \x1b[31mred"
 	hostile.Conditions[0].Text = "\x02a\nb"
-	for _, s := range []string{renderStatus(hostile, testTime(1), false), renderWhy(cannedWhy(), testTime(60)), renderDevices(hostile.Nodes),
+	for _, s := range []string{renderStatus(withHeadlines(hostile), testTime(1), false), renderWhy(cannedWhy(), testTime(60)), renderDevices(hostile.Nodes),
 		renderEvent(control.Event{Code: "FENCE_UNPROVEN", Text: "\x01\x1b[1m"})} {
 		s = fitToWidth(s, defaultWidth)
 		plain := colorize(s, nil)

@@ -16,6 +16,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // testHooks returns fake hooks whose results echo their arguments.
@@ -114,7 +116,7 @@ func (b *fakeBackend) Status(context.Context) (control.Status, error) {
 	if b.state == control.StateOK {
 		s.Conditions, s.Troubles = nil, nil
 	}
-	return s, nil
+	return withHeadlines(s), nil
 }
 
 func (b *fakeBackend) Why(_ context.Context, s string) (control.Explanation, error) {
@@ -400,6 +402,7 @@ func cannedStatus() control.Status {
 				AgeMS:     120,
 				Source:    control.SourceLog,
 				Reason:    control.ReasonText{Code: "WAITS_FOR_FENCE", Text: "picket is waiting for confirmation that node2 is off", Action: "if you have cut the power of node2 yourself, run: picket fence confirm node2"},
+				Addresses: []string{"192.168.60.200"},
 				Resources: []control.ResourceStatus{{ID: "ip:192.168.60.200", Kind: "ip", State: "failed", Text: "00:11:22:33:44:55 has the address"}},
 			},
 			{Name: "db", Wanted: "started", State: "running", Owner: "node1", Epoch: 4000, Reason: control.ReasonText{Code: "PREFERRED_NODE", Text: "node1 is the highest-ranked eligible node"}},
@@ -408,15 +411,18 @@ func cannedStatus() control.Status {
 }
 
 func cannedWhy() control.Explanation {
+	trouble := &withHeadlines(cannedStatus()).Troubles[0]
 	return control.Explanation{
-		Trouble: &cannedStatus().Troubles[0],
-		Subject: "web",
-		Kind:    "group",
-		Verdict: "picket is waiting for confirmation that node2 is off",
-		Code:    "WAITS_FOR_FENCE",
-		Action:  "if you have cut the power of node2 yourself, run: picket fence confirm node2",
-		AsOf:    testTime(59),
-		Source:  control.SourceLeader,
+		Trouble:  trouble,
+		Headline: new(headline.ForTrouble(&control.Status{}, *trouble)),
+		Remedy:   reason.Remedy{reason.Do("if you have cut the power of node2 yourself, run: picket fence confirm node2").Risky()},
+		Subject:  "web",
+		Kind:     "group",
+		Verdict:  "picket is waiting for confirmation that node2 is off",
+		Code:     "WAITS_FOR_FENCE",
+		Action:   "if you have cut the power of node2 yourself, run: picket fence confirm node2",
+		AsOf:     testTime(59),
+		Source:   control.SourceLeader,
 		Lines: []control.WhyLine{
 			{Name: "node1", Verdict: "eligible", Code: "ONLY_CANDIDATE", Text: "node1 is the only node that may own it now", Source: "leader", AgeMS: 120},
 			{Name: "node2", Verdict: "excluded", Code: "NODE_LOST", Text: "node2 is lost: node2 has not sent a heartbeat on any link or renewed its lease for 41s", Source: "log", AgeMS: 41_000},
@@ -468,4 +474,30 @@ func cannedFences() []control.FenceRecord {
 			EvidenceText: "node2 is fenced by its watchdog: its lease, which alone feeds the watchdog, was not renewed for 20.1s, longer than the maximum reset time of 20.02s = 1.001 x (3 x 6s + 2s)",
 		},
 	}
+}
+
+// withHeadlines completes a status as the daemon does. The last step of an action that confirms a fence is risky.
+func withHeadlines(s control.Status) control.Status {
+	problem := func(code, action string, causes ...string) *reason.Problem {
+		harmless, risky, found := strings.Cut(action, "; only if")
+		if !found {
+			return nil
+		}
+		p := &reason.Problem{Code: reason.Code(code), Remedy: reason.Remedy{reason.Do(harmless), reason.Do("only if" + risky).Risky()}}
+		for _, text := range causes {
+			p.Causes = append(p.Causes, reason.Remark("{why}", "why", text))
+		}
+		return p
+	}
+	for i, t := range s.Troubles {
+		s.Troubles[i].Problem = problem(t.Code, t.Action, t.Summary, strings.TrimPrefix(t.Cause, t.Summary+"; "))
+	}
+	for i, c := range s.Conditions {
+		s.Conditions[i].Problem = problem(c.Code, c.Action, c.Text)
+	}
+	headline.AddToStatus(&s)
+	if s.Survives != nil {
+		s.Brief.Survives = s.Survives.Text + s.Brief.Survives
+	}
+	return s
 }

@@ -33,6 +33,7 @@ func crowdedStatus() control.Status {
 			s.Troubles[0].Groups = append(s.Troubles[0].Groups, fmt.Sprintf("app-%02d", i))
 		}
 		g.Name = fmt.Sprintf("app-%02d", i)
+		g.Addresses = []string{fmt.Sprintf("192.168.60.%d", 100+i)}
 		g.Resources = []control.ResourceStatus{{ID: fmt.Sprintf("ip:192.168.60.%d", 100+i), Kind: "ip"}, {ID: "systemd:" + g.Name, Kind: "systemd"}}
 		s.Groups = append(s.Groups, g)
 	}
@@ -42,10 +43,10 @@ func crowdedStatus() control.Status {
 // TestManyGroups checks that similar groups share one row, that groups with problems come first, and that --all
 // prints a row for each group.
 func TestManyGroups(t *testing.T) {
-	got := colorize(fitToWidth(renderStatus(crowdedStatus(), testTime(1), false), defaultWidth), nil)
+	got := colorize(fitToWidth(renderStatus(withHeadlines(crowdedStatus()), testTime(1), false), defaultWidth), nil)
 	checkConsoleText(t, got)
 	checkGolden(t, "status_crowded.txt", got)
-	if n := strings.Count(colorize(fitToWidth(renderStatus(crowdedStatus(), testTime(1), true), defaultWidth), nil), "\napp-"); n != 77 {
+	if n := strings.Count(colorize(fitToWidth(renderStatus(withHeadlines(crowdedStatus()), testTime(1), true), defaultWidth), nil), "\napp-"); n != 77 {
 		t.Errorf("status --all has %d group rows, want 77", n)
 	}
 }
@@ -53,7 +54,7 @@ func TestManyGroups(t *testing.T) {
 // TestTerminalWidths checks that every terminal width shows the same words, that no line is too long, and that
 // a wider terminal never needs more lines.
 func TestTerminalWidths(t *testing.T) {
-	text := renderStatus(crowdedStatus(), testTime(1), false)
+	text := renderStatus(withHeadlines(crowdedStatus()), testTime(1), false)
 	words, before := strings.Fields(colorize(fitToWidth(text, defaultWidth), nil)), 1000
 	for n := 60; n <= maxWidth; n += 20 {
 		lines := strings.Split(colorize(fitToWidth(text, n), nil), "\n")

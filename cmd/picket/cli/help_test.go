@@ -24,7 +24,7 @@ func TestTopLevelHelp(t *testing.T) {
 			listed[parent] = true
 			for child := range strings.SplitSeq(children, "|") {
 				path := strings.TrimSpace("picket " + parent + " " + child)
-				c := findCommand(root, path)
+				c, _, _ := root.Find(strings.Fields(path)[1:])
 				if c.CommandPath() != path || c.Hidden {
 					t.Errorf("%s is not a visible command", path)
 				}

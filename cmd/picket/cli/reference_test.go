@@ -36,8 +36,7 @@ const commandReferenceIntro = `# Command reference
 
 This page describes every ~picket~ command. ~picket help COMMAND~ and the man pages, such as ~man picket-group-move~,
 contain the same information. Unless a command's description says otherwise, you can run it on any node. See also the
-[exit codes](exit-codes.md), the required [permissions](../security.md#access-control), and the
-[older spellings](older-spellings.md) that still work.
+[exit codes](exit-codes.md) and the required [permissions](../security.md#access-control).
 
 To enable tab completion of commands, nodes and groups without a package, see ~picket completion --help~.
 `

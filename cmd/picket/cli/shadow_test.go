@@ -73,7 +73,7 @@ func TestRenderShadow(t *testing.T) {
 		"shadow.txt":        renderShadow(cannedShadow(), testTime(60)),
 		"shadow_quiet.txt":  renderShadow(quiet, testTime(60)),
 		"shadow_why.txt":    renderWhy(e, testTime(60)),
-		"shadow_status.txt": renderStatus(s, testTime(60), false),
+		"shadow_status.txt": renderStatus(withHeadlines(s), testTime(60), false),
 	} {
 		got = colorize(fitToWidth(got, defaultWidth), nil)
 		checkConsoleText(t, got)

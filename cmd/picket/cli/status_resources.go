@@ -15,7 +15,7 @@ const maxResources = 8
 func resourceLines(groups []control.GroupStatus, all bool) string {
 	var addresses, others, failing []string
 	for _, g := range groups {
-		addresses = append(addresses, g.VirtualIPs()...)
+		addresses = append(addresses, g.Addresses...)
 		for _, r := range g.Resources {
 			if r.Kind != "ip" {
 				others = append(others, r.ID)

@@ -13,7 +13,7 @@ import (
 func TestGroupResources(t *testing.T) {
 	running := control.ReasonText{Code: "GROUP_RUNS", Text: "running"}
 	s := control.Status{Groups: []control.GroupStatus{
-		{Name: "old", Wanted: "started", State: "running", Owner: "node1", Reason: running,
+		{Name: "old", Wanted: "started", State: "running", Owner: "node1", Reason: running, Addresses: []string{"192.0.2.1"},
 			Resources: []control.ResourceStatus{{ID: "ip:192.0.2.1", Kind: "ip"}, {ID: "systemd:nginx.service", Kind: "systemd"}}},
 		{Name: "db", Wanted: "started", State: "failed", Addresses: []string{"192.0.2.2"},
 			Resources: []control.ResourceStatus{{ID: "ocf:vip", Kind: "ocf"},

@@ -25,7 +25,6 @@ var actionPrefixes = map[string]string{
 
 // renderHeadline renders what happened, why, and what to do, with each statement and each step on a line of its own.
 func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
-	h = headline.FillLegacyHeadline(h)
 	mark := map[string]func(string) string{control.ActNow: markAsCritical, control.ActWait: markAsWarning, control.ActSoon: markAsWarning}[h.Act]
 	if mark == nil {
 		mark = bold
@@ -104,8 +103,8 @@ func renderHeadlines(b *strings.Builder, list []control.Headline, now time.Time,
 // style of zpool(8), and then the tables. If all is set, it does not shorten the headlines or the tables.
 func renderStatus(s control.Status, now time.Time, all bool) string {
 	var b strings.Builder
-	if len(s.Headlines) == 0 { // An older daemon does not send headlines.
-		headline.AddToStatus(&s)
+	if len(s.Headlines) == 0 || s.Brief == nil { // The program was replaced, and the reload was refused.
+		return "the daemon runs picket " + sanitizeLine(s.Version) + ", which is too old for this program; see docs/how-to/upgrade.md\n"
 	}
 	renderShadowBanner(&b, s.Shadow)
 	renderHeadlines(&b, s.Headlines, now, all)

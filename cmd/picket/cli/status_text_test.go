@@ -35,7 +35,7 @@ func TestPastFailureIsANote(t *testing.T) {
 		Conditions: []control.Condition{{Code: "FAILED_HERE", Severity: "info", Subject: "web", Text: "group web failed on node1"}},
 	}
 	const want = "state    OK\nnote     web is running on node2; earlier, group web failed on node1 [FAILED_HERE]\n"
-	if got := colorize(fitToWidth(renderStatus(s, testTime(0), false), maxWidth), nil); !strings.Contains(got, want) {
+	if got := colorize(fitToWidth(renderStatus(withHeadlines(s), testTime(0), false), maxWidth), nil); !strings.Contains(got, want) {
 		t.Errorf("got:\n%s\nwant it to contain:\n%s", got, want)
 	}
 }

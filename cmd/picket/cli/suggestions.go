@@ -15,16 +15,16 @@ import (
 // likely to type. It is printed only after the command line has failed, so it never changes what a command does.
 type suggestion struct {
 	// guesses is a comma-separated list. Each guess is a command path without "picket", followed by the first argument
-	// or by a flag.
+	// or by a flag. The argument "*" stands for any word that does not resemble a subcommand.
 	guesses string
 	advice  string
 }
 
 var suggestions = []suggestion{
-	{"failover, promote, demote, takeover, move, migrate, relocate, group failover, group promote, group demote, group relocate, node failover, node promote",
+	{"failover, promote, demote, takeover, switchover, move, migrate, relocate, node failover, node promote, " +
+		"group failover, group promote, group demote, group switchover, group migrate, group relocate",
 		"Failover is automatic. To move a group and its primary manually, run:\n  picket group move GROUP [--to NODE]"},
-	{"switchover --candidate, switchover --leader, switchover --primary, switchover --master, switchover --node, " +
-		"group move --candidate, group move --node",
+	{"group move --candidate, group move --node",
 		"Name the group, and specify the destination with --to:\n  picket group move GROUP --to NODE"},
 	{"drain, reboot, node reboot", "To move all groups off a node before you reboot it, run:\n  picket node drain NODE"},
 	{"cordon, standby, evacuate, node cordon, node evacuate, node switchover",
@@ -39,19 +39,23 @@ var suggestions = []suggestion{
 		"Resources are defined in the cluster configuration and managed in groups:\n  picket status\n  picket group start|stop|restart|move|cleanup GROUP\n  picket config show"},
 	{"start, stop, restart, enable, disable",
 		"To control a resource group, or the daemon on this node, run:\n  picket group start|stop|restart GROUP\n  systemctl start|stop picket"},
+	{"group enable, group disable", "To start or stop a resource group, run:\n  picket group start|stop GROUP"},
 	{"node start, node stop, node restart",
 		"To start or stop picket on a node, run this on that node:\n  systemctl start|stop picket"},
 	{"cleanup, refresh, reset-failed, group refresh, group reset-failed",
 		"To clear the failures of a group, run:\n  picket group cleanup GROUP"},
 	{"ban, unban, clear, group clear, group unmove, group unmigrate",
 		"To keep a group off a node, lift that ban, or forget a manual move, run:\n  picket group ban GROUP --node NODE\n  picket group unban GROUP\n  picket group cleanup GROUP"},
-	{"stonith, fencing, poweroff, node poweroff, node kill",
+	{"stonith, fencing, poweroff, node poweroff, node kill, fence *",
 		"The fencing (STONITH) commands are:\n  picket fence devices       list the fence devices\n  picket fence history       list past fencing operations\n  picket fence test NODE     check a node's fence devices\n  picket node fence NODE     power off a node"},
+	{"fence --confirm, fence confirm --yes-i-mean",
+		"To confirm that a node is down, run:\n  picket fence confirm NODE --confirm NODE --reason TEXT"},
+	{"fence test --watchdog", "To test a watchdog, which resets the machine, run:\n  picket fence drill NODE --watchdog"},
 	{"fence list, fence ls, fence status, fence show, fence config",
 		"For information about fencing, run:\n  picket fence devices\n  picket fence history"},
 	{"log, logs, journal, history, tail",
 		"To show the cluster's events, or the daemon's log on this node, run:\n  picket events [--follow]\n  journalctl -u picket"},
-	{"get, show, info, health, mon, monitor, top, watch, quorum, members, nodes, groups, is-active, status -w, " +
+	{"list, ls, topology, describe, get, show, info, health, mon, monitor, top, watch, quorum, members, nodes, groups, is-active, status -w, " +
 		"status nodes, status groups, status resources, status cluster, status quorum, status --full, " +
 		"node list, node ls, node status, node show, group list, group ls, group status, group show",
 		"To show all nodes and groups, or the details of one, run:\n  picket status [--all] [--watch]\n  picket why GROUP|NODE"},
@@ -66,14 +70,19 @@ var suggestions = []suggestion{
 	{"edit, edit-config, configure, create, delete, set, property, constraint, config edit, config set, config apply, config push, " +
 		"group create, group add, group edit, group delete, group remove",
 		"To change groups, resources, constraints or settings, edit a copy of the\ncluster configuration and apply it:\n  picket config show >cluster.yaml\n  picket apply cluster.yaml"},
-	{"show-config, cib, cat, config dump, config export",
+	{"show-config, cib, cat, config dump, config export, config get, config view",
 		"To print the cluster configuration, run:\n  picket config show"},
-	{"validate, verify, check, diff",
+	{"validate, verify, check, diff, config check, config verify",
 		"To check a configuration file, compare it, or check this machine, run:\n  picket config validate FILE\n  picket config diff FILE\n  picket doctor"},
 	{"rollback, rollout, undo",
 		"To restore an earlier cluster configuration, run:\n  picket config history\n  picket config rollback REV"},
 	{"apply -f, apply --file, apply --filename",
 		"Specify the file as an argument, without a flag:\n  picket apply FILE"},
+	{"apply --confirm, config rollback --confirm",
+		"To roll a change back unless you confirm it in time, run:\n  picket apply FILE --rollback-after TIME\n  picket config rollback REV --rollback-after TIME"},
+	{"init --confirm, join --confirm", "To accept an address that this machine does not have, use --allow-missing ADDRESS."},
+	{"group manage --force, node online --force", "To proceed although data may be lost, use --accept-data-loss."},
+	{"token ls", "To list the join tokens, run:\n  picket token list"},
 	{"daemon-reload, config reload",
 		"To reload the node configuration, or apply a cluster configuration, run:\n  picket reload\n  picket apply FILE"},
 	{"qdevice, arbiter",
@@ -99,6 +108,9 @@ func findSuggestion(cmd *cobra.Command, args []string) string {
 			words = append(words, name)
 		}
 	}
+	if len(cmd.Flags().Args()) > 0 && len(cmd.SuggestionsFor(words[0])) == 0 {
+		words = append(words, "*")
+	}
 	for _, word := range words {
 		guess := strings.TrimPrefix(cmd.CommandPath()+" "+word, "picket ")
 		for _, s := range suggestions {
@@ -114,11 +126,7 @@ func findSuggestion(cmd *cobra.Command, args []string) string {
 func usageMessage(cmd *cobra.Command, args []string, err error) string {
 	advice := findSuggestion(cmd, args)
 	if advice == "" {
-		path := cmd.CommandPath()
-		if cmd.Hidden {
-			path = currentPath(cmd)
-		}
-		return strings.TrimSpace(err.Error()) + "\nSee: " + path + " --help"
+		return strings.TrimSpace(err.Error()) + "\nSee: " + cmd.CommandPath() + " --help"
 	}
 	// Cobra reports an unknown flag first, even if the flag follows an unknown command.
 	if positional := cmd.Flags().Args(); len(positional) > 0 && cmd.HasSubCommands() && cmd.ValidateArgs(positional) != nil {

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"bytes"
+	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -17,11 +19,7 @@ func TestSuggestions(t *testing.T) {
 			var stdout, stderr bytes.Buffer
 			args := append([]string{"--socket", socket}, strings.Fields(guess)...)
 			code := Run(t.Context(), args, strings.NewReader(""), &stdout, &stderr, testHooks())
-			want := control.ExitUsage
-			if args[2] == "fence" {
-				want = control.ExitUnavailable // The word is a node name, so the command needs the daemon.
-			}
-			if code != want || stdout.Len() > 0 || !strings.Contains(stderr.String(), s.advice) {
+			if want := control.ExitUsage; code != want || stdout.Len() > 0 || !strings.Contains(stderr.String(), s.advice) {
 				t.Errorf("picket %s: exit code %d, want %d and the advice\n%s%s", guess, code, want, &stdout, &stderr)
 			}
 		}
@@ -39,18 +37,26 @@ func TestSuggestions(t *testing.T) {
 	}
 }
 
-// TestAliases checks that every alias resolves to its command and cannot be mistaken for an argument of the parent.
-func TestAliases(t *testing.T) {
-	root := Commands()
-	for path, names := range aliases {
-		words := strings.Fields(path)[1:]
-		for _, name := range names {
-			words[len(words)-1] = name
-			c, _, err := root.Find(words)
-			if err != nil || c.CommandPath() != path {
-				t.Errorf("%v resolves to %s (%v), want %s", words, c.CommandPath(), err, path)
-			} else if c.Parent().ValidateArgs([]string{name}) == nil {
-				t.Errorf("the alias %s hides an argument of %s", name, c.Parent().CommandPath())
+// TestRemovedSpellings checks that each command line in the changelog's table of replacements is refused, and that the
+// message has the word that replaces it.
+func TestRemovedSpellings(t *testing.T) {
+	changelog, err := os.ReadFile("../../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile("(?m)^\\| `picket (.*)` \\| `picket (.*)` \\|$").FindAllStringSubmatch(string(changelog), -1)
+	if len(rows) == 0 {
+		t.Fatal("the changelog has no table of replacements")
+	}
+	for _, row := range rows {
+		removed := strings.Fields(strings.ReplaceAll(row[1], "NODE", "node2"))
+		exit, _, stderr := runWithoutInput(t, false, removed...)
+		if exit != control.ExitUsage {
+			t.Errorf("picket %s: exit code %d, want %d", row[1], exit, control.ExitUsage)
+		}
+		for word := range strings.FieldsSeq(row[2]) {
+			if !strings.Contains(row[1], word) && !strings.Contains(stderr, word) {
+				t.Errorf("picket %s: the message lacks %q:\n%s", row[1], word, stderr)
 			}
 		}
 	}

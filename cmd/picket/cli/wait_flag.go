@@ -5,14 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/waitfor"
-	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // commandEffect is the effect for which the --wait flag of a command waits.
@@ -44,7 +42,7 @@ var commandEffects = map[string]commandEffect{
 	"picket group cleanup":   groupSettledEffect,
 	"picket group manage":    groupSettledEffect,
 	"picket group move":      groupMovedEffect,
-	"picket group restart":   {until: "the group has restarted", condition: waitfor.Command.GroupRestarted, precheck: requireRecordedRestarts},
+	"picket group restart":   {until: "the group has restarted", condition: waitfor.Command.GroupRestarted},
 	"picket group start":     {until: "the group is running", condition: waitfor.Command.GroupStarted},
 	"picket group stop":      {until: "the group has stopped", condition: waitfor.Command.GroupStopped},
 	"picket group unban":     groupSettledEffect,
@@ -65,16 +63,6 @@ func requireOtherNode(s control.Status, args []string) error {
 		return nil
 	}
 	return control.Usage("--wait cannot be used on %s itself, which would not see the result: run the command on another node", s.Node)
-}
-
-// requireRecordedRestarts refuses to wait for a restart while the Raft log has a format of picket 0.1, which does not
-// record the end of one.
-func requireRecordedRestarts(s control.Status, _ []string) error {
-	if s.Upgrade == nil || !strings.HasPrefix(s.Upgrade.BackTo, "0.1.") {
-		return nil
-	}
-	return control.Refused(string(reason.RefusedNotFinal), "--wait cannot tell when a restart has ended until the upgrade is finalized",
-		"omit --wait, or "+s.Upgrade.Action)
 }
 
 // addWaitFlags adds --wait and --timeout to those of c and its subcommands that commandEffects lists.

@@ -6,19 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/consensus/state"
 )
-
-func TestRequireRecordedRestarts(t *testing.T) {
-	for format, want := range map[int]int{1: control.ExitRefused, 7: control.ExitRefused, 8: control.ExitOK} {
-		s := control.Status{Upgrade: &control.Upgrade{BackTo: (&state.State{Format: format}).OldestCompatibleVersion()}}
-		if got := control.ExitCode(requireRecordedRestarts(s, nil)); got != want {
-			t.Errorf("format %d: got exit code %d, want %d", format, got, want)
-		}
-	}
-}
 
 func TestCommandEffects(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/how-to/scripting.md")

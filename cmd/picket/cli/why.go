@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -34,14 +33,9 @@ group, its warnings and its links. Each line gives the source and the age of its
 func renderWhy(e control.Explanation, now time.Time) string {
 	var b strings.Builder
 	renderShadowBanner(&b, e.Shadow)
-	if e.Headline == nil && e.Trouble != nil { // The daemon is older.
-		h := headline.ForTrouble(&control.Status{}, *e.Trouble)
-		e.Headline = &h
-	}
 	if e.Headline != nil {
 		h := *e.Headline
 		h.Remedy = withoutWhy(h.Remedy, e.Subject)
-		h.Action = "" // Otherwise an empty remedy would be taken for that of an older daemon.
 		renderHeadlines(&b, []control.Headline{h}, now, true)
 	}
 	writeLabeled(&b, sanitizeLine(e.Kind), sanitizeLine(e.Subject))
@@ -56,9 +50,6 @@ func renderWhy(e control.Explanation, now time.Time) string {
 		seen = e.Trouble.Problem.Causes
 	}
 	writeLabeled(&b, "verdict", sanitizeLine(seen.OmitDetails(e.Verdict))+" "+bracketReasonCode(e.Code))
-	if len(e.Remedy) == 0 {
-		e.Remedy = reason.ParseRemedy(e.Action)
-	}
 	if !isOutage {
 		renderRemedy(&b, "action", "", withoutWhy(e.Remedy, e.Subject))
 	}

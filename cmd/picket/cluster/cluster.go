@@ -21,8 +21,8 @@ type Cluster interface {
 	// Propose appends a command to the Raft log and returns its index. This node must be the leader. If the
 	// state machine refuses the command or the proposal fails, the error is a *control.Error.
 	Propose(ctx context.Context, cmd state.Command) (uint64, error)
-	// ProposeOnce is like Propose for an operator's command. Once every node supports command IDs, the state
-	// machine refuses an id that it has already executed. An empty id disables this check.
+	// ProposeOnce is like Propose for an operator's command. The state machine refuses an id that it has already
+	// executed. An empty id disables this check.
 	ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error)
 	// CatchUp waits until State reflects every entry that was committed before the call. It returns NoLeaderError if
 	// this node is not the leader.
@@ -31,14 +31,4 @@ type Cluster interface {
 	Call(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error)
 	// CallIdempotent is like Call, but resends the request over another link if no response arrives.
 	CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error)
-}
-
-// NewEntry returns the log entry for a command that is proposed at the given time, in Unix milliseconds. It
-// omits id until the cluster has enabled the log format that has IDs, because an older node would exit on such
-// an entry.
-func NewEntry(s state.State, at int64, id string, cmd state.Command) state.Entry {
-	if !s.Has(state.RuleCommandIDs) {
-		id = ""
-	}
-	return state.Entry{At: at, Cmd: cmd, ID: id}
 }

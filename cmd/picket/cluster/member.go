@@ -46,7 +46,7 @@ func (c *Member) Propose(ctx context.Context, cmd state.Command) (uint64, error)
 
 // ProposeOnce is like Propose, with the ID that deduplicates an operator's command.
 func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error) {
-	b, err := state.Encode(NewEntry(c.State(), c.Now().UnixMilli(), id, cmd))
+	b, err := state.Encode(state.Entry{At: c.Now().UnixMilli(), Cmd: cmd, ID: id})
 	if err != nil {
 		return 0, err
 	}
@@ -74,7 +74,7 @@ func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) 
 // leadership verification, a barrier succeeds whenever a command would, and it is ordered after the entries in
 // flight.
 func (c *Member) CatchUp(ctx context.Context) error {
-	if c.Raft.Barrier(ctx) != nil {
+	if c.Raft.Barrier(ctx) != nil || c.Replica.needsMigration() {
 		return NoLeaderError()
 	}
 	return nil

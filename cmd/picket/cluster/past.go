@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"cmp"
+	"math"
 	"sync"
 	"time"
 
@@ -21,7 +23,7 @@ type Past struct {
 	mu          sync.Mutex
 	replayed    state.State
 	replayedTo  uint64
-	lastEntryMS int64 // time of the last entry in replayed, in Unix milliseconds
+	lastEntryAt time.Time // when the last entry in replayed was written
 }
 
 // State returns the latest state that this process or an earlier one has applied.
@@ -39,10 +41,9 @@ func (p *Past) LastEntryTime() time.Time {
 
 // Known returns the results of State and LastEntryTime together.
 func (p *Past) Known() (state.State, time.Time) {
-	applied := p.Member.State()
-	committed := p.Committed()
+	applied, committed := p.Replica.storedState(), p.Committed()
 	if applied.Index >= committed || p.Raft.Replayed() {
-		return applied, time.Time{}
+		return applied.Migrated(), time.Time{}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -50,19 +51,34 @@ func (p *Past) Known() (state.State, time.Time) {
 		p.replayed, p.replayedTo = applied, applied.Index
 	}
 	if p.replayedTo < committed {
-		p.replayedTo = committed
-		p.Raft.Stored(p.replayed.Index, func(index uint64, data []byte) {
-			if index > committed {
-				return
-			}
-			if e, err := state.Decode(data); err == nil {
-				p.replayed, _ = state.Apply(p.replayed, index, e)
-				p.lastEntryMS = e.At
-			}
-		})
+		var at time.Time
+		p.replayed, at = replay(p.replayed, p.Raft, committed)
+		p.replayedTo, p.lastEntryAt = committed, cmp.Or(at, p.lastEntryAt)
 	}
-	if p.lastEntryMS == 0 {
-		return p.replayed, time.Time{}
-	}
-	return p.replayed, time.UnixMilli(p.lastEntryMS)
+	return p.replayed.Migrated(), p.lastEntryAt
+}
+
+// replay applies the entries on disk up to the given index. It also returns when the last of them was written, if there was one.
+func replay(s state.State, log StoredEntries, upTo uint64) (_ state.State, lastAt time.Time) {
+	log.Stored(s.Index, func(index uint64, data []byte) {
+		if index > upTo {
+			return
+		}
+		if e, err := state.Decode(data); err == nil {
+			s, _ = state.Apply(s, index, e)
+			lastAt = time.UnixMilli(e.At)
+		}
+	})
+	return s, lastAt
+}
+
+// StoredEntries is the part of the Raft node that reads the log on disk.
+type StoredEntries interface {
+	Stored(after uint64, f func(index uint64, data []byte))
+}
+
+// StateOnDisk returns the state that would result if every entry on disk were committed. It must not be used for decisions.
+func (r *StateMachine) StateOnDisk(log StoredEntries) state.State {
+	s, _ := replay(r.storedState(), log, math.MaxUint64)
+	return s.Migrated()
 }

@@ -18,8 +18,7 @@ type pendingState struct {
 }
 
 // Precheck applies an entry to a copy of the state before this leader submits it, and runs the checks that
-// every node runs once the entry is committed. A committed entry that violates an invariant would crash every
-// daemon of version 0.3.0 or earlier, and again at each restart, because the nodes replay the log.
+// every node runs once the entry is committed. The operator then gets a refusal instead of a skipped entry.
 //
 // The entry is tested twice: on the latest applied state, on which the decision to propose it was based, and on
 // the state after the entries in flight.
@@ -31,7 +30,10 @@ func (r *StateMachine) Precheck(data []byte) (done func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	applied, x := r.State(), &r.pending
+	applied, x := r.storedState(), &r.pending
+	if _, migrates := e.Cmd.(state.Migrate); applied.NeedsMigration() && !migrates { // The proposer has seen an empty state.
+		return nil, &driver.RefusedError{Why: applied.MigrationReason()}
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	next, why := r.dryRun(applied, e)
@@ -68,7 +70,10 @@ func (r *StateMachine) precheckAll(data [][]byte) bool {
 			return false
 		}
 	}
-	applied, x := r.State(), &r.pending
+	applied, x := r.storedState(), &r.pending
+	if applied.NeedsMigration() {
+		return false
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	predicted, differs := applied, x.inFlight > 0
@@ -118,7 +123,7 @@ func (r *StateMachine) dryRun(s state.State, e state.Entry) (state.State, reason
 	return next, reason.Reason{}
 }
 
-// violations returns the invariants that an entry violates. It skips lease renewals, which change nothing that
+// violations returns the invariants that an entry violates. It skips a LeaseTick, which changes nothing that
 // could violate one.
 func (r *StateMachine) violations(old, next state.State, cmd state.Command) []state.Violation {
 	if _, tick := cmd.(state.LeaseTick); tick {

@@ -48,11 +48,11 @@ func TestPrecheck(t *testing.T) {
 	if _, err := m.Precheck(note("e")); err == nil {
 		t.Error("a second note was accepted after the first was applied")
 	}
-	if _, err := m.Precheck(encodeEntry(t, state.Raise{To: 7})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedOlder {
+	if _, err := m.Precheck(encodeEntry(t, state.Raise{To: state.Format})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedOlder {
 		t.Errorf("raising to a format that the node has not declared: got error %v, want RefusedOlder", err)
 	}
 	m.Apply(6, 1, encodeEntry(t, state.NodeUp{Node: "node1", Boot: "b", Session: 9, Version: state.VersionWithFormat("9.0.0")}))
-	if _, err := m.Precheck(encodeEntry(t, state.Lapse{Group: "web"})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedNotFinal {
+	if _, err := m.Precheck(encodeEntry(t, state.DrillSurvived{})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedNotFinal {
 		t.Errorf("command that would prevent a downgrade: got error %v, want RefusedNotFinal", err)
 	}
 }
@@ -60,10 +60,10 @@ func TestPrecheck(t *testing.T) {
 // TestEntriesAreCheckedInBatches checks that the entries of many groups share their invariant checks, and that those checks
 // still refuse a bad entry among them.
 func TestEntriesAreCheckedInBatches(t *testing.T) {
-	m := &StateMachine{state: statustest.LeaderView(100).State}
-	m.state.Index = 10*256 - 30 // A checksum is due within the batch.
+	m := &StateMachine{stored: statustest.LeaderView(100).State}
+	m.stored.Index = 10*256 - 30 // A checksum is due within the batch.
 	var data [][]byte
-	for _, g := range m.state.Groups {
+	for _, g := range m.stored.Groups {
 		data = append(data, encodeEntry(t, state.Revoke{Group: g.Name, Epoch: g.Epoch, For: time.Second}))
 	}
 	checks, forbidden := 0, true
@@ -81,7 +81,7 @@ func TestEntriesAreCheckedInBatches(t *testing.T) {
 	}
 	var sizes []int
 	m.AppliedBatch = func(a core.AppliedBatch) { sizes = append(sizes, len(a.Entries)) }
-	if results := m.ApplyAll(m.state.Index+1, 1, data); len(results) != len(data) || checks != 2 || !slices.Equal(sizes, []int{len(data)}) {
+	if results := m.ApplyAll(m.stored.Index+1, 1, data); len(results) != len(data) || checks != 2 || !slices.Equal(sizes, []int{len(data)}) {
 		t.Errorf("got %d results, %d checks and batches of %v; want 2 checks and one batch", len(results), checks, sizes)
 	}
 }

@@ -18,15 +18,19 @@ import (
 // Log implements driver.Log with a raftnode.Node.
 type Log struct {
 	*raftnode.Node
-	Replica *StateMachine
-	Dead    func() time.Duration // returns the current Timing.Dead
-	Heirs   *EarlyElection
+	Replica   *StateMachine
+	Dead      func() time.Duration // returns the current Timing.Dead
+	Heirs     *EarlyElection
+	Migration *Migration
 }
 
 var (
 	_ driver.BatchLog   = Log{}
 	_ raftnode.BatchFSM = (*StateMachine)(nil)
 )
+
+// Barrier returns once a new leader may decide.
+func (l Log) Barrier(ctx context.Context) error { return l.Migration.Barrier(ctx) }
 
 // Submit prechecks an entry and passes it to Raft. The caller must call the returned function, which waits for
 // the outcome.

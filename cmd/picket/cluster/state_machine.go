@@ -13,9 +13,13 @@ import (
 
 // StateMachine is the replicated state machine that Raft drives. It is a thin adapter around state.Apply that
 // passes each applied entry to callbacks. It performs no I/O.
+//
+// A state that needs a migration is hidden: State keeps returning the empty state, and no callback is called. The entry that
+// ends this is reported as a restored snapshot.
 type StateMachine struct {
-	mu    sync.Mutex
-	state state.State
+	mu      sync.Mutex
+	stored  state.State // the result of all applied entries
+	visible state.State // the latest value of stored that was not hidden
 	// Applied is called for each applied entry, in log order.
 	Applied func(core.Applied)
 	// AppliedBatch, if not nil, is called instead of Applied, and allows several entries to be applied together (see
@@ -70,11 +74,14 @@ func (r *StateMachine) applyBatch(index, term uint64, entries []state.Entry) []s
 	if r.AppliedBatch == nil {
 		entries = entries[:1]
 	}
-	old, e := r.State(), entries[0]
+	old, e := r.storedState(), entries[0]
 	applied := r.applyChecked(old, index, term, entries)
-	next := applied.State
+	if old.NeedsMigration() || applied.State.NeedsMigration() {
+		r.replace(applied.State)
+		return applied.Results
+	}
 	r.mu.Lock()
-	r.state = next
+	r.stored, r.visible = applied.State, applied.State
 	r.mu.Unlock()
 	if r.AppliedBatch != nil {
 		r.AppliedBatch(applied)
@@ -112,7 +119,7 @@ func (r *StateMachine) applyChecked(old state.State, index, term uint64, entries
 }
 
 // Snapshot returns the encoding of the current state.
-func (r *StateMachine) Snapshot() ([]byte, error) { return state.EncodeState(r.State()) }
+func (r *StateMachine) Snapshot() ([]byte, error) { return state.EncodeState(r.storedState()) }
 
 // Restore replaces the current state with a snapshot. If the snapshot cannot be decoded, nothing changes.
 func (r *StateMachine) Restore(data []byte) error {
@@ -120,16 +127,27 @@ func (r *StateMachine) Restore(data []byte) error {
 	if err != nil {
 		return err
 	}
+	r.replace(s)
+	return nil
+}
+
+// replace adopts a state whose entries have not been reported.
+func (r *StateMachine) replace(s state.State) {
 	r.mu.Lock()
-	after := r.state.Index
-	r.state = s
+	after, isHidden := r.visible.Index, s.NeedsMigration()
+	r.stored = s
+	if !isHidden {
+		r.visible = s
+	}
 	r.mu.Unlock()
+	if isHidden {
+		return
+	}
 	if r.Skipped != nil {
 		r.Skipped(after, s.Index)
 	}
 	r.Restored(s)
 	r.Changed()
-	return nil
 }
 
 // State returns the latest applied state. The caller may read it without a lock, because Apply never modifies a
@@ -137,5 +155,17 @@ func (r *StateMachine) Restore(data []byte) error {
 func (r *StateMachine) State() state.State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.state
+	return r.visible
+}
+
+// storedState is like State, but also returns a hidden state.
+func (r *StateMachine) storedState() state.State {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.stored
+}
+
+func (r *StateMachine) needsMigration() bool {
+	s := r.storedState()
+	return s.NeedsMigration()
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -18,6 +19,7 @@ import (
 func newRecordingStateMachine() (m *StateMachine, applied *[]core.Applied, restored, changed *int) {
 	applied, restored, changed = new([]core.Applied), new(int), new(int)
 	m = &StateMachine{
+		stored:   state.State{Format: state.OldestWorkingFormat},
 		Applied:  func(a core.Applied) { *applied = append(*applied, a) },
 		Restored: func(state.State) { *restored++ },
 		Changed:  func() { *changed++ },
@@ -126,9 +128,10 @@ func TestBrokenSnapshot(t *testing.T) {
 // TestViolatingEntryIsSkipped checks that a committed entry which violates an invariant changes nothing but the index, and that later
 // entries are applied. In format 9, a Settled that follows a Lapse is such an entry.
 func TestViolatingEntryIsSkipped(t *testing.T) {
-	m, applied, _, _ := newRecordingStateMachine()
+	m, _, _, _ := newRecordingStateMachine()
+	m.stored = state.State{}
 	commit := func(cmd state.Command) state.Result {
-		return m.Apply(m.State().Index+1, 1, encodeEntry(t, cmd)).(state.Result)
+		return m.Apply(m.storedState().Index+1, 1, encodeEntry(t, cmd)).(state.Result)
 	}
 	must := func(cmd state.Command) {
 		t.Helper()
@@ -140,34 +143,60 @@ func TestViolatingEntryIsSkipped(t *testing.T) {
 		timing, _ := state.Profile("")
 		address := state.ResourceConfig{ID: "ip:10.9.0.1", IP: &state.IPResource{Prefix: netip.MustParsePrefix("10.9.0.1/24"), Interface: "eth0", Lifetime: lifetime}}
 		group := state.GroupConfig{Name: "web", Nodes: []ids.Node{"node1"}, Resources: []state.ResourceConfig{address}, StartTimeout: time.Minute, StopTimeout: time.Minute}
-		must(state.ConfigSet{Base: m.State().Revision,
+		must(state.ConfigSet{Base: m.storedState().Revision,
 			Config: state.Config{Cluster: "demo", Timing: timing, Nodes: []state.NodeConfig{{Name: "node1"}}, Groups: []state.GroupConfig{group}}})
 	}
 	must(state.Raise{To: 9})
 	must(admitNode1())
 	must(state.NodeUp{Node: "node1", Boot: "a", Session: 1, Version: state.VersionWithFormat("test")})
 	configure(5 * time.Second)
-	must(state.Grant{Group: "web", To: m.State().Nodes[0].Up, Revision: m.State().Revision})
+	must(state.Grant{Group: "web", To: m.storedState().Nodes[0].Up, Revision: m.storedState().Revision})
 	configure(3 * time.Second)
-	g := m.State().Groups[0]
+	g := m.storedState().Groups[0]
 	must(state.Lapse{Group: "web", Epoch: g.Epoch})
 
-	want := m.State()
+	want := m.storedState()
 	want.Index++
 	r := commit(state.Settled{Group: "web", Inc: g.Owner, Epoch: g.Epoch, At: g.HeldAt})
-	if r.Refused.Code != reason.EntrySkipped || (*applied)[len(*applied)-1].Result.Refused.Code != reason.EntrySkipped {
+	if r.Refused.Code != reason.EntrySkipped {
 		t.Errorf("got %q, want the entry to be skipped", r.Refused)
 	}
-	if m.State().Digest() != want.Digest() {
+	if m.storedState().Digest() != want.Digest() {
 		t.Error("the skipped entry has changed the state")
 	}
 	must(state.Lapsed{Group: "web", Epoch: g.Epoch, At: want.Groups[0].LapseAt, Waited: time.Minute})
 }
 
+// TestOldStateIsHidden checks that nothing learns of a state that needs a migration, that nothing else can be proposed on
+// it, and that the migration is reported as a restored snapshot.
+func TestOldStateIsHidden(t *testing.T) {
+	m, applied, restored, changed := newRecordingStateMachine()
+	m.stored = state.State{}
+	m.Apply(3, 1, encodeEntry(t, admitNode1()))
+	snapshot, err := m.Snapshot()
+	if err = errors.Join(err, m.Restore(snapshot)); err != nil {
+		t.Fatal(err)
+	}
+	if len(m.State().Nodes)+len(*applied)+*restored+*changed > 0 {
+		t.Errorf("the old state is visible: %+v", m.State())
+	}
+	if _, err := m.Precheck(encodeEntry(t, state.NoteCmd{Operator: "ann"})); err == nil || m.precheckAll([][]byte{encodeEntry(t, state.LeaseTick{})}) {
+		t.Error("a command was accepted before the migration")
+	}
+	migrate := encodeEntry(t, state.Migrate{To: state.Format})
+	if _, err := m.Precheck(migrate); err != nil {
+		t.Fatal(err)
+	}
+	m.Apply(4, 1, migrate)
+	if s := m.State(); len(s.Nodes) != 1 || s.Format != state.Format || len(*applied) != 0 || *restored != 1 || *changed != 1 {
+		t.Errorf("after %d restores and %d entries, the state is %+v", *restored, len(*applied), s)
+	}
+}
+
 // TestDamagedStatePanics checks that a node whose state already violates an invariant does not go on by skipping every entry.
 func TestDamagedStatePanics(t *testing.T) {
 	m, _, _, _ := newRecordingStateMachine()
-	m.state.Groups = []state.Group{{Name: "web", Epoch: 1}}
+	m.stored.Groups = []state.Group{{Name: "web", Epoch: 1}}
 	defer func() {
 		if v := fmt.Sprint(recover()); !strings.Contains(v, "the state before committed entry 7") {
 			t.Errorf("panic %q", v)

@@ -16,7 +16,7 @@ func TestAsyncNodes(t *testing.T) {
 	if got := c.Group("data").Async; !slices.Equal(got, []state.AsyncNode{{Node: "node2"}, {Node: "node3", Delay: 90 * time.Minute}}) {
 		t.Errorf("got %+v", got)
 	}
-	if format, _ := state.RequiredFormat(&state.Config{Groups: c.Groups}); format != state.RuleAsyncNodes.Format() {
+	if format, _ := state.RequiredFormat(&state.Config{Groups: c.Groups}); format != 10 {
 		t.Errorf("got format %d", format)
 	}
 	for keys, want := range map[string]string{

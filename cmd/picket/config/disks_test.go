@@ -61,7 +61,7 @@ func TestStorageStacks(t *testing.T) {
 			}
 		}
 		format, _ := state.RequiredFormat(&got.Config)
-		if covered != c.covered || g.Proof().NeedsFencing() != (c.keys == "") || format != state.RuleStorageStacks.Format() {
+		if covered != c.covered || g.Proof().NeedsFencing() != (c.keys == "") || format != 10 {
 			t.Errorf("%s: %d resources are covered, with the proof %v and format %d", group, covered, g.Proof(), format)
 		}
 	}

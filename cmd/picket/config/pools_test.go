@@ -37,7 +37,7 @@ func TestPoolResource(t *testing.T) {
 		}
 		g := c.Config.Groups[0]
 		delays := slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.NeedsDrain() && !r.ToleratesLateWrites() })
-		if format, _ := state.RequiredFormat(&c.Config); format != state.RulePoolPause.Format() || delays || g.Proof().NeedsFencing() {
+		if format, _ := state.RequiredFormat(&c.Config); format != 10 || delays || g.Proof().NeedsFencing() {
 			t.Errorf("%sgot format %d, proof %v, drain time: %t", text, format, g.Proof(), delays)
 		}
 	}

@@ -25,7 +25,7 @@ func TestPreferencesRequireTheirFormat(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if format, what := state.RequiredFormat(&c.Config); format != state.RulePreferences.Format() || what != key {
+		if format, what := state.RequiredFormat(&c.Config); format != 10 || what != key {
 			t.Errorf("%s requires format %d because of %q", key, format, what)
 		}
 	}

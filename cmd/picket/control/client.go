@@ -119,14 +119,8 @@ func (c *Client) Operate(ctx context.Context, op Operation) (a Answer, err error
 	if err := op.Check(); err != nil {
 		return a, err
 	}
-	var body json.RawMessage
-	if err := c.doJSON(ctx, "POST", "/v1/operate", op, &body); err != nil {
-		return a, err
-	}
-	if a, err = DecodeAnswer(body, op); err != nil {
-		return a, c.interruptedError(ctx, "POST", err)
-	}
-	return a, nil
+	err = c.doJSON(ctx, "POST", "/v1/operate", op, &a)
+	return a, err
 }
 
 // Events calls emit, in order, for each stored event whose [Event.Seq] is greater than since (GET /v1/events).

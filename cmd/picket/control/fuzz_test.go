@@ -38,7 +38,7 @@ func FuzzAnswers(f *testing.F) {
 		}
 		var s Status
 		var e Event
-		a, _ := DecodeAnswer(body, Operation{Kind: "apply-check"})
+		var a Answer
 		for _, into := range []any{&s, &e, &a} {
 			if json.Unmarshal(body, into) != nil {
 				continue

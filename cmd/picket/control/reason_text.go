@@ -21,9 +21,9 @@ func (r ReasonText) WithRemedy(remedy reason.Remedy) ReasonText {
 
 // Remedy returns Action as steps, of which those that can destroy data are marked.
 func (r ReasonText) Remedy() reason.Remedy {
-	before, after, found := strings.Cut(r.Action, r.Risky)
-	if r.Risky == "" || !found {
-		return reason.ParseRemedy(r.Action)
+	steps := reason.Remedy{reason.Do(r.Action)}
+	if before, after, found := strings.Cut(r.Action, r.Risky); found && r.Risky != "" {
+		steps = reason.Remedy{reason.Do(strings.TrimSuffix(before, "; ")), reason.Do(r.Risky).Risky(), reason.Do(strings.TrimPrefix(after, "; "))}
 	}
-	return slices.Concat(reason.ParseRemedy(before), reason.Remedy{reason.Do(r.Risky).Risky()}, reason.ParseRemedy(after))
+	return slices.DeleteFunc(steps, func(s reason.Step) bool { return s.Text == "" })
 }

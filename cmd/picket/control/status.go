@@ -2,7 +2,6 @@ package control
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
@@ -483,19 +482,8 @@ type ProberStatus struct {
 	Text string `json:"text,omitempty"`
 }
 
-// VirtualIPs returns Addresses. If an older daemon omitted them, it derives them from the IDs of the ip resources.
-func (g GroupStatus) VirtualIPs() []string {
-	if len(g.Addresses) > 0 {
-		return g.Addresses
-	}
-	var out []string
-	for _, r := range g.Resources {
-		if addr, ok := strings.CutPrefix(r.ID, "ip:"); ok {
-			out = append(out, addr)
-		}
-	}
-	return out
-}
+// VirtualIPs returns Addresses.
+func (g GroupStatus) VirtualIPs() []string { return g.Addresses }
 
 // CopyStatus is the state of one node's replica of a replicated, cloned or followed resource.
 type CopyStatus struct {

@@ -80,5 +80,10 @@ func CheckCanStart(p config.Paths, logKinds int) (string, error) {
 		return "", fmt.Errorf("this binary (%s) %s: it supports %d kinds of Raft log entries, but the log may contain %d",
 			node.Version, node.LogTooNewMessage, known, logKinds)
 	}
+	if logKinds > 0 && logKinds < state.RequiredLogKinds(state.OldestWorkingFormat) {
+		return "", fmt.Errorf("picket %s cannot replace a daemon in place while the cluster has the log format of a release before %s. "+
+			"Either install picket %[2]s on all nodes and run \"picket upgrade finalize\" first, or stop picket on all nodes, "+
+			"install this version on all of them and start them again, which interrupts the services", node.Version, state.OldestWorkingVersion())
+	}
 	return node.Version, node.CheckFiles(p)
 }

@@ -106,9 +106,6 @@ type Facts struct {
 	HasPingTargets     bool // unknown if NoService is set
 	// LacksAlertTargets is set if the cluster configuration is known to have none.
 	LacksAlertTargets bool
-
-	// Deprecated: Firewall and HealthFirewall are neither set nor evaluated. Use Inbound instead.
-	Firewall, HealthFirewall FirewallFacts
 }
 
 // LinkFacts is the kernel's view of one of this node's links.

@@ -37,11 +37,8 @@ func queryInbound(ctx context.Context, c *control.Client) (in control.Inbound, w
 	ctx, cancel := context.WithTimeout(ctx, daemonQueryTimeout)
 	defer cancel()
 	in, err := c.Inbound(ctx)
-	switch {
-	case err == nil:
-		return in, ""
-	case control.ExitCode(err) == control.ExitUsage:
-		return in, "this node's daemon runs an older version"
+	if err != nil {
+		return in, firstLine(err.Error())
 	}
-	return in, firstLine(err.Error())
+	return in, ""
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
@@ -65,18 +64,14 @@ func (r *Registry) syncWithPeers(ctx context.Context) (warnings []string) {
 	defer cancel()
 	for _, a := range cluster.CallAll(ctx, nodes, r.Call, exchangeMethod, body) {
 		theirs, err := decodeRecords(a.Body)
-		var remote *mesh.RemoteError
-		switch {
-		case errors.As(a.Err, &remote) && remote.Code == cluster.CodeUnknownMethod:
-			warnings = append(warnings, fmt.Sprintf("%s runs an older version of picket and accepts the login until it is upgraded; to end all logins on every node, run: picket key rotate", a.From))
-		case a.Err != nil || err != nil:
+		if a.Err != nil || err != nil {
 			warnings = append(warnings, fmt.Sprintf("%s did not respond; if it serves the web UI, it accepts the login until another node notifies it", a.From))
-		default:
-			r.mergeRecords(theirs...)
-			r.mu.Lock()
-			r.ackedVersions[a.From] = max(r.ackedVersions[a.From], version)
-			r.mu.Unlock()
+			continue
 		}
+		r.mergeRecords(theirs...)
+		r.mu.Lock()
+		r.ackedVersions[a.From] = max(r.ackedVersions[a.From], version)
+		r.mu.Unlock()
 	}
 	return warnings
 }

@@ -154,22 +154,13 @@ func (r *Registry) Revoke(ctx context.Context, by, id string) (control.Answer, e
 }
 
 // AuthorizeGrant reports whether a login with a valid signature is still allowed to use the web UI, and returns its
-// creator. An unlisted login is added to the list, because the node that created it may run an older version or
-// may have been unreachable since.
+// creator. An unlisted login is added to the list, because the node that created it may have been
+// unreachable since.
 func (r *Registry) AuthorizeGrant(g web.Grant) (by string, ok bool) {
 	r.mu.Lock()
 	x, known := r.records[g.ID]
 	if !known {
 		x = newRecord(g)
-	}
-	if x.By == "" {
-		// The web UI of version 0.1.0 gives each browser a new ID and preserves only the token's expiry time,
-		// so logins are matched by that time.
-		for _, other := range r.records {
-			if other.Until == x.Until {
-				x.Ended = cmp.Or(x.Ended, other.Ended)
-			}
-		}
 	}
 	r.mu.Unlock()
 	if x.By == "" && (known || r.countByCreator(x) < maxPerCreator) {

@@ -99,7 +99,7 @@ func (c *testCluster) checkEvents(n ids.Node, want ...string) {
 func TestRevoke(t *testing.T) {
 	c, n1, n2, n3 := newTestCluster(t)
 	g, other := c.login(n1, root, time.Hour), c.login(n1, root, time.Hour)
-	c.calls["n1"], c.calls["n3"] = nil, cluster.CallMux{} // n1 is down, and n3 runs an older version.
+	c.calls["n1"], c.calls["n3"] = nil, nil
 	if _, err := n2.Revoke(t.Context(), alice, g.ID); control.ExitCode(err) != control.ExitRefused {
 		t.Errorf("operator revoking root's login: got error %v, want ExitRefused", err)
 	}
@@ -107,7 +107,7 @@ func TestRevoke(t *testing.T) {
 		t.Errorf("revoking an unknown login: got error %v, want ExitRefused", err)
 	}
 	a, err := n2.Revoke(t.Context(), root, g.ID)
-	if want := []string{"n1 did not respond", "n3 runs an older version"}; err != nil || !slices.EqualFunc(a.Warnings, want, strings.HasPrefix) {
+	if want := []string{"n1 did not respond", "n3 did not respond"}; err != nil || !slices.EqualFunc(a.Warnings, want, strings.HasPrefix) {
 		t.Errorf("%q, %v", a.Warnings, err)
 	}
 	c.checkEvents("n2", "created by root(uid 0) on n1", "created by", "created by root(uid 0) on n1, has ended: revoked by root(uid 0) on n2")
@@ -144,8 +144,7 @@ func TestLoginCreatedWithSudo(t *testing.T) {
 	}
 }
 
-// TestUnlistedLogin checks that a login from version 0.1.0 is accepted and is listed after its first use.
-// Revoking it must also end all logins that a web UI of that version derived from the same token.
+// TestUnlistedLogin checks that a login whose creator is unreachable is accepted, and can be revoked after its first use.
 func TestUnlistedLogin(t *testing.T) {
 	c, n1, n2, _ := newTestCluster(t)
 	grant := func(id string) web.Grant { return web.Grant{ID: id, Key: 1, Until: c.now.Add(time.Hour)} }
@@ -157,9 +156,7 @@ func TestUnlistedLogin(t *testing.T) {
 	if _, err := n2.Revoke(t.Context(), root, "0000000a"); err != nil {
 		t.Fatal(err)
 	}
-	for _, id := range []string{"0000000a", "0000000b", "0000000c"} {
-		c.checkAdmitted(grant(id), false, n1, n2)
-	}
+	c.checkAdmitted(grant("0000000a"), false, n1, n2)
 }
 
 // TestExpiryAndKeyRotation checks that expiry and key rotation end logins with an event, and that stepping the

@@ -134,9 +134,6 @@ func pingConfig(s state.State, role state.Role) ping.Config {
 	return out
 }
 
-// oldMaxNICs limits a report until the cluster has state.RuleManyInterfaces, because an older leader discards a longer one.
-const oldMaxNICs = 64
-
 // virtualIPNICs returns the sorted names of the interfaces that carry virtual IPs, limited to the number that
 // can be watched and reported.
 func virtualIPNICs(s state.State) []string {
@@ -148,11 +145,7 @@ func virtualIPNICs(s state.State) []string {
 			}
 		}
 	}
-	limit := oldMaxNICs
-	if s.Has(state.RuleManyInterfaces) {
-		limit = linkmon.MaxInterfaces
-	}
-	return slices.Sorted(maps.Keys(names))[:min(len(names), limit)]
+	return slices.Sorted(maps.Keys(names))[:min(len(names), linkmon.MaxInterfaces)]
 }
 
 // groupCreatedNICs returns the interfaces of the virtual IPs that follow one of the iface agents of

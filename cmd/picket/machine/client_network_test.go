@@ -74,16 +74,13 @@ func TestAbsentNIC(t *testing.T) {
 	expect("another is missed", []string{"vip0"}, nil, []string{"eth0"})
 }
 
-// TestWatchedNICsDependOnFormat checks that a node reports many interfaces only when every possible leader accepts that.
-func TestWatchedNICsDependOnFormat(t *testing.T) {
+// TestWatchedNICsAreLimited checks that a node watches no more interfaces than a report can hold.
+func TestWatchedNICsAreLimited(t *testing.T) {
 	var g state.GroupConfig
 	for i := range 300 {
 		g.Resources = append(g.Resources, state.ResourceConfig{IP: &state.IPResource{Interface: "vlan" + strconv.Itoa(i)}})
 	}
-	for format, want := range map[int]int{8: 64, 9: 256} {
-		s := state.State{Format: format, Config: state.Config{Groups: []state.GroupConfig{g}}}
-		if got := len(virtualIPNICs(s)); got != want {
-			t.Errorf("format %d: %d interfaces are watched, want %d", format, got, want)
-		}
+	if got := len(virtualIPNICs(state.State{Config: state.Config{Groups: []state.GroupConfig{g}}})); got != 256 {
+		t.Errorf("%d interfaces are watched, want 256", got)
 	}
 }

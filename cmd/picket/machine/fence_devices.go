@@ -408,7 +408,7 @@ func (d *FenceDevices) seenAliveFunc(node ids.Node) func(context.Context) bool {
 	return func(ctx context.Context) bool {
 		s := d.opts.State()
 		self := s.Node(d.opts.Self)
-		if !s.Has(state.RuleEverHeardQuery) || self == nil { // Older versions do not implement rpcEverHeard.
+		if self == nil {
 			return true
 		}
 		for i := range s.Fences {

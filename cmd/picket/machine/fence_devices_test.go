@@ -180,8 +180,7 @@ func TestSlowCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 }
 
 // TestSeenAliveFunc checks that a node counts as possibly suspended if any daemon has received a heartbeat from
-// it, if its fence was opened before this daemon started, or if another node may be too old to support the
-// query.
+// it, or if its fence was opened before this daemon started.
 func TestSeenAliveFunc(t *testing.T) {
 	node := func(name ids.Node, gen uint64) state.Node {
 		return state.Node{Name: name, Up: ids.Incarnation{Node: name, Boot: "b", Gen: gen}}
@@ -200,7 +199,6 @@ func TestSeenAliveFunc(t *testing.T) {
 		"another does not answer":      {format: 8, heard: "node3", silent: true},
 		"missed before the start":      {format: 8, fence: missed, want: true},
 		"another was missed before it": {format: 8, fence: state.Fence{ID: 7, Target: ids.Incarnation{Node: "node3"}}},
-		"an older version is among us": {format: 7, want: true},
 	} {
 		s := state.State{
 			Format: c.format,

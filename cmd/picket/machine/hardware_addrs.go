@@ -99,7 +99,7 @@ func (c *hardwareAddrCache) get(ctx context.Context, name ids.Node, call cluster
 		c.entries[name] = x
 		c.mu.Unlock()
 		if b, err := call(ctx, name, rpcHardwareAddrs, nil); err != nil || json.Unmarshal(b, &x.addrs) != nil {
-			x.addrs = nil // The node may run an older version. Its addresses then count as foreign.
+			x.addrs = nil // Its addresses then count as foreign.
 		}
 		close(x.done)
 		return x.addrs

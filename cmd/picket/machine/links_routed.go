@@ -7,7 +7,6 @@ import (
 
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 )
 
@@ -32,7 +31,7 @@ func (ls *Links) addRoutedFindings(links []heartbeat.LinkView, paths map[heartbe
 	// A routed path exists only once heartbeats have passed on it. If none ever has, only TCP shows that one should exist.
 	for p, x := range paths {
 		hasPath := slices.ContainsFunc(links, func(l heartbeat.LinkView) bool { return l.Peer == p.Peer })
-		if x.TCP == mesh.TCPOK && !hasPath && s.Has(state.RuleRoutedHeartbeats) {
+		if x.TCP == mesh.TCPOK && !hasPath {
 			out[string(p.Peer)+":"+p.Interface] = reason.New(reason.LinkUDPBlocked,
 				"self", self, "node", string(p.Peer), "interface", p.Interface, "port", strconv.Itoa(ls.opts.Port))
 		}

@@ -12,26 +12,24 @@ import (
 )
 
 // TestRoutedFindings checks that a missing route and a firewall that has never let a heartbeat through are named, and that
-// neither an unused link nor an older peer behind a router causes a finding.
+// an unused link causes no finding.
 func TestRoutedFindings(t *testing.T) {
 	link := func(state heartbeat.LinkState) []heartbeat.LinkView {
 		return []heartbeat.LinkView{{Peer: "node2", Interface: "eth0", State: state, RoutedTo: "ens4"}}
 	}
 	for name, c := range map[string]struct {
-		format  int
 		links   []heartbeat.LinkView
 		tcp     mesh.TCP
 		noRoute string
 		want    reason.Code
 	}{
-		"healthy":                    {9, link(heartbeat.LinkUp), mesh.TCPOK, "10.2.0.2", ""},
-		"the route is gone":          {9, link(heartbeat.LinkDead), mesh.TCPBlocked, "10.2.0.2", reason.LinkNoPeerRoute},
-		"no route to the other link": {9, link(heartbeat.LinkDead), mesh.TCPBlocked, "10.1.0.2", ""},
-		"only TCP has ever passed":   {9, nil, mesh.TCPOK, "", reason.LinkUDPBlocked},
-		"nothing has ever passed":    {9, nil, mesh.TCPBlocked, "", ""},
-		"before the upgrade":         {8, nil, mesh.TCPOK, "", ""},
+		"healthy":                    {link(heartbeat.LinkUp), mesh.TCPOK, "10.2.0.2", ""},
+		"the route is gone":          {link(heartbeat.LinkDead), mesh.TCPBlocked, "10.2.0.2", reason.LinkNoPeerRoute},
+		"no route to the other link": {link(heartbeat.LinkDead), mesh.TCPBlocked, "10.1.0.2", ""},
+		"only TCP has ever passed":   {nil, mesh.TCPOK, "", reason.LinkUDPBlocked},
+		"nothing has ever passed":    {nil, mesh.TCPBlocked, "", ""},
 	} {
-		s := state.State{Format: c.format, Nodes: []state.Node{
+		s := state.State{Nodes: []state.Node{
 			{Name: "node2", Links: []state.LinkAddr{{Interface: "ens3", Addr: "10.1.0.2"}, {Interface: "ens4", Addr: "10.2.0.2"}}},
 		}}
 		ls := NewLinks(LinkOptions{Self: "node1", State: func() state.State { return s }})

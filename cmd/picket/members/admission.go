@@ -142,9 +142,6 @@ func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]by
 	if err := adm.checkLogFormat(req.Format); err != nil {
 		return nil, refuse(err)
 	}
-	if err := checkRoutingEnabled(adm.Cluster.State(), req); err != nil {
-		return nil, refuse(err)
-	}
 	tested := adm.testPaths(ctx, req)
 	if slices.ContainsFunc(tested, testedNode.isUnreachable) {
 		adm.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", "heartbeats cannot pass between "+req.Name+" and every running node")
@@ -198,11 +195,10 @@ func peersExcept(s state.State, name string) []Peer {
 }
 
 // checkLogFormat returns an error if a machine that supports log formats up to format cannot read the cluster's
-// Raft log. Such a node would stop at the first entry that it cannot decode. The versions for formats 1 and 7
-// send identical requests, so both are accepted while the log has format 7.
+// Raft log. Such a node would stop at the first entry that it cannot decode.
 func (adm *Admission) checkLogFormat(format int) error {
 	s := adm.Cluster.State()
-	if s.Has(state.RuleJoinDeclaresFormat) && format < s.Format {
+	if format < s.Format {
 		return fmt.Errorf("the version of picket on this machine is too old to read the cluster's Raft log: install version %s on this machine", s.Node(adm.Cluster.Self()).ProductVersion())
 	}
 	return nil

@@ -20,13 +20,11 @@ func TestJoinChecksLogFormat(t *testing.T) {
 		inForce, joins int
 		why            string
 	}{
-		{1, 0, ""},
-		{7, 0, ""},
-		{8, 0, "install version 0.3.0 on this machine"},
-		{8, 8, ""},
-		{9, 8, "too old to read the cluster's Raft log"},
+		{10, 0, "install version 0.5.0 on this machine"},
+		{10, 10, ""},
+		{11, 10, "too old to read the cluster's Raft log"},
 	} {
-		c.SetState(state.State{Format: x.inForce, Nodes: []state.Node{{Name: "n1", Version: "0.3.0+format9"}}})
+		c.SetState(state.State{Format: x.inForce, Nodes: []state.Node{{Name: "n1", Version: "0.5.0+format11"}}})
 		if err := d.checkLogFormat(x.joins); x.why != "" {
 			clustertest.RequireError(t, err, x.why)
 		} else if err != nil {
@@ -49,7 +47,6 @@ func TestRefusedJoinRevokesToken(t *testing.T) {
 		{"older program", `"name":"n2"`, 8, false, "on this machine; the token was revoked: create a new one"},
 		{"bad name", `"name":"N 2","format":8`, 8, false, "; the token was revoked: create a new one"},
 		{"bad request", `"links":7`, 8, false, "on both nodes; the token was revoked: create a new one"},
-		{"not final", `"name":"N 2"`, 7, false, "the token was revoked, although a leader that runs an older version"},
 		{"deposed", `"name":"N 2"`, 8, true, "may still be valid: revoke it with picket token revoke " + state.TokenID(pki.HashSecret(secret))},
 	} {
 		t.Run(x.name, func(t *testing.T) {

@@ -19,9 +19,6 @@ import (
 // the nodes before the Raft log names it, so that the CA is as durable as the log.
 func (a *CAManager) Rotate(ctx context.Context, operator string) (control.Answer, error) {
 	s := a.State()
-	if !s.Has(state.RuleCARotation) {
-		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("CA rotation", state.RuleCARotation))
-	}
 	ca, err := a.CA().NewSuccessor(s.CA.Generation+1, a.Now())
 	if err != nil {
 		return control.Answer{}, err

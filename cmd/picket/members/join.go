@@ -189,12 +189,10 @@ func (j *joiner) requestAdmission(ctx context.Context, tok pki.Token, key []byte
 	}
 	rep, err := j.sendJoinRequest(ctx, tok, key, nonce)
 	if err != nil {
-		return rep, nil, addUpgradeAdvice(err)
+		return rep, nil, err
 	}
 	routed := func(p Peer) bool { return len(j.subnets) > 0 && countInSubnets(p.Links, j.subnets) == 0 }
 	switch needsRouting := slices.ContainsFunc(rep.Peers, routed); {
-	case needsRouting && !IsRoutingEnabled(rep.Peers): // An older leader admits a witness in any subnet.
-		return rep, []string{"some nodes share no subnet with this one, and " + upgradeForRouting}, nil
 	case needsRouting && listenErr != nil:
 		return rep, []string{fmt.Sprintf("could not test whether heartbeats pass (%v): check picket status once the node is running", listenErr)}, nil
 	case listenErr != nil:

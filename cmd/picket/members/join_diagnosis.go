@@ -1,7 +1,6 @@
 package members
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -111,15 +110,4 @@ func (d pathDiagnosis) explain(t testedNode) string {
 func addrOf(l state.LinkAddr) netip.Addr {
 	a, _ := netip.ParseAddr(l.Addr)
 	return a
-}
-
-// upgradeForRouting tells the operator what an older cluster needs before it can hear a node in another subnet.
-const upgradeForRouting = "heartbeats cross routers only after you have upgraded picket on all nodes and run: picket upgrade finalize"
-
-// addUpgradeAdvice completes the refusal with which picket 0.2.0 rejects a machine in another subnet.
-func addUpgradeAdvice(err error) error {
-	if re, ok := errors.AsType[*mesh.RemoteError](err); ok && strings.Contains(re.Msg, "pass no router") {
-		return &mesh.RemoteError{Code: re.Code, Msg: "this machine shares no subnet with any node, and " + upgradeForRouting + "; the token is still valid"}
-	}
-	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -67,27 +66,11 @@ func countInSubnets(links []state.LinkAddr, subnets []netip.Prefix) (n int) {
 	return n
 }
 
-// checkRoutingEnabled returns an error if the joining machine needs heartbeats to cross a router, and some node may not
-// support that. An existing witness node does not count unless it is the only node, because older versions admitted
-// witnesses behind routers.
-func checkRoutingEnabled(s state.State, req joinRequest) error {
-	if s.Has(state.RuleRoutedHeartbeats) || len(req.Subnets) == 0 {
-		return nil
-	}
-	for _, n := range s.Nodes {
-		if n.Name != ids.Node(req.Name) && (n.Role == state.Member || len(s.Nodes) == 1) && countInSubnets(n.Links, req.Subnets) == 0 {
-			what := fmt.Sprintf("a node that shares no subnet with %s", n.Name)
-			return temporaryError{cluster.RefusalError(s.MissingRuleReason(what, state.RuleRoutedHeartbeats))}
-		}
-	}
-	return nil
-}
-
 // testPaths runs the echo test on every running node that may need a routed path to the joining machine. Nodes that do not
 // respond are left out. Without a valid token it sends nothing, because the request chooses the destinations.
 func (adm *Admission) testPaths(ctx context.Context, req joinRequest) []testedNode {
 	s, hash := adm.Cluster.State(), pki.HashSecret(req.Secret)
-	if !s.Has(state.RuleRoutedHeartbeats) || req.EchoNonce == (wire.EchoNonce{}) || len(req.Subnets) == 0 || !adm.isTokenUsable(s, hash) {
+	if req.EchoNonce == (wire.EchoNonce{}) || len(req.Subnets) == 0 || !adm.isTokenUsable(s, hash) {
 		return nil
 	}
 	var names []ids.Node

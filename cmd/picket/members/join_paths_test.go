@@ -13,11 +13,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/config"
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/udp"
@@ -34,32 +32,6 @@ func requestFrom(addr string) joinRequest {
 	p := netip.MustParsePrefix(addr)
 	return joinRequest{Name: "new", Secret: []byte("secret"), EchoNonce: wire.EchoNonce{1}, Subnets: []netip.Prefix{p.Masked()},
 		Links: []state.LinkAddr{{Interface: "eth0", Addr: p.Addr().String()}}}
-}
-
-// TestRoutedJoinWaitsForUpgrade checks that a machine in another subnet is refused, without losing its token, for as long
-// as a node may run a version that cannot hear it.
-func TestRoutedJoinWaitsForUpgrade(t *testing.T) {
-	for _, c := range []struct {
-		format        int
-		version, addr string
-		want          reason.Code
-	}{
-		{8, "0.2.0+format8", "10.0.1.9/24", ""},
-		{8, "0.2.0+format8", "10.0.2.9/24", reason.RefusedOlder},
-		{8, "0.2.0+format8", "10.0.1.9/32", reason.RefusedOlder},
-		{8, "0.3.0+format9", "10.0.2.9/24", reason.RefusedNotFinal},
-		{9, "0.3.0+format9", "10.0.2.9/24", ""},
-	} {
-		s := state.State{Format: c.format, Nodes: []state.Node{runningNode("n1", c.version, "10.0.1.1")}}
-		var got reason.Code
-		if err := checkRoutingEnabled(s, requestFrom(c.addr)); err != nil {
-			refusal, _ := errors.AsType[*control.Error](err.(temporaryError).error)
-			got = reason.Code(refusal.Code)
-		}
-		if got != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
 }
 
 // TestEchoTestRunsWhereNeeded checks which nodes test their paths to a joining machine, even if the first call to

@@ -3,7 +3,6 @@ package members
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -14,7 +13,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -180,13 +178,6 @@ func (l *Locator) encodeAnnouncement() []byte {
 
 // handleReply processes the outcome of a call, and reports whether the peer answered.
 func (l *Locator) handleReply(from ids.Node, reply []byte, err error) bool {
-	var remote *mesh.RemoteError
-	if errors.As(err, &remote) && remote.Code == cluster.CodeUnknownMethod {
-		// The peer runs an older version, which cannot correct what it announced before a downgrade. Use only
-		// the addresses in the Raft log for it.
-		l.recordAnnouncement(from, announcement{})
-		return true
-	}
 	return err == nil && l.receiveAnnouncement(from, reply) == nil
 }
 

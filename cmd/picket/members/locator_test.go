@@ -48,7 +48,7 @@ func newLocators(actual ...int) []*testLocator {
 		n := &testLocator{cluster: &clustertest.Cluster{Name: nodeName(i)}, calls: cluster.CallMux{}}
 		n.cluster.SetState(s)
 		peers := NewPeers(nodeName(i), nil, n.cluster.State)
-		peers.AttachLog(replayedLog{})
+		peers.AttachLog(replayedLog{}, n.cluster.State)
 		nodeAt := func(at netip.Addr) int {
 			return slices.IndexFunc(actual, func(h int) bool { return hostAddr(h) == at })
 		}
@@ -157,8 +157,8 @@ func TestLocatorBelievesANodeOnlyAboutItself(t *testing.T) {
 	}
 }
 
-// TestLogSupersedesAnnouncement checks the two ways in which the Raft log becomes authoritative again after an
-// announcement: the log catches up, or the peer is downgraded.
+// TestLogSupersedesAnnouncement checks that the Raft log becomes authoritative again once it has caught up with an
+// announcement.
 func TestLogSupersedesAnnouncement(t *testing.T) {
 	nodes := newLocators(1, 72, 73)
 	searchAll(t, nodes)
@@ -171,11 +171,6 @@ func TestLogSupersedesAnnouncement(t *testing.T) {
 		if got := n.addressOf("n2"); got != hostAddr(host) {
 			t.Errorf("n2 is expected at %s, want %s", got, hostAddr(host))
 		}
-	}
-	delete(nodes[2].calls, callAddresses) // n3 is downgraded
-	n.searchForMissingPeers(t.Context())
-	if got := n.addressOf("n3"); got != hostAddr(3) {
-		t.Errorf("after its downgrade, n3 is expected at %s", got)
 	}
 }
 

@@ -28,18 +28,13 @@ type Peer struct {
 	Key      string           `json:"key,omitempty"`
 	Admitted uint64           `json:"admitted,omitempty"`
 	At       uint64           `json:"at,omitempty"`
-	// Routing is set if the cluster's log format shows that every node supports heartbeats across routers.
+	// Routing is always written as true, because picket 0.4.0 sends no heartbeats across routers without it.
 	Routing bool `json:"routing,omitempty"`
 }
 
 // PeerOf returns the Peer for node n of state s.
 func PeerOf(s *state.State, n *state.Node) Peer {
-	return Peer{n.Name, n.Links, n.Key, n.Admitted, s.Index, s.Has(state.RuleRoutedHeartbeats)}
-}
-
-// IsRoutingEnabled reports whether heartbeats may cross routers in the cluster of the given peers.
-func IsRoutingEnabled(list []Peer) bool {
-	return slices.ContainsFunc(list, func(p Peer) bool { return p.Routing })
+	return Peer{n.Name, n.Links, n.Key, n.Admitted, s.Index, true}
 }
 
 // PeersLog is the part of the Raft node that Peers uses.
@@ -64,6 +59,7 @@ type Peers struct {
 // openedLog is an open Raft log together with the data that Peers has read from it.
 type openedLog struct {
 	PeersLog
+	onDisk     func() state.State
 	admissions []storedAdmission
 	// recovered holds addresses read from the log, which replace those of PeersFile if that file was lost.
 	recovered []Peer
@@ -78,11 +74,12 @@ func NewPeers(self ids.Node, saved []Peer, current func() state.State) *Peers {
 	return &Peers{self: self, saved: saved, state: current, announced: map[ids.Node][]state.LinkAddr{}}
 }
 
-// AttachLog gives Peers access to the Raft log. Call it once the log has been opened.
-func (ps *Peers) AttachLog(l PeersLog) {
-	o := &openedLog{PeersLog: l, admissions: readAdmissions(l, ps.state(), ps.saved)}
+// AttachLog gives Peers access to the Raft log. Call it once the log has been opened. onDisk returns the state at the
+// end of the log, which may not be committed.
+func (ps *Peers) AttachLog(l PeersLog, onDisk func() state.State) {
+	o := &openedLog{PeersLog: l, onDisk: onDisk, admissions: readAdmissions(l, ps.state(), ps.saved)}
 	if servers, _, _ := l.Servers(); len(ps.saved) == 0 && len(servers) > 1 {
-		o.recovered = peersFromDiskLog(l, ps.state())
+		o.recovered = peersWithoutKeys(onDisk())
 	}
 	ps.log.Store(o)
 }

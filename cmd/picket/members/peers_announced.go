@@ -56,7 +56,7 @@ func (ps *Peers) ownLinksFromDiskLog() []state.LinkAddr {
 		return nil
 	}
 	l.ownLinksOnce.Do(func() {
-		for _, p := range peersFromDiskLog(l, ps.state()) {
+		for _, p := range l.onDisk().Nodes {
 			if p.Name == ps.self {
 				l.ownLinks = p.Links
 			}

@@ -80,18 +80,13 @@ func readAdmissions(r PeersLog, s state.State, saved []Peer) []storedAdmission {
 	return out
 }
 
-// peersFromDiskLog applies the rest of the log on disk to s, and returns the nodes with the resulting addresses. A
+// peersWithoutKeys returns the nodes and addresses of the state at the end of the log on disk. A
 // node that knew no addresses could not help to elect the leader that would tell it what is committed. The end
 // of the log may be uncommitted, so the result contains no keys.
-func peersFromDiskLog(r PeersLog, s state.State) []Peer {
-	r.Stored(s.Index, func(index uint64, data []byte) {
-		if e, err := state.Decode(data); err == nil {
-			s, _ = state.Apply(s, index, e)
-		}
-	})
+func peersWithoutKeys(s state.State) []Peer {
 	var out []Peer
 	for _, n := range s.Nodes {
-		out = append(out, Peer{Name: n.Name, Links: n.Links, Routing: s.Has(state.RuleRoutedHeartbeats)})
+		out = append(out, Peer{Name: n.Name, Links: n.Links, Routing: true})
 	}
 	return out
 }

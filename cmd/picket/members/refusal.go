@@ -33,7 +33,7 @@ func (adm *Admission) refuseJoinAndRevokeToken(ctx context.Context, code string,
 	case errors.As(cause, &temporaryError{}):
 		msg += "; the token is still valid"
 	default:
-		msg += "; " + adm.revokeToken(ctx, s, hash, req.Name)
+		msg += "; " + adm.revokeToken(ctx, hash, req.Name)
 	}
 	return &mesh.RemoteError{Code: code, Msg: msg}
 }
@@ -44,26 +44,23 @@ func (adm *Admission) isTokenUsable(s state.State, hash string) bool {
 }
 
 // revokeToken revokes the token of a refused join, and returns a message that tells the operator the outcome.
-func (adm *Admission) revokeToken(ctx context.Context, s state.State, hash, name string) string {
+func (adm *Admission) revokeToken(ctx context.Context, hash, name string) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTokenTimeout)
 	defer cancel()
 	revokedBy := "a refused join"
 	if ids.CheckName("node name", name) == nil {
 		revokedBy += " of " + name
 	}
-	if _, err := adm.Cluster.Propose(ctx, s.RevokeTokenCommand(hash, revokedBy)); err != nil {
+	if _, err := adm.Cluster.Propose(ctx, state.TokenEnd{Hash: hash, By: revokedBy}); err != nil {
 		adm.Log.Warn("failed to revoke the token of a refused join request",
 			"code", reason.TokenNotRevoked, "token", state.TokenID(hash), "err", err)
 		return fmt.Sprintf("the token may still be valid: revoke it with picket token revoke %s, and create a new one with picket token create", state.TokenID(hash))
 	}
-	if !s.Has(state.RuleTokenRevocation) {
-		return "the token was revoked, although a leader that runs an older version would still accept it: create a new one with picket token create"
-	}
 	return "the token was revoked: create a new one with picket token create"
 }
 
-// checkNotRevoked returns an error if the token with the given hash has been revoked. Before log format 8, the
-// state machine itself would accept such a token.
+// checkNotRevoked returns an error if the token with the given hash has been revoked. The state machine itself would
+// accept a token that a note has revoked.
 func checkNotRevoked(s state.State, hash string) error {
 	for _, t := range s.Tokens {
 		if by, revoked := s.TokenRevokedBy(t); t.Hash == hash && t.Used == 0 && revoked {

@@ -14,6 +14,7 @@ import (
 // users in the order of registration.
 func (n *Node) registerConditionSources() {
 	n.conditions.Add(
+		n.migration.Conditions,
 		n.links.Findings,
 		n.trust.Authority.Conditions,
 		n.trust.Certificate.Conditions,

@@ -18,16 +18,6 @@ func (n *Node) heartbeatContent() heartbeat.Beat {
 	return b
 }
 
-// advertisedTerm returns the Raft term and leadership that this node includes in its heartbeats. It returns a
-// term of 0 until every node runs a version later than 0.1.0, because a 0.1.0 leader treats a follower's
-// advertised term as a reply to Raft's own heartbeats and stops sending them.
-func (n *Node) advertisedTerm() (term uint64, leads bool) {
-	if s := n.replica.State(); !s.Has(state.RuleHeartbeatDetails) {
-		return 0, false
-	}
-	return n.raft.AdvertisedTerm()
-}
-
 // handleHeartbeat passes an accepted heartbeat to the components that use it.
 func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat) {
 	if n.resetMachineIfRolledBack(b) {

@@ -46,7 +46,7 @@ func TestKilledInReplay(t *testing.T) {
 	if len(kept()) != 2 {
 		t.Error("savePeers did not save the peers after the Raft log was replayed")
 	}
-	n.peers.AttachLog(replayingLog{n.raft})
+	n.peers.AttachLog(replayingLog{n.raft}, n.stateOnDisk)
 	for range cap(n.stateChanged) + 1 { // The last send completes only after a background save in progress has ended.
 		n.stateChanged <- struct{}{}
 	}
@@ -108,7 +108,7 @@ func TestAdmissionsOnDisk(t *testing.T) {
 	tc.machines[1].start()
 	node := tc.machines[1].runningNode()
 	peers := members.NewPeers(node.self, nil, func() state.State { return state.State{} })
-	peers.AttachLog(node.raft)
+	peers.AttachLog(node.raft, node.stateOnDisk)
 	for _, x := range s.Nodes {
 		if !peers.MayConnect(x.Name, x.Key) || peers.MayConnect(x.Name, "another key") {
 			t.Errorf("%s does not record that %s is admitted with key %s only", filepath.Join(node.opt.StateDir, members.RaftDir), x.Name, x.Key)

@@ -131,6 +131,7 @@ type Node struct {
 	raft          *raftnode.Node
 	cluster       *cluster.Member
 	lastKnown     *cluster.Past
+	migration     *cluster.Migration
 
 	machineParts
 	resourceReplicas *replicas.Replicas
@@ -313,6 +314,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("peer discovery", n.locator.Run)
 	run("address swap detection", n.locator.RunAddressSwapRecorder)
 	run("peer log positions", n.peerStores.Run)
+	run("migration", n.migration.Run)
 	run("founding", n.admission.BootstrapCluster)
 	if n.watchdogGuard != nil {
 		run("watchdog", func(ctx context.Context) error { return n.watchdogGuard.RunInspections(ctx, n.driver) })
@@ -384,9 +386,6 @@ func (n *Node) syncSettingsFromState(ctx context.Context) error {
 func (n *Node) refreshPeers() {
 	others := n.peers.Others()
 	n.mesh.SetPeers(members.MeshPeers(others))
-	if members.IsRoutingEnabled(others) {
-		n.udp.EnableRouting()
-	}
 	if err := n.udp.SetPeers(members.HeartbeatPeers(others)); err != nil {
 		n.log.Error("failed to apply the addresses of the peers", "code", reason.SettingsNotApplied, "err", err)
 	}

@@ -121,9 +121,6 @@ func (n *Node) openCore() error {
 		})
 		o.Watchdog, o.Core.WatchdogOpen = n.watchdogGuard, n.opt.Watchdog.Device.Status().Open
 	}
-	o.ReportByCall = func(ctx context.Context, leader ids.Node, entry []byte) {
-		n.resourceReplicas.ReportByCall(ctx, leader, entry)
-	}
 	if !n.ca.Shadow { // Another cluster manager places the service, so a probe would say nothing about picket's choice.
 		o.ProbeService = func(ctx context.Context, a core.ProbeService) core.ServiceProbed {
 			result := n.inspector.ProbeService(ctx, a)
@@ -184,9 +181,10 @@ func (n *Node) openRaftLog() error {
 	}
 	n.lifecycle.OnStop("raft", n.raft.Shutdown)
 	n.raft.SetWitnessVotes(n.heldVotes.Votes, n.heldVotes.Term)
-	n.peers.AttachLog(n.raft)
+	n.peers.AttachLog(n.raft, n.stateOnDisk)
 	n.driver.SetStartCounterAndIndex(n.raft.StartCounter(), n.raft.OpenedAt())
 	n.cluster.Raft = n.raft
+	n.migration = cluster.NewMigration(n.cluster, n.report, n.handlers)
 	n.lastKnown = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.eventsFile.Known, n.peerStores.MaxApplied()) }}
 	return nil
 }
@@ -213,7 +211,7 @@ func (n *Node) openHeartbeats() error {
 		Logger:     n.log,
 		Clock:      BootClock,
 		Source:     n.heartbeatContent,
-		Word:       n.advertisedTerm,
+		Word:       n.raft.AdvertisedTerm,
 		Deliver:    n.handleHeartbeat,
 		OnStranger: func(iface string, from netip.Addr) { n.strangers.RecordTraffic(from, iface) },
 		OnOffPath:  n.handleOffPathHeartbeat,
@@ -524,8 +522,10 @@ func (n *Node) startDriver() {
 }
 
 func (n *Node) raftLog() cluster.Log {
-	return cluster.Log{Heirs: n.earlyElection, Node: n.raft, Replica: n.replica, Dead: n.deadTimeout}
+	return cluster.Log{Heirs: n.earlyElection, Node: n.raft, Replica: n.replica, Dead: n.deadTimeout, Migration: n.migration}
 }
+
+func (n *Node) stateOnDisk() state.State { return n.replica.StateOnDisk(n.raft) }
 
 // unreachablePeers returns the nodes from which this node receives no heartbeats.
 func (n *Node) unreachablePeers() []ids.Node { return n.driver.HeartbeatContent().Silent }

@@ -110,7 +110,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 		return control.Answer{}, err
 	}
 	s := r.State()
-	version, err := r.Trial(ctx, state.RequiredLogKinds(s.Format))
+	version, err := r.Trial(ctx, state.RequiredLogKinds(max(s.Format, state.OldestWorkingFormat))) // The state may be empty.
 	if err != nil && strings.Contains(err.Error(), LogTooNewMessage) {
 		return control.Answer{}, control.Refused(
 			"",

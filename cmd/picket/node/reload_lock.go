@@ -76,7 +76,7 @@ func (l *reloadLock) Acquire(ctx context.Context) error {
 func (l *reloadLock) Release() { l.wanted.Store(false) }
 
 // reloadingPeers returns the peers that are reloading or waiting to reload. A recently active peer that does
-// not respond is included. An older version rejects the RPC and is not included.
+// not respond is included.
 func (l *reloadLock) reloadingPeers(ctx context.Context) (busy []ids.Node) {
 	v, err := l.view(ctx)
 	if err != nil {

@@ -65,7 +65,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.CopyBehind, reason.CopyFirst, reason.DataUnknown, reason.RefusedLoss, reason.RefusedNoLoss, reason.SecondPrimary, reason.WaitsForNewer,
 		reason.GroupStartFalse, reason.NeedsStartFalse, reason.RefusedStartFalse,
 		reason.GroupStopped, reason.GroupUnmanaged, reason.LastResort, reason.LeaderDeaf, reason.LeaderNoHeartbeats, reason.LinksRefused, reason.LinkNoAddress,
-		reason.ConfigOutdated, reason.ConfigUnsafe, reason.RunningGroupRemoved, reason.ListenerFails, reason.TimingPending,
+		reason.MigrationWaits, reason.ConfigOutdated, reason.ConfigUnsafe, reason.RunningGroupRemoved, reason.ListenerFails, reason.TimingPending,
 		reason.ConfigUnconfirmed, reason.ConfigRolledBack, reason.ConfigRollbackBlocked, reason.RefusedUnconfirmed, reason.RefusedRolledBack,
 		reason.NodeDrained, reason.DrainHeld, reason.DrainHeldLong, reason.DrainSuspended, reason.DrainUnsafe, reason.DrainReturning, reason.DrainEnded,
 		reason.UnsafeWitness, reason.UnsafeFencing, reason.UnsafeUnconfirmed, reason.UnsafeGroup, reason.UnsafeReplica, reason.UnsafeMoving, reason.UnsafeUnknown,

@@ -74,8 +74,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 	if !s.Has(state.RuleStandbyByDefault) {
 		c.Config.MayCommitAlone = nil // There is no default to give up yet, and the upgrade restores the list from the text.
 	}
-	s, lostDowngrade, err := withRequiredFormat(s, &c.Config)
-	if err != nil {
+	if err := refuseUnlessFormatEnabled(&s, &c.Config); err != nil {
 		return control.Answer{}, err
 	}
 	if err := r.checkAgainstCluster(c.Config, s); err != nil {
@@ -114,10 +113,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 		a.Text = alreadyActiveText
 		return r.withConfirmation(ctx, a), nil
 	}
-	set := state.ConfigSet{Base: base, Config: c.Config, Operator: op.Operator, Summary: a.Changes}
-	if s.Has(state.RuleAdoptRunningGroup) {
-		set.Running = exam.Running
-	}
+	set := state.ConfigSet{Base: base, Config: c.Config, Operator: op.Operator, Summary: a.Changes, Running: exam.Running}
 	if err := r.addTimeLimit(&set, s, op, exam); err != nil {
 		return a, err
 	}
@@ -130,16 +126,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 	}
 	if op.Kind == ApplyCheck || op.DryRun {
 		a.Changed, a.Text = true, "the file is valid; nothing was changed"
-		if lostDowngrade != "" {
-			a.Warnings = append(a.Warnings, "applying this file prevents "+lostDowngrade)
-		}
 		return a, nil
-	}
-	if lostDowngrade != "" {
-		if _, err := r.enableLogFormat(ctx, s.Format, op); err != nil {
-			return a, err
-		}
-		a.Warnings = append(a.Warnings, "applying this file has prevented "+lostDowngrade)
 	}
 	i, err := r.proposeUnless(ctx, op, set, isActive)
 	current := r.State()
@@ -158,8 +145,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 	return r.withConfirmation(ctx, a), nil
 }
 
-// alreadyActiveText is the answer if the configuration is already active. control.DecodeAnswer matches its first
-// words.
+// alreadyActiveText is the answer if the configuration is already active.
 const alreadyActiveText = "nothing to change: this configuration is already active"
 
 // isAtOrJustAfter reports whether the active revision is base or its direct successor. A command that was
@@ -310,17 +296,6 @@ func sameTimeouts(a, b state.Config) bool {
 				return r.StartTimeout == s.StartTimeout && r.StopTimeout == s.StopTimeout
 			})
 	})
-}
-
-// noteIfNotExamined adds a note to a if the leader did not examine the nodes for a new configuration, which
-// means that it runs an older version.
-func noteIfNotExamined(op control.Operation, a control.Answer, leader ids.Node) control.Answer {
-	if slices.Contains([]string{Apply, ApplyCheck, Rollback}, op.Kind) && !a.Examined {
-		const why = "the leader runs an older version of picket that does not check the nodes"
-		a.Notes = append(a.Notes, fmt.Sprintf("the nodes were not checked for missing requirements because the leader, %s, runs an older version of picket", leader))
-		a.Findings = append(a.Findings, control.Finding{Kind: control.FindingUnchecked, Node: string(leader), Text: why})
-	}
-	return a
 }
 
 // checkAgainstCluster refuses errors that only a running cluster can detect: a configuration for a different

@@ -31,19 +31,6 @@ func TestSameTimeouts(t *testing.T) {
 	}
 }
 
-// TestNoteIfNotExamined checks that the answer has a note if an older leader did not examine the nodes.
-func TestNoteIfNotExamined(t *testing.T) {
-	for kind, want := range map[string]int{"apply": 1, "apply-check": 1, "config-rollback": 1, "group-move": 0} {
-		if a := noteIfNotExamined(control.Operation{Kind: kind}, control.Answer{}, "node2"); len(a.Notes) != want ||
-			len(a.Findings) != want {
-			t.Errorf("%s: %+v", kind, a)
-		}
-		if a := noteIfNotExamined(control.Operation{Kind: kind}, control.Answer{Examined: true}, "node2"); len(a.Notes) != 0 {
-			t.Errorf("%s: %+v", kind, a)
-		}
-	}
-}
-
 // TestCheckNoSecondInstance checks that a configuration is refused, with the reason, if it would start a second
 // instance of a running group.
 func TestCheckNoSecondInstance(t *testing.T) {

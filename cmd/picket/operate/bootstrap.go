@@ -62,9 +62,6 @@ func runBootstrapInstall(ctx context.Context, r *Operations, op control.Operatio
 		return control.Answer{}, err
 	}
 	s, ca := r.State(), r.CA()
-	if !s.Has(state.RuleBootstrapSecret) {
-		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("a bootstrap secret", state.RuleBootstrapSecret))
-	}
 	if op.For != 0 && !s.Has(state.RuleBootstrapSecretExpires) {
 		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("a time limit for the bootstrap secret", state.RuleBootstrapSecretExpires))
 	}

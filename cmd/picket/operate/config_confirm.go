@@ -43,9 +43,6 @@ func checkApplyUnconfirmed(op control.Operation) *control.Error {
 }
 
 func runApplyUnconfirmed(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-	if s := r.State(); !s.Has(state.RuleAutomaticRollback) {
-		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("--rollback-after", state.RuleAutomaticRollback))
-	}
 	if op.Text == "" {
 		return runRollback(ctx, r, op)
 	}

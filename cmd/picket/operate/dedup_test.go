@@ -17,23 +17,21 @@ func newLeaderWithFormat(format int) *clustertest.Cluster {
 }
 
 // TestDuplicateAfterLeaderChange checks that a repeated operation does not redo what someone has undone, even
-// under a new leader. Before log format 8, entries have no IDs and the operation runs again.
+// under a new leader.
 func TestDuplicateAfterLeaderChange(t *testing.T) {
-	for format, again := range map[int]bool{7: true, 8: false} {
-		c := newLeaderWithFormat(format)
-		old, _ := newTestOperations(c)
-		next, _ := newTestOperations(c)
-		op := control.Operation{Kind: "node-standby", Node: "node1", ID: "a", Operator: "ann"}
-		first, err := old.Operate(t.Context(), op)
-		_, err2 := old.Operate(t.Context(), control.Operation{Kind: "node-online", Node: "node1", ID: "b"})
-		op.Operator = "ann at node2"
-		second, err3 := next.Operate(t.Context(), op)
-		if err != nil || err2 != nil || err3 != nil {
-			t.Fatal(err, err2, err3)
-		}
-		if c.State().Nodes[0].Standby != again || (second.Index != first.Index) != again {
-			t.Errorf("format %d: the duplicate operation was handled incorrectly: first response %+v, second %+v", format, first, second)
-		}
+	c := newLeaderWithFormat(state.Format)
+	old, _ := newTestOperations(c)
+	next, _ := newTestOperations(c)
+	op := control.Operation{Kind: "node-standby", Node: "node1", ID: "a", Operator: "ann"}
+	first, err := old.Operate(t.Context(), op)
+	_, err2 := old.Operate(t.Context(), control.Operation{Kind: "node-online", Node: "node1", ID: "b"})
+	op.Operator = "ann at node2"
+	second, err3 := next.Operate(t.Context(), op)
+	if err != nil || err2 != nil || err3 != nil {
+		t.Fatal(err, err2, err3)
+	}
+	if c.State().Nodes[0].Standby || second.Index != first.Index {
+		t.Errorf("the duplicate operation was handled incorrectly: first response %+v, second %+v", first, second)
 	}
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -244,10 +243,6 @@ func (r *Examiner) queryNode(ctx context.Context, name ids.Node, q examineReques
 
 // describeCallError explains to an operator why a node did not respond to callExamine.
 func describeCallError(err error) string {
-	var re *mesh.RemoteError
-	if errors.As(err, &re) && re.Code == cluster.CodeUnknownMethod {
-		return "it runs an older version of picket that does not support the check"
-	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "it did not respond in time"
 	}

@@ -88,9 +88,7 @@ func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (lis
 			return r.RunsEverywhere() || g != nil && g.Phase == state.PhaseStarted && g.Owner.Node == n
 		})}
 	}
-	if s.Has(state.RuleAnnounceModes) { // Until then, the configuration cannot say that something else directs the traffic.
-		addInterfaceChecks(requests, s.Config)
-	}
+	addInterfaceChecks(requests, s.Config)
 	answers := r.queryNodes(ctx, s, requests)
 	list = append(answers.startBlockers(s.Config), segmentBlockers(r.findSegmentProblems(ctx, s.Config, s, answers))...)
 	r.Post(core.StartBlockers(list))

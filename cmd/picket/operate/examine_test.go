@@ -188,15 +188,6 @@ func TestBuildExamineRequests(t *testing.T) {
 	}
 }
 
-// TestDescribeCallError checks that a node which does not support the RPC is described as running an older
-// version.
-func TestDescribeCallError(t *testing.T) {
-	_, err := cluster.CallMux{}.Dispatch(t.Context(), "node1", callExamine, nil)
-	if got := describeCallError(err); !strings.Contains(got, "older version") {
-		t.Errorf("%v: %s", err, got)
-	}
-}
-
 // TestIdentityConflicts checks that a configuration is refused, naming all affected nodes, if it adds a node
 // that a reserved disk cannot tell apart from another. The nodes that already had the disk must be queried as
 // well.

@@ -43,8 +43,6 @@ func runFenceDrill(ctx context.Context, r *Operations, op control.Operation) (co
 		return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
 	case nc == nil || nc.Device(op.Device) == nil:
 		return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "fence device", "name", op.Device+" of "+op.Node))
-	case !s.Has(state.RuleFenceDrill):
-		return control.Answer{}, cluster.RefusalError(s.MissingRuleReason("a drill of a fence device", state.RuleFenceDrill))
 	}
 	if err := r.refuseInShadow("the drill of a fence device"); err != nil {
 		return control.Answer{}, err

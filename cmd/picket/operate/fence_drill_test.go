@@ -115,8 +115,6 @@ func TestFenceDrill(t *testing.T) {
 	refused("node9 is not known", func(_ *Operations, op *control.Operation, _ *state.State) { op.Node = "node9" }, nil)
 	refused("ipmi-7 of node2 is not known",
 		func(_ *Operations, op *control.Operation, _ *state.State) { op.Device = "ipmi-7" }, nil)
-	refused("a drill of a fence device is not supported",
-		func(_ *Operations, _ *control.Operation, s *state.State) { s.Format = 5 }, nil)
 	refused("this node is needed", func(r *Operations, _ *control.Operation, _ *state.State) {
 		r.PrepareDrill = func(context.Context, ids.Node) error { return control.Refused("", "this node is needed", "") }
 	}, nil)

@@ -193,13 +193,7 @@ func (r *Operations) moveToTarget(ctx context.Context, op control.Operation, s s
 			return control.Answer{}, err
 		}
 	}
-	a, err := r.commitMove(ctx, op)
-	// Before log format 8, the state machine drops a move to the node that is stopping the group. It keeps the
-	// same move once the group has been released, so retry then.
-	if err != nil && !s.Has(state.RuleMoveToStoppingOwner) && g.Owner.Node == to && r.awaitRelease(ctx, g) {
-		return r.commitMove(ctx, op)
-	}
-	return a, err
+	return r.commitMove(ctx, op)
 }
 
 // commitMove commits a move that has passed all checks, and describes it.
@@ -229,17 +223,6 @@ func (r *Operations) awaitConfirmedNICs(ctx context.Context, g *state.Group, to 
 		v, err := r.QuickView(ctx)
 		return err == nil && v.Facts.UnconfirmedNIC(&s, g, to) == ""
 	})
-}
-
-// awaitRelease reports whether the owner has released the group since old was read. It waits up to
-// moveWaitTimeout for a stop that is in progress.
-func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) (released bool) {
-	r.pollState(ctx, func(s state.State) bool {
-		g := s.Group(old.Name)
-		released = g == nil || g.Epoch != old.Epoch
-		return released || g.Phase != state.PhaseRevoked
-	})
-	return released
 }
 
 // pollState calls done with the current state until it returns true. It reports false if moveWaitTimeout passes

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
@@ -119,34 +117,6 @@ func TestMoveBack(t *testing.T) {
 		if got := c.State().Groups[0].MoveTo; err != nil || !strings.Contains(a.Text, x.text) || got != x.wanted {
 			t.Errorf("phase %s, moving to %q: got response %q, error %v, MoveTo %q", x.phase, x.to, a.Text, err, got)
 		}
-	}
-}
-
-// TestMoveBackBeforeFormat8 checks that, under log format 7, a move back to the node that is stopping the group
-// waits for the release. If the stop takes too long, the move must be refused, because it would have no effect.
-func TestMoveBackBeforeFormat8(t *testing.T) {
-	for stopTime, accepted := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
-		synctest.Test(t, func(t *testing.T) {
-			w := groupState{groups: plainGroup, prepare: sequence(applyAndSettle(moveWeb), applyAndDecide(state.Move{Group: web, To: node1}))}.newWorld()
-			w.state.Format = 7
-			c := &clustertest.Cluster{Name: node3, Led: node3}
-			c.SetState(w.state)
-			r, _ := newTestOperations(c)
-			r.View = func(context.Context) (core.View, error) {
-				w.state = c.State()
-				return core.View{State: w.state, Leading: true, Facts: w.facts(), Plan: w.plan()}, nil
-			}
-			released := w.clone()
-			released.runOwners()
-			defer time.AfterFunc(stopTime, func() { c.SetState(released.state) }).Stop()
-
-			_, err := r.Operate(t.Context(), control.Operation{Kind: groupMove.Kind, Group: string(web), To: string(node2)})
-			w.state = c.State()
-			w.settle()
-			if (err == nil) != accepted || (w.runsOn(web) == node2) != accepted {
-				t.Errorf("with a stop of %v, the move returned %v and the group runs on %s", stopTime, err, w.runsOn(web))
-			}
-		})
 	}
 }
 

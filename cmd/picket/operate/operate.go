@@ -179,11 +179,11 @@ func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (co
 			Action: "the command may still take effect; check picket status before you repeat it",
 		}
 	}
-	a, err := control.DecodeAnswer(out, op)
-	if err != nil {
+	var a control.Answer
+	if err := json.Unmarshal(out, &a); err != nil {
 		return a, err
 	}
-	return noteIfNotExamined(op, a, leader), RefuseOutdatedFinalizeAnswer(a, op, string(leader)+", the leader,")
+	return a, RefuseOutdatedFinalizeAnswer(a, op, string(leader)+", the leader,")
 }
 
 // handleForwarded runs an operation that another node has forwarded. It fails unless this node is the leader.

@@ -70,7 +70,7 @@ func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (c
 		return control.Answer{}, control.Refused("", fmt.Sprintf("join token %s was already used by %s and cannot be used again", op.Text, t.UsedBy),
 			"if you do not recognize that node, run: picket node remove "+string(t.UsedBy))
 	}
-	i, err := r.proposeUnless(ctx, op, s.RevokeTokenCommand(t.Hash, operatorNameWithReason(op)), func(s state.State) bool {
+	i, err := r.proposeUnless(ctx, op, state.TokenEnd{Hash: t.Hash, By: operatorNameWithReason(op)}, func(s state.State) bool {
 		return slices.ContainsFunc(s.Tokens, func(x state.Token) bool { _, revoked := s.TokenRevokedBy(x); return revoked && x.Hash == t.Hash })
 	})
 	if err != nil {
@@ -79,10 +79,6 @@ func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (c
 	a := control.Answer{Text: "join token " + op.Text + " is revoked", Index: i}
 	if i == 0 {
 		a.Text = unchangedText(op, r.verbs[op.Kind].already(op))
-	}
-	if !s.Has(state.RuleTokenRevocation) {
-		a.Warnings = []string{"the upgrade is not finalized; if a node with an older version becomes the leader, it accepts the token until " +
-			time.UnixMilli(t.Expires).UTC().Format(time.RFC3339)}
 	}
 	return a, nil
 }

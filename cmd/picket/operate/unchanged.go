@@ -51,7 +51,7 @@ func withoutProvenance(s state.State) state.State {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		n.StandbyTerm, n.MaintenanceTerm = duration(n.StandbyTerm), duration(n.MaintenanceTerm)
-		n.Cleared = latestClearedFence(&s, n)
+		n.Cleared = 0
 		if len(n.Falls) == 0 {
 			n.Falls = nil
 		}
@@ -74,19 +74,8 @@ func withoutProvenance(s state.State) state.State {
 	return s
 }
 
-// latestClearedFence returns the ID of the newest fence of n that "picket node clear" has excluded from the
-// node's fence count, or 0. From log format 8 on, the count does not depend on the fence history.
-func latestClearedFence(s *state.State, n *state.Node) (id uint64) {
-	for _, f := range s.Fences {
-		if !s.Has(state.RuleTimedByEntries) && f.Target.Node == n.Name && f.ID <= n.Cleared {
-			id = f.ID
-		}
-	}
-	return id
-}
-
 // unchangedText returns the text of the answer to an operation that is already in effect. situation describes
-// that effect. control.DecodeAnswer matches the first words.
+// that effect.
 func unchangedText(op control.Operation, situation string) string {
 	text := "nothing to change: " + situation
 	if op.For != 0 {

@@ -69,33 +69,15 @@ func TestFinalizeAtOlderLeader(t *testing.T) {
 	}
 }
 
-// TestWithRequiredFormat checks that applying a configuration can enable log format 7, but never a later one.
-func TestWithRequiredFormat(t *testing.T) {
-	plain := state.Config{}
-	seven := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block"}}}
-	eight := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block", Resources: []state.ResourceConfig{{MonitorTimeout: 1}}}}}
-	now := state.VersionWithFormat("9.0.0")
-	for _, x := range []struct {
-		s    state.State
-		c    state.Config
-		want string
-	}{
-		{upgradingState(1, now), plain, `format 1, ""`},
-		{upgradingState(1, now), seven, `format 7, "a downgrade to picket 0.1.0-dev, which does not support on_stop_fail; you can still downgrade to 0.1.0"`},
-		{upgradingState(1, "0.1.0+format7"), seven, `format 7, "a downgrade`},
-		{upgradingState(7, now), seven, `format 7, ""`},
-		{upgradingState(1, "0.1.0-dev"), seven, "on_stop_fail is not supported by the version of picket on these nodes: node2 (picket 0.1.0-dev)"},
-		{upgradingState(1, now), eight, "a downgrade to picket 0.1.0-dev is still possible; to give up the option to downgrade, run: picket upgrade finalize"},
-		{upgradingState(7, now), eight, "a downgrade to picket 0.1.0 is still possible"},
-		{upgradingState(8, now), eight, `format 8, ""`},
-	} {
-		then, lostDowngrade, err := withRequiredFormat(x.s, &x.c)
-		if err != nil {
-			wantRefused(t, err, x.want)
-		} else if got := fmt.Sprintf("format %d, %q", then.Format, lostDowngrade); !strings.HasPrefix(got, x.want) {
-			t.Errorf("%s, want %s", got, x.want)
-		}
+// TestRefuseUnlessFormatEnabled checks that a setting of the new format waits until the upgrade is finalized.
+func TestRefuseUnlessFormatEnabled(t *testing.T) {
+	newer, now := &state.Config{MayCommitAlone: []ids.Resource{"postgresql:17/main"}}, state.VersionWithFormat("9.0.0")
+	refuse := func(s state.State, c *state.Config) error { return refuseUnlessFormatEnabled(&s, c) }
+	if err := errors.Join(refuse(upgradingState(10, now), &state.Config{}), refuse(upgradingState(11, now), newer)); err != nil {
+		t.Error(err)
 	}
+	wantRefused(t, refuse(upgradingState(10, "0.4.0+format10"), newer), "is not supported by the version of picket on these nodes: node2 (picket 0.4.0)")
+	wantRefused(t, refuse(upgradingState(10, now), newer), "a downgrade to picket 0.4.0 is still possible")
 }
 
 func TestCheckFinalized(t *testing.T) {

@@ -76,10 +76,6 @@ type Line struct {
 	// Consequences returns the warning that an operator at a terminal sees before having to type the node's
 	// name, or "" to skip the prompt. Scripts are never prompted.
 	Consequences func(s control.Status, op control.Operation) string
-	// But is ignored.
-	//
-	// Deprecated: The leader reports what a command waits for in control.Answer.Waiting.
-	But func(s control.Status, op control.Operation) string
 	// Show formats the answer as the command's output and an accompanying remark for the operator. If Show is
 	// nil, the answer's text is printed.
 	Show func(a control.Answer) (answer, talk string)

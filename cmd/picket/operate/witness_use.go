@@ -93,9 +93,6 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 	if address == "" && inUse(r.State()) {
 		return unchanged, nil
 	}
-	if !v.State.Has(state.RuleWitnessStore) {
-		return control.Answer{}, cluster.RefusalError(v.State.MissingRuleReason("an external witness", state.RuleWitnessStore))
-	}
 	pair := core.VotingPair(v.Servers)
 	isMissing := func(n plan.NodeView) bool { return !n.Is(state.NodeOnline) && !v.State.IsReplicaOnly(n.Name) }
 	if address == "" && v.Vote.IsInRaftConfig() && slices.ContainsFunc(v.Plan.Nodes, isMissing) {

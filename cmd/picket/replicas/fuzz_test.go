@@ -8,14 +8,11 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/state"
 )
 
 // FuzzCalls checks that no message from another node can crash the daemon, or change an in-sync set that the
 // sender does not own.
 func FuzzCalls(f *testing.F) {
-	entry, _ := state.Encode(state.Entry{Cmd: state.ReplicaSet{Resource: testResource, Node: "n2"}})
-	f.Add(entry)
 	f.Add([]byte(`{"index":1,"args":["password"]}`))
 	f.Add([]byte(`{"ocf:test:data":{"progress":"3 %","lag":{"n2":1}}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -25,7 +22,6 @@ func FuzzCalls(f *testing.F) {
 			defer cancel()
 			call := cluster.Call{From: "n2", Arg: testResource, Body: body}
 			w.cluster.Answer = func(ids.Node, string, []byte) ([]byte, error) { return body, nil }
-			_, _ = w.replicas.handleReport(ctx, call)
 			_, _ = w.replicas.handleQuery(ctx, call)
 			w.replicas.opts.Serving = func() *core.Serving { return &core.Serving{} }
 			_, _ = w.replicas.handleLag(ctx, call)

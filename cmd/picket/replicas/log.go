@@ -6,41 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
-
-// ReportByCall delivers an entry to a leader that may run a version from before log format 9. The response is
-// not needed, because the core observes the outcome in the Raft log.
-func (r *Replicas) ReportByCall(ctx context.Context, leader ids.Node, entry []byte) {
-	if _, err := r.opts.Cluster.CallIdempotent(ctx, leader, rpcReport, entry); err != nil {
-		r.opts.Log.Debug("the leader did not accept the report of a replica", "leader", leader, "err", err)
-	}
-}
-
-// handleReport commits an entry that another node has sent with ReportByCall, provided that the sender is the
-// entry's author. It returns the entry's index, for which older versions wait.
-func (r *Replicas) handleReport(ctx context.Context, c cluster.Call) ([]byte, error) {
-	e, err := state.Decode(c.Body)
-	if err != nil {
-		return nil, err
-	}
-	if author := state.ReplicaCommandAuthor(e.Cmd); author == "" || author != c.From {
-		return nil, cluster.EncodeRemoteError(control.Refused("", fmt.Sprintf("%s is not allowed to send this report", c.From), ""))
-	}
-	index, err := r.opts.Cluster.Propose(ctx, e.Cmd)
-	if err != nil {
-		return nil, cluster.EncodeRemoteError(err)
-	}
-	return strconv.AppendUint(nil, index, 10), nil
-}
 
 // awaitIndex waits until this node has applied the Raft log entry with the given index.
 func (r *Replicas) awaitIndex(ctx context.Context, index uint64) error {
@@ -206,8 +178,6 @@ func (r *Replicas) AskAsOperator(ctx context.Context, to ids.Node, id ids.Resour
 	switch s := r.opts.Cluster.State(); {
 	case s.Node(to) == nil:
 		return "", fmt.Errorf("%s is not a member of the cluster", to)
-	case !s.Node(to).Supports(state.RuleOperatorQueries): // It would take the query for one from a replica.
-		return "", fmt.Errorf("%s runs an older version of picket", to)
 	case to == r.opts.Cluster.Self():
 		out, _, err := r.AnswerLocalQuery(ctx, id, args)
 		return out, err

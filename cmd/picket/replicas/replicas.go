@@ -70,7 +70,6 @@ type Replicas struct {
 
 // These are the methods of the remote calls between nodes.
 const (
-	rpcReport   = "replica-say"  // sends an entry to the leader, before log format 9 is active
 	rpcQuery    = "replica-ask"  // calls resources.Answerer on another node
 	rpcProgress = "replica-look" // requests the data for CollectProgress
 	rpcLag      = "replica-lag"  // requests a lagReport from a primary
@@ -87,7 +86,6 @@ func New(o Options, calls cluster.CallMux) *Replicas {
 	if o.Serving != nil {
 		calls.Handle(rpcLag, r.handleLag)
 	}
-	calls.Handle(rpcReport, r.handleReport)
 	calls.Handle(rpcQuery, r.handleQuery)
 	calls.Handle(rpcProgress, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.localProgress()) })
 	return r

@@ -3,7 +3,6 @@ package replicas
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -84,7 +83,7 @@ type testEnv struct {
 func runScenario(t *testing.T, scenario func(w *testEnv)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &testEnv{t: t, cluster: &clustertest.Cluster{Name: "n1", Led: "n1", At: 1}, replica: &fakeReplica{}}
-		s := state.State{Format: 8, Index: 5}
+		s := state.State{Format: state.OldestWorkingFormat, Index: 5}
 		for i, n := range []ids.Node{"n1", "n2"} {
 			s.Nodes = append(s.Nodes, state.Node{Name: n, Role: state.Member, Session: 7, Up: ids.Incarnation{Node: n, Boot: "a", Gen: uint64(i + 1)}})
 		}
@@ -332,24 +331,6 @@ func TestInSyncSetUpdates(t *testing.T) {
 		}
 		if b, n := w.state().Replica(testResource).OutOfSyncRecord("n2"), w.state().Index-before; b.Bytes < 500<<20 || n > 12 || b.Why != "not connected" {
 			w.t.Errorf("got %d entries and out-of-sync record %+v for n2, want at most 12 entries, at least 500 MiB and the original reason", n, b)
-		}
-	})
-}
-
-// TestNodeReportsOnlyForItself checks that handleReport refuses entries of which the sender is not the author.
-func TestNodeReportsOnlyForItself(t *testing.T) {
-	runScenario(t, func(w *testEnv) {
-		w.grant("n1")
-		g := w.state().Group("db")
-		for _, cmd := range []state.Command{
-			state.ReplicaSet{Resource: testResource, Inc: g.Owner, Epoch: g.Epoch, Node: "n2"},
-			state.ReplicaReport{Resource: testResource, Copy: state.Copy{Node: "n1", Boot: "a", Is: state.CopyLost}},
-			state.GroupMode{Group: "db", Stopped: true},
-		} {
-			body, _ := state.Encode(state.Entry{Cmd: cmd})
-			if _, err := w.replicas.handleReport(w.t.Context(), cluster.Call{From: "n2", Body: body}); !strings.Contains(fmt.Sprint(err), "is not allowed to send") {
-				w.t.Errorf("n2 sent %T: got error %v, want it rejected as not allowed", cmd, err)
-			}
 		}
 	})
 }

@@ -28,7 +28,7 @@ func (rec *reconciler) restartForNewAddress(ctx context.Context, v resources.Vie
 	}
 	s := rec.opts.Cluster.State()
 	g := s.Group(v.Group)
-	if g == nil || g.Phase != state.PhaseStarted || len(g.Added)+len(g.Dropped) > 0 || g.RestartAt != 0 && s.Has(state.RuleRestartEnd) {
+	if g == nil || g.Phase != state.PhaseStarted || len(g.Added)+len(g.Dropped) > 0 || g.RestartAt != 0 {
 		return
 	}
 	waiting := binder.AddressesAwaitingRestart(ctx)

@@ -27,9 +27,7 @@ func TestRestartForNewAddress(t *testing.T) {
 	for addr, want := range map[string]int{"10.0.0.1": 1, "10.0.0.2": 0} {
 		runScenario(t, func(w *testEnv) {
 			synctest.Wait()
-			s, requests := w.state(), 0
-			s.Format = state.RuleRestartEnd.Format()
-			w.cluster.SetState(*s)
+			requests := 0
 			w.replicas.opts.Make = func(state.ResourceConfig, resources.Cluster) (resources.Replica, error) {
 				return unboundReplica{w.replica, netip.MustParseAddr(addr)}, nil
 			}

@@ -18,8 +18,6 @@ func renderAddressDeadline(s *state.State, n *state.Node) *control.AddressDeadli
 	case d.After > 0:
 		out.Armed, out.DeadlineMS = true, d.After.Milliseconds()
 		out.WaitMS = min(out.WaitMS, lease.DeadlineWait(d.After).Milliseconds())
-	case !s.Has(state.RuleAddressDeadline):
-		out.Why = "the upgrade of the cluster is not complete; upgrade every node, and then run: picket upgrade finalize"
 	case s.Config.Timing.EffectiveAddressDeadline() == 0:
 		out.Why = "the cluster configuration has 'address_deadline: off'"
 	case d.Problem != "":

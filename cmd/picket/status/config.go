@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// RPC methods that other nodes call on the leader. Older versions do not implement them.
+// RPC methods that other nodes call on the leader.
 const (
 	callConfig  = "config"
 	callHistory = "config-history"

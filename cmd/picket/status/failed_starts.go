@@ -100,6 +100,5 @@ func (a *FailedStarts) explain(p reason.Problem) reason.Problem {
 func ReportFailedStart(call cluster.CallFunc, others []ids.Node, startErr error) {
 	ctx, cancel := context.WithTimeout(context.Background(), failedStartTimeout)
 	defer cancel()
-	// Errors are ignored; older versions lack this RPC.
 	cluster.CallAll(ctx, others, call, callFailedStart, []byte(startErr.Error()))
 }

@@ -15,12 +15,12 @@ import (
 
 // fillLastPowerCut adds to out when the fence device last cut the power of node x, or marks the device as
 // untested.
-func fillLastPowerCut(out *control.FenceStatus, s state.State, x state.Node) {
+func fillLastPowerCut(out *control.FenceStatus, x state.Node) {
 	if cut := x.LastPowerCut(out.Device); cut != nil {
 		out.Cut, out.CutMS = TimeFromLogMillis(cut.At), cut.Took.Milliseconds()
 		return
 	}
-	out.Untested = s.Has(state.RulePowerCutRecords) // Older versions do not record power cuts.
+	out.Untested = true
 }
 
 // markIfAttemptFailed marks a device as failed if its latest attempt in the open fence f failed after its last

@@ -105,7 +105,7 @@ func TestRenderDrill(t *testing.T) {
 			}
 			var f control.FenceStatus
 			f.Device = "ipmi-1"
-			fillLastPowerCut(&f, s, *s.Node("node1"))
+			fillLastPowerCut(&f, *s.Node("node1"))
 			seen := strings.Contains(d.Text, "cut the power of node1: login")
 			if seen == f.Untested || seen != (f.CutMS == 4000) {
 				t.Errorf("the fencing test result %s disagrees with the fence status %+v", d.Text, f)

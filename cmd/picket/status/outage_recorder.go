@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	callObservations = "observations" // Older versions do not implement it.
+	callObservations = "observations"
 	// maxSharedObservations bounds a message. The newest observations take precedence.
 	maxSharedObservations = 1024
 	// reportsGrace is the time in which the nodes repeat their reports to a new leader. Until then, every service looks healthy.

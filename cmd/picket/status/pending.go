@@ -39,24 +39,10 @@ func pendingReason(v core.View, g *state.Group) reason.Reason {
 	conf := v.State.Config.Group(g.Name)
 	isStarting := func(a state.AddedResource) bool { return a.Why == "" }
 	switch {
-	case g.RestartAt != 0 && v.State.Has(state.RuleRestartEnd): // Earlier formats do not record the end of a restart.
+	case g.RestartAt != 0:
 		return reason.New(reason.Restarting, "node", owner)
 	case conf == nil || !state.SameResources(g.Held, conf.Resources) || len(g.Dropped) > 0 || slices.ContainsFunc(g.Added, isStarting):
 		return reason.New(reason.ConfigChanged)
 	}
 	return reason.Reason{}
-}
-
-// copyPendingChanges adds to s, the status of an older leader, the changes in progress that this node's own Raft
-// log shows.
-func copyPendingChanges(s *control.Status, own control.Status) {
-	s.RotatingKey = own.RotatingKey
-	if s.Witness != nil && own.Witness != nil {
-		s.Witness.Moving = own.Witness.Moving
-	}
-	for i, g := range s.Groups {
-		if j := slices.IndexFunc(own.Groups, func(o control.GroupStatus) bool { return o.Name == g.Name && o.Epoch == g.Epoch }); j >= 0 {
-			s.Groups[i].Pending, s.Groups[i].MoveTo = own.Groups[j].Pending, own.Groups[j].MoveTo
-		}
-	}
 }

@@ -3,7 +3,6 @@ package status
 import (
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -22,7 +21,6 @@ func TestPendingReason(t *testing.T) {
 		{"about to be revoked", func(v *core.View, _ *state.Group) { v.Plan.Ops = []plan.Op{{Cmd: state.Revoke{Group: "web"}}} }, reason.Releasing},
 		{"another group is about to be revoked", func(v *core.View, _ *state.Group) { v.Plan.Ops = []plan.Op{{Cmd: state.Revoke{Group: "db"}}} }, ""},
 		{"a restart is ordered", func(_ *core.View, g *state.Group) { g.RestartAt = 9 }, reason.Restarting},
-		{"format 7 keeps the order forever", func(v *core.View, g *state.Group) { v.State.Format, g.RestartAt = 7, 9 }, ""},
 		{"a resource is not held yet", func(_ *core.View, g *state.Group) { g.Held = nil }, reason.ConfigChanged},
 		{"a resource is being stopped", func(_ *core.View, g *state.Group) { g.Dropped = held }, reason.ConfigChanged},
 		{"a new resource is starting", func(_ *core.View, g *state.Group) { g.Added = []state.AddedResource{{Resource: "systemd:web"}} }, reason.ConfigChanged},
@@ -40,15 +38,5 @@ func TestPendingReason(t *testing.T) {
 		if got := pendingReason(v, &v.State.Groups[0]).Code; got != tc.want {
 			t.Errorf("%s: got %q, want %q", tc.name, got, tc.want)
 		}
-	}
-}
-
-func TestCopyPendingChanges(t *testing.T) {
-	restarting := &control.ReasonText{Code: string(reason.Restarting)}
-	leader := control.Status{Groups: []control.GroupStatus{{Name: "db", Epoch: 9}, {Name: "web", Epoch: 5}}}
-	copyPendingChanges(&leader, control.Status{RotatingKey: true,
-		Groups: []control.GroupStatus{{Name: "db", Epoch: 4, Pending: restarting}, {Name: "web", Epoch: 5, Pending: restarting}}})
-	if !leader.RotatingKey || leader.Groups[0].Pending != nil || leader.Groups[1].Pending != restarting {
-		t.Errorf("got %+v, want the key rotation and the change of web, but not that of an earlier epoch of db", leader)
 	}
 }

@@ -218,7 +218,7 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		for _, d := range nc.Fence {
 			f := renderFenceDevice(v, x.Name, d)
 			markIfAttemptFailed(&f, v.State.OpenFence(x.Name, x.Up.Boot))
-			fillLastPowerCut(&f, v.State, x)
+			fillLastPowerCut(&f, x)
 			out.Fence = append(out.Fence, f)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	callRepairs = "repairs" // The body lists the caller's new events. Older versions lack the RPC.
+	callRepairs = "repairs" // The body lists the caller's new events.
 	// repairWarningTime is how long a repair is a warning, which is enough for the leader to send an alert.
 	repairWarningTime = time.Minute
 )

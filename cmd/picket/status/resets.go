@@ -89,7 +89,7 @@ func (r *ResetEvents) Publish(ctx context.Context, c cluster.Cluster, list []Res
 		defer cancel()
 		others := slices.DeleteFunc(cluster.AnnouncedNodesExcept(c.State(), c.Self()), func(n ids.Node) bool { return informed[n] })
 		for _, reply := range cluster.CallAll(ctx, others, c.CallIdempotent, callResets, body) {
-			informed[reply.From] = reply.Err == nil || cluster.IsRemoteError(reply.Err) // Older versions lack the RPC.
+			informed[reply.From] = reply.Err == nil
 		}
 	})
 	return nil

@@ -18,7 +18,6 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -184,7 +183,7 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 	go func() { progress <- r.Looks(ctx) }()
 	s, err := r.fetchStatus(ctx)
 	warnIfLeaderUnconfirmed(&s)
-	addServices(&s) // The source may have changed, and an older leader omits them.
+	addServices(&s) // The source may have changed.
 	(<-progress).addToGroups(s.Groups)
 	s.Lately = r.RecentIncidents()
 	headline.AddToStatus(&s)
@@ -220,19 +219,9 @@ func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
 	s.Node, s.Index, s.Version, s.Started, s.AsOf, s.Agents = own.Node, own.Index, own.Version, own.Started, own.AsOf, own.Agents
 	if x := v.State.Node(v.Leader); x != nil && !x.SupportsFormat(state.Format) {
 		s.Upgrade = own.Upgrade // An older leader knows nothing about the upgrade.
-		copyPendingChanges(&s, own)
-	}
-	if s.Troubles == nil {
-		s.Troubles = []control.Trouble{} // An older leader does not report troubles.
-	}
-	for i, g := range s.Groups {
-		s.Groups[i].Addresses = g.VirtualIPs() // An older leader omits them.
 	}
 	mergeLocalConditions(&s, own, r.Conditions.All())
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; !n.SafeToStop && n.NotSafeToStop == nil {
-			setStopUnknown(n, "the leader runs an older version of picket")
-		}
 		s.Nodes[i].Links = []control.LinkStatus{} // A node that lacks the log does not list its peers.
 		for _, o := range own.Nodes {
 			if o.Name == s.Nodes[i].Name {
@@ -249,9 +238,6 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 	for deadline := time.Now().Add(nextLeaderWait); ; {
 		e, answered, err := r.tryExplain(ctx, subject)
 		if answered || err != nil && !cluster.IsNoLeader(err) || !r.pauseForNextLeader(ctx, deadline) {
-			if len(e.Remedy) == 0 { // An older leader sends only the sentence.
-				e.Remedy = reason.ParseRemedy(e.Action)
-			}
 			r.addEvidence(ctx, &e)
 			if len(e.Copies) > 0 {
 				r.Looks(ctx).addToReplicas(e.Copies)

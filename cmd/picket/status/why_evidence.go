@@ -40,7 +40,7 @@ func (r *Status) addEvidence(ctx context.Context, e *control.Explanation) {
 	others := slices.DeleteFunc(cluster.AnnouncedNodesExcept(s, r.node().Self()), func(n ids.Node) bool { return slices.Contains(silent, n) })
 	for _, reply := range cluster.CallAll(ctx, others, r.node().CallIdempotent, callFailedActions, []byte(g.Name)) {
 		var list []control.FailedAction
-		if reply.Err == nil && json.Unmarshal(reply.Body, &list) == nil { // Older versions lack the RPC.
+		if reply.Err == nil && json.Unmarshal(reply.Body, &list) == nil {
 			all = append(all, list...)
 		}
 	}

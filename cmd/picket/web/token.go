@@ -39,7 +39,7 @@ func passSigningPurpose(half string, client netip.Addr) string {
 
 // claim is the signed content of a token, session or pass. It has four fields of four bytes each: the key ID,
 // the expiry in Unix seconds, the login ID, and a random number that ties together the two halves of a session
-// in one browser. Version 0.1.0 reads the same layout, but treats the last two fields as that random number.
+// in one browser.
 type claim [16]byte
 
 func (c claim) keyID() uint32     { return binary.BigEndian.Uint32(c[:4]) }

@@ -36,8 +36,6 @@ type Snapshot struct {
 	Now time.Duration
 	// Wrong lists the current problems, most severe first.
 	Wrong []state.AlertItem
-	// For gives the duration of each current outage, by the text of its item. It is needed only for items without parts.
-	For map[string]time.Duration
 	// PageAfter gives the duration from which the outage of a group is critical, if it is not critical at once.
 	PageAfter map[ids.Group]time.Duration
 	// Happened lists the completed events, such as fences and recoveries, from the log entries that no message
@@ -109,7 +107,7 @@ func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) 
 	cmd.Items = slices.Clone(happened[:min(len(happened), state.MaxAlertItems)])
 	cmd.More = len(happened) - len(cmd.Items)
 	deferred := c.addNewProblems(s, snap, problems, &cmd)
-	if slices.ContainsFunc(cmd.Items, func(i state.AlertItem) bool { return isUrgentItem(i) && snap.durationOf(i) >= maxBatchDelay }) {
+	if slices.ContainsFunc(cmd.Items, func(i state.AlertItem) bool { return isUrgentItem(i) && durationOf(i) >= maxBatchDelay }) {
 		snap.Moving = false // Otherwise, each new leader would wait for the same fence again.
 	}
 	if !c.trackBatchAndCheckDue(snap, len(cmd.Items)+deferred) && len(cmd.Items) > 0 {
@@ -125,7 +123,7 @@ func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) 
 	cmd.Well = !c.Health().HasProblems && !slices.ContainsFunc(s.Alerts.Topics, func(t state.AlertTopic) bool {
 		return t.Thread != 0 && !slices.Contains(cmd.Over, t.Key)
 	})
-	fitToFormat(s, &cmd)
+	fitToLimits(&cmd)
 	return cmd, len(cmd.Items) > 0
 }
 
@@ -152,7 +150,6 @@ func (c *Composer) addNewProblems(s *state.State, snap Snapshot, problems []keye
 			continue
 		}
 		i, stored := k.item, k.topicItem()
-		i.Text = reason.WithDuration(i.Text, snap.legacyDuration(i))
 		if !open && t != nil {
 			i = withNote(i, k.describeCount(s, t.Times+1))
 		}
@@ -163,9 +160,7 @@ func (c *Composer) addNewProblems(s *state.State, snap Snapshot, problems []keye
 		}
 		if open {
 			cmd.Thread = t.Thread
-			if stored.Parts != nil {
-				stored = withEarlierCauses(stored, t.Item)
-			}
+			stored = withEarlierCauses(stored, t.Item)
 		}
 		cmd.Items, cmd.Begun = items, append(cmd.Begun, state.OpenAlertTopic{Key: k.key, Item: stored})
 		cmd.NewIncident = cmd.NewIncident || isNews && i.Severity == reason.Critical && (open || !c.overflowed)
@@ -314,7 +309,7 @@ func (c *Composer) expiredTopics(s *state.State, at time.Duration) []string {
 			since = at
 		}
 		c.resolvedSince[t.Key] = since
-		if at-since > state.AlertTopicRetention && s.Has(state.RuleTimedByEntries) {
+		if at-since > state.AlertTopicRetention {
 			out = append(out, t.Key)
 		}
 	}
@@ -344,7 +339,7 @@ func (l *Notification) ResolveItems(s *state.State, isResolved func(n int, i sta
 	l.Severity = reason.Info
 	for n, i := range l.Items {
 		if isOngoing(i) && isResolved(n, i) {
-			l.Items[n] = resolvedItem(s, i, 0)
+			l.Items[n] = resolvedItem(s, i)
 		}
 		l.raiseSeverity(l.Items[n])
 	}

@@ -99,7 +99,17 @@ func (d *harness) wantSent(lines ...string) {
 }
 
 func problemItem(code reason.Code, subject, text string) state.AlertItem {
-	return state.AlertItem{Kind: state.AlertProblem, Code: code, Severity: reason.Explain(code).Severity, Subject: subject, Text: text}
+	i := state.AlertItem{Kind: state.AlertProblem, Code: code, Severity: reason.Explain(code).Severity, Subject: subject, Text: text}
+	i.Parts = new(partsOf(i))
+	i.Parts.MergeKey, i.Parts.QuorumAtRisk = headline.MaskNumbersAndNames(text, subject), strings.Contains(text, headline.QuorumWarning)
+	return i
+}
+
+// lasting returns the item with the duration of its outage.
+func lasting(i state.AlertItem, d time.Duration) state.AlertItem {
+	i.Parts = new(partsOf(i))
+	i.Text, i.Parts.Heading, i.Parts.DownMS = reason.WithDuration(i.Text, d), reason.WithDuration(i.Parts.Heading, d), d.Milliseconds()
+	return i
 }
 
 func downItem(groups ...ids.Group) state.AlertItem {
@@ -159,7 +169,7 @@ func TestFlappingLink(t *testing.T) {
 	}
 	d.sent = nil
 	d.poll(3*3600, Snapshot{})
-	if len(d.sent) != 1 || !strings.Contains(d.sent[0], "the cluster is healthy") || !strings.Contains(d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items[0].Text, "link n2:eth0 was dead (occurred 70 times)") {
+	if len(d.sent) != 1 || !strings.Contains(d.sent[0], "the cluster is healthy") || !strings.Contains(d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items[0].Text, `"link n2:eth0 is dead" no longer applies (occurred 70 times)`) {
 		t.Errorf("wrong alerts after the link stopped flapping: sent %q, last items %+v", d.sent, d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items)
 	}
 }
@@ -197,7 +207,7 @@ func TestLeaderChange(t *testing.T) {
 	d.c = Composer{}
 	d.wantSent()
 	d.poll(60, Snapshot{})
-	d.wantSent(fmt.Sprintf("1m40s RESOLVED: the disk of n2 was almost full; the cluster is healthy >%d", d.s.Alerts.LastMessageID()-2))
+	d.wantSent(fmt.Sprintf("1m40s RESOLVED: \"the disk of n2 is almost full\" no longer applies; the cluster is healthy >%d", d.s.Alerts.LastMessageID()-2))
 }
 
 // TestRemainingProblemPreventsAllClear checks that a state that an operator requested causes no alert, and that
@@ -209,7 +219,7 @@ func TestRemainingProblemPreventsAllClear(t *testing.T) {
 	d.wantSent("4s voters: 2")
 	d.poll(10, Snapshot{Wrong: append(stays, problemItem(reason.DiskFull, "n1", "the disk is full"))})
 	d.poll(40, Snapshot{Wrong: stays})
-	d.wantSent("14s the disk is full", fmt.Sprintf("49s RESOLVED: the disk was full >%d", d.s.Alerts.Messages[1].ID))
+	d.wantSent("14s the disk is full", fmt.Sprintf("49s RESOLVED: \"the disk is full\" no longer applies >%d", d.s.Alerts.Messages[1].ID))
 }
 
 // TestTargetChange checks that an open problem is reported again after the targets change, and is resolved
@@ -224,7 +234,7 @@ func TestTargetChange(t *testing.T) {
 	d.poll(10, disk)
 	first := d.s.Alerts.Messages[0].ID
 	d.poll(60, Snapshot{})
-	d.wantSent("4s the disk is full", fmt.Sprintf("14s the disk is full >%d", first), fmt.Sprintf("49s RESOLVED: the disk was full; the cluster is healthy >%d", first))
+	d.wantSent("4s the disk is full", fmt.Sprintf("14s the disk is full >%d", first), fmt.Sprintf("49s RESOLVED: \"the disk is full\" no longer applies; the cluster is healthy >%d", first))
 }
 
 // TestRandomProblems checks, for random sequences of problems and leader changes, that every ongoing problem is
@@ -280,8 +290,8 @@ func TestManyGroups(t *testing.T) {
 	conf.Alerts = slices.Clone(conf.Alerts)
 	conf.Alerts[0].Groups = []ids.Group{"app-33"}
 	d.apply(state.ConfigSet{Base: d.s.Revision, Config: conf})
-	cause := downItem(all...)
-	d.poll(30, Snapshot{Wrong: []state.AlertItem{cause}, For: map[string]time.Duration{cause.Text: 9 * time.Second}})
+	cause := lasting(downItem(all...), 9*time.Second)
+	d.poll(30, Snapshot{Wrong: []state.AlertItem{cause}})
 	d.poll(40, Snapshot{})
 	title := "40 groups (including app-33) DOWN for 9s"
 	back := strings.Replace(headline.RunAgain(all, "9.0s"), "groups", "groups (including app-33)", 1)
@@ -307,12 +317,12 @@ func TestResolutionIsNotUrgent(t *testing.T) {
 	d := newHarness(t)
 	web := downItem("web")
 	web.Text = "web is DOWN: the database is locked"
-	d.poll(10, Snapshot{Wrong: []state.AlertItem{web}, For: map[string]time.Duration{web.Text: 7 * time.Second}})
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{lasting(web, 7*time.Second)}})
 	d.poll(40, Snapshot{})
 	for i, want := range []struct {
 		text string
 		how  reason.Severity
-	}{{"web is DOWN for 7s: the database is locked", reason.Critical}, {"web was DOWN for 7s: the database is locked", reason.Info}} {
+	}{{"web is DOWN for 7s: the database is locked", reason.Critical}, {"picket no longer reports an outage of web; the reported cause was: the database is locked", reason.Info}} {
 		l := NewNotification(&d.s, &d.s.Alerts.Messages[i], &d.s.Config.Alerts[0], "n1", "u")
 		if l.Severity != want.how || l.Items[0].Text != want.text {
 			t.Errorf("message %d: severity %d, %q", i, l.Severity, l.Items[0].Text)
@@ -326,7 +336,7 @@ func TestLateMessage(t *testing.T) {
 	d := newHarness(t)
 	web, db := downItem("web"), downItem("db")
 	web.Text, db.Text = "web is DOWN: one", "db is DOWN: two"
-	d.poll(10, Snapshot{Wrong: []state.AlertItem{web, db}, For: map[string]time.Duration{web.Text: 4 * time.Second}})
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{web, db}})
 	d.poll(1, Snapshot{Wrong: []state.AlertItem{db}})
 	late := func() string {
 		l := NewNotification(&d.s, &d.s.Alerts.Messages[0], &d.s.Config.Alerts[0], "n1", "u")
@@ -335,7 +345,7 @@ func TestLateMessage(t *testing.T) {
 		return fmt.Sprintln(SeverityName(l.Severity), l.Title()) + l.Body()
 	}
 	if got := late(); !strings.HasPrefix(got, "critical ") || !strings.Contains(got, "is 1m0s old") ||
-		!strings.Contains(got, "RESOLVED: web was DOWN [START_FAILED_HERE]\n * one") || !strings.Contains(got, "\ndb is DOWN [START_FAILED_HERE]\n * two") {
+		!strings.Contains(got, "RESOLVED: picket no longer reports an outage of web [START_FAILED_HERE]\n * the reported cause was: one") || !strings.Contains(got, "\ndb is DOWN [START_FAILED_HERE]\n * two") {
 		t.Errorf("wrong late message after one of two groups recovered: %s", got)
 	}
 	d.poll(1, Snapshot{})
@@ -382,7 +392,7 @@ func TestRecoveryResolvesOutage(t *testing.T) {
 		recoveries = append(recoveries, Recovery{Group: g, Node: "n2", How: "failed over to n2", Down: 78 * time.Second})
 	}
 	d.poll(60, Snapshot{Wrong: lost, Happened: RecoveryItems(recoveries)})
-	d.wantSent(fmt.Sprintf("1m21s RESOLVED: %s; earlier, n1 was lost; 20 groups were DOWN: no BMC >%d", headline.RunAgain(all, "1m18s"), first))
+	d.wantSent(fmt.Sprintf("1m21s RESOLVED: %s; the reported cause was: no BMC >%d", headline.RunAgain(all, "1m18s"), first))
 	if l := NewNotification(&d.s, &d.s.Alerts.Messages[1], &d.s.Config.Alerts[0], "n1", "u"); l.Severity != reason.Info {
 		t.Errorf("the recovery notification has severity %d, want Info", l.Severity)
 	}

@@ -33,7 +33,7 @@ func (c *Composer) promoteLastingOutages(snap Snapshot) []state.AlertItem {
 				since = snap.Now
 			}
 			c.downSince[g] = since
-			if delay, ok := snap.PageAfter[g]; ok && max(snap.Now-since, snap.durationOf(i)) >= delay {
+			if delay, ok := snap.PageAfter[g]; ok && max(snap.Now-since, durationOf(i)) >= delay {
 				items[n].Severity = reason.Critical
 			}
 		}
@@ -54,11 +54,8 @@ func (c *Composer) keepRepeatedFailures(s *state.State, items []state.AlertItem)
 }
 
 // durationOf returns how long an outage has lasted according to the status, or 0 if that is unknown.
-func (snap Snapshot) durationOf(i state.AlertItem) time.Duration {
-	if i.Parts == nil {
-		return snap.legacyDuration(i)
-	}
-	return time.Duration(i.Parts.DownMS) * time.Millisecond
+func durationOf(i state.AlertItem) time.Duration {
+	return time.Duration(partsOf(i).DownMS) * time.Millisecond
 }
 
 // observe records that the topic's problem is present as item i.
@@ -73,7 +70,7 @@ func (x *topicState) observe(i state.AlertItem, snap Snapshot) {
 		x.cause, x.causeSince = cause, snap.Now
 	}
 	x.wasUrgent = x.wasUrgent || isUrgentItem(i)
-	x.item, x.lastSeen, x.duration, x.active = i, snap.Now, snap.durationOf(i), true
+	x.item, x.lastSeen, x.duration, x.active = i, snap.Now, durationOf(i), true
 }
 
 // mayHaveRecurred reports whether the problem of topic t may have ended since it was reported, when a leader that has been
@@ -94,9 +91,6 @@ func (x *topicState) interruptsPagedOutage(reported state.AlertItem) bool {
 
 // isNews reports whether the problem of an open topic is more than a repetition of the reported item.
 func (x *topicState) isNews(reported state.AlertItem, now time.Duration) bool {
-	if reported.Parts == nil && x.reportedItem != nil {
-		reported = *x.reportedItem // The log's format has no place for the parts.
-	}
 	i, isUrgent := x.item, isUrgentItem(x.item)
 	switch {
 	case i.Severity != reported.Severity:

@@ -5,16 +5,25 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// partsOf returns the structured form of an item.
+// partsOf returns the structured form of an item. An item that was stored without one is shown as its sentences.
 func partsOf(i state.AlertItem) state.AlertParts {
-	if i.Parts == nil {
-		return legacyParts(i)
+	if i.Parts != nil {
+		return *i.Parts
 	}
-	return *i.Parts
+	p := state.AlertParts{Remedy: control.ReasonText{Action: i.Action}.Remedy(), MergeKey: i.Text}
+	p.Heading, p.Why = splitForLayout(i.Text)
+	switch i.Kind {
+	case state.AlertDown:
+		p.Act = headline.TroubleUrgency(control.Trouble{State: control.TroubleDown, Code: string(i.Code), Action: i.Action})
+	case state.AlertProblem:
+		p.Act = headline.ConditionUrgency(i.Code)
+	}
+	return p
 }
 
 // Remedy returns the steps of the item's action.
@@ -71,15 +80,14 @@ func cleanParts(parts *state.AlertParts, clean func(string) string) *state.Alert
 	return &p
 }
 
-// fitToFormat removes from cmd what the cluster's log format cannot hold, because an older node would exit on the entry.
-func fitToFormat(s *state.State, cmd *state.Alert) {
-	cmd.NewIncident = cmd.NewIncident && s.Has(state.RuleOutagesPage)
+// fitToLimits shortens what the Raft log cannot hold of cmd.
+func fitToLimits(cmd *state.Alert) {
 	for n, i := range cmd.Items {
-		cmd.Items[n].Parts = s.StorableAlertParts(i.Parts)
+		cmd.Items[n].Parts = i.Parts.Clipped()
 		// The state machine would cut longer text in the middle of a word, and without a mark.
 		cmd.Items[n].Text, cmd.Items[n].Action = truncateAtWord(i.Text, state.MaxReason), truncateAtWord(i.Action, state.MaxReason)
 	}
 	for n, b := range cmd.Begun {
-		cmd.Begun[n].Item.Parts = s.StorableAlertParts(b.Item.Parts)
+		cmd.Begun[n].Item.Parts = b.Item.Parts.Clipped()
 	}
 }

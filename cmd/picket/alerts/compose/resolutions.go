@@ -167,7 +167,7 @@ func (e resolution) canMergeWith(o resolution) bool {
 
 // toItem returns the item that reports the resolution. Its text starts with the current state.
 func (e resolution) toItem(s *state.State) state.AlertItem {
-	i := resolvedItem(s, e.item, e.duration)
+	i := resolvedItem(s, e.item)
 	if e.running {
 		switch {
 		case e.occurrences > 1: // The duration is that of the last outage, which may not have had the reported cause.
@@ -192,19 +192,15 @@ func (e resolution) toItem(s *state.State) state.AlertItem {
 			when = fmt.Sprintf(" (no outage in the last %s)", e.age.Round(time.Second))
 		}
 		i.Text += when
-		if i.Parts != nil {
-			i.Parts.Heading += when
-		}
+		i.Parts.Heading += when
 	}
 	return i
 }
 
 // ResolvedAs returns the resolution of outage i. Its text is the sentence in now, followed by the reported cause.
 func ResolvedAs(i state.AlertItem, now string) state.AlertItem {
-	if i.Parts == nil {
-		return asResolution(i, legacyResolutionText(i, now, 0), nil)
-	}
-	causes := slices.DeleteFunc(append([]string{i.Parts.Cause}, i.Parts.Why...), func(text string) bool { return text == "" })
+	p := partsOf(i)
+	causes := slices.DeleteFunc(append([]string{p.Cause}, p.Why...), func(text string) bool { return text == "" })
 	if len(causes) == 0 {
 		return asResolution(i, now, &state.AlertParts{Heading: now})
 	}
@@ -217,16 +213,14 @@ func asResolution(i state.AlertItem, text string, parts *state.AlertParts) state
 	return i
 }
 
-// resolvedItem converts a problem to the item that reports its resolution. lasted is 0 if the duration is unknown.
-func resolvedItem(s *state.State, i state.AlertItem, lasted time.Duration) state.AlertItem {
+// resolvedItem converts a problem to the item that reports its resolution.
+func resolvedItem(s *state.State, i state.AlertItem) state.AlertItem {
 	p := partsOf(i)
 	switch n := s.Node(ids.Node(i.Subject)); {
 	case i.Kind == state.AlertProblem && hasNodeLossCode(i) && n != nil && !n.Left && !s.IsMarkedForFencing(n.Name, n.Up.Boot):
 		p.Heading = i.Subject + " is back online"
 	case i.Kind == state.AlertProblem && isAboutUnreadyReplica(i) && areReplicasReady(s, s.Config.Group(ids.Group(i.Subject))):
 		p.Heading = "all replicas of " + i.Subject + " are in sync again"
-	case i.Parts == nil:
-		return asResolution(i, legacyResolutionText(i, "", lasted), nil)
 	case i.Kind == state.AlertDown: // The groups may have been stopped or removed.
 		return ResolvedAs(i, "picket no longer reports an outage of "+headline.Names(i.Groups))
 	default:

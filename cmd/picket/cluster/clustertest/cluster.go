@@ -82,7 +82,7 @@ func (c *Cluster) ProposeOnce(_ context.Context, id string, cmd state.Command) (
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cmds = append(c.cmds, cmd)
-	next, res := state.Apply(c.state, c.state.Index+1, cluster.NewEntry(c.state, c.At, id, cmd))
+	next, res := state.Apply(c.state, c.state.Index+1, state.Entry{At: c.At, Cmd: cmd, ID: id})
 	c.state = next
 	if !res.OK() {
 		return 0, cluster.RefusalError(res.Refused)

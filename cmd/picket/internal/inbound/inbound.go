@@ -13,7 +13,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/heartbeat/udp"
 )
 
@@ -94,11 +93,8 @@ func (t *Tester) callNode(ctx context.Context, node ids.Node, probes []probe) (r
 		return nil, err
 	}
 	response, err := t.Cluster.CallIdempotent(ctx, node, callSendProbes, request)
-	remote, isRemote := errors.AsType[*mesh.RemoteError](err)
 	switch {
-	case isRemote && remote.Code == cluster.CodeUnknownMethod:
-		return nil, errors.New("it runs an older version")
-	case isRemote:
+	case cluster.IsRemoteError(err):
 		return nil, err
 	case err != nil:
 		return nil, errors.New("it does not respond")

@@ -17,22 +17,22 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// cannedPeers is a cluster in which the node "old" lacks the RPC, "down" is down, and any other node gives response.
+// cannedPeers is a cluster in which the node "busy" refuses, "down" is down, and any other node gives response.
 type cannedPeers struct {
 	cluster.Cluster
 	response []byte
 }
 
 func (c cannedPeers) CallIdempotent(_ context.Context, to ids.Node, _ string, _ []byte) ([]byte, error) {
-	return c.response, map[ids.Node]error{"old": &mesh.RemoteError{Code: cluster.CodeUnknownMethod}, "down": context.DeadlineExceeded}[to]
+	return c.response, map[ids.Node]error{"busy": &mesh.RemoteError{Code: mesh.CodeBusy, Msg: "busy"}, "down": context.DeadlineExceeded}[to]
 }
 
 func TestPeersThatCannotProbe(t *testing.T) {
 	tester := Tester{Cluster: cannedPeers{response: []byte(`[{"result":"arrived"},{"result":"blocked"}]`)}}
-	got := tester.requestProbes(t.Context(), []probe{{sender: "new"}, {sender: "old"}, {sender: "new"}, {sender: "down"}, {sender: "odd"}})
+	got := tester.requestProbes(t.Context(), []probe{{sender: "new"}, {sender: "busy"}, {sender: "new"}, {sender: "down"}, {sender: "odd"}})
 	want := []control.PacketResult{
 		{From: "new", Result: control.PacketArrived},
-		{From: "old", Result: control.PacketUntested, Detail: "it runs an older version"},
+		{From: "busy", Result: control.PacketUntested, Detail: "busy"},
 		{From: "new", Result: control.PacketBlocked},
 		{From: "down", Result: control.PacketUntested, Detail: "it does not respond"},
 		{From: "odd", Result: control.PacketUntested, Detail: "its response is invalid"},

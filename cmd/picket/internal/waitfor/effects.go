@@ -95,7 +95,7 @@ func (c Command) GroupRestarted() Condition {
 		case g.Owner != before.Owner && g.Epoch > c.Answer.Index:
 			failures = endedElsewhere(o, g)
 		case g.Epoch == before.Epoch && g.Since.Equal(before.Since):
-			// An older daemon does not report the pending restart, but the end of a restart updates Since.
+			// The status may predate the command. The end of a restart updates Since.
 			missing = []Finding{newFinding(g.Name, reason.Restarting, "node", g.Owner)}
 		}
 		return failedIf(failures, missing)
@@ -104,12 +104,10 @@ func (c Command) GroupRestarted() Condition {
 
 // GroupMoved is the effect of a move: the group is running on the target.
 func (c Command) GroupMoved() Condition {
-	// An older leader does not say which node it has chosen.
 	target, before := cmp.Or(c.Operation.To, c.Answer.To), findGroup(c.Before, c.Operation.Group)
 	return c.groupCondition("is running on "+cmp.Or(target, "another node"), func(o Observation, g control.GroupStatus) Result {
 		failures, missing := runFailures(o, g), whyNotRunning(o, g)
 		wasReassigned := c.Answer.Index != 0 && g.Epoch > c.Answer.Index
-		// A daemon that relays Answer.To also reports MoveTo.
 		wasCanceled := c.Answer.To != "" && g.MoveTo != target
 		switch {
 		case len(missing) > 0, g.Owner == target, slices.Contains(g.RunsOn, target):

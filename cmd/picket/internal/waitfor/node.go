@@ -30,13 +30,11 @@ func SafeToStop(name string) Condition {
 }
 
 func whyNotSafeToStop(o Observation, n control.NodeStatus) (out []Finding) {
-	switch {
-	case n.NotSafeToStop != nil:
+	if n.NotSafeToStop != nil {
 		return []Finding{{n.Name, *n.NotSafeToStop}}
-	case !n.SafeToStop:
-		f := newFinding(n.Name, reason.UnsafeUnknown, "node", n.Name, "why", "the daemon on "+o.Node+" is an older version of picket")
-		f.Action = "upgrade picket on " + o.Node + ", and then run there: picket reload"
-		return []Finding{f}
+	}
+	if !n.SafeToStop {
+		return []Finding{newFinding(n.Name, reason.UnsafeUnknown, "node", n.Name, "why", "the daemon on "+o.Node+" gave no verdict")}
 	}
 	// The leader's verdict counts on the nodes that it considers online, one of which may have just failed.
 	for _, other := range o.PossibleVoters() {

@@ -125,7 +125,7 @@ func conditionFinding(c control.Condition) Finding {
 	return problemFinding(c.Subject, control.ReasonText{Code: c.Code, Text: c.Text, Action: c.Action}, c.Problem)
 }
 
-// problemFinding returns a finding with the remedy of p, which an older leader omits.
+// problemFinding returns a finding with the remedy of p, which may be nil.
 func problemFinding(subject string, why control.ReasonText, p *reason.Problem) Finding {
 	if p != nil && why.Action != "" {
 		why = why.WithRemedy(p.Remedy)

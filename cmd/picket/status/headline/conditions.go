@@ -34,19 +34,17 @@ func forCondition(s *control.Status, c control.Condition) control.Headline {
 // affected group, and omits the heartbeat and lease timings of an unreachable node.
 func ConditionText(s *control.Status, c control.Condition) string { return inContext(s, c).Text }
 
-// inContext returns the condition in the wording of ConditionText. The result always has a Problem.
+// inContext returns the condition in the wording of ConditionText.
 func inContext(s *control.Status, c control.Condition) control.Condition {
-	return withLead(fillLegacyProblem(c), func(text string) string {
+	return withLead(conditionWithProblem(c), func(text string) string {
 		switch {
 		case c.Code == string(reason.LostSilent):
 			return reason.New(reason.LostSilent).Brief(c.Subject)
 		case reason.Mentions(c.Text, c.Subject), !slices.ContainsFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == c.Subject }):
 			return text
 		}
-		for _, subject := range []string{"the group ", "it "} { // Older leaders write "it".
-			if rest, ok := strings.CutPrefix(text, subject); ok {
-				return "group " + c.Subject + " " + rest
-			}
+		if rest, ok := strings.CutPrefix(text, "the group "); ok {
+			return "group " + c.Subject + " " + rest
 		}
 		return "in group " + c.Subject + ", " + text
 	})
@@ -112,7 +110,7 @@ func markCovered(s *control.Status, h *control.Headline, p *reason.Problem, down
 		case aboutNode && (c.Code == h.Codes[0] || !hasOwnRemedy):
 		case down && slices.Contains(h.Groups, c.Subject) && (code == reason.GroupFailed || code == reason.NoCandidate || c.Code == h.Codes[0]):
 		case code == reason.WaitsForFence && code == p.Code && slices.Contains(h.Groups, c.Subject): // The daemon may still return.
-		case !hasOwnRemedy && states(p, c.Problem.Causes[0]):
+		case !hasOwnRemedy && reason.Seen(p.Causes).HasFact(c.Problem.Causes[0]):
 		default:
 			continue
 		}
@@ -127,14 +125,6 @@ func markCovered(s *control.Status, h *control.Headline, p *reason.Problem, down
 func isPathOf(path, port reason.Cause) bool {
 	node := port.Get("node")
 	return path.Get("interface") == port.Get("interface") && (path.Get("self") == node || path.Get("node") == node)
-}
-
-// states reports whether a problem has the given fact among its causes.
-func states(p *reason.Problem, fact reason.Cause) bool {
-	if isLegacy(fact) {
-		return legacyStates(p, fact)
-	}
-	return reason.Seen(p.Causes).HasFact(fact)
 }
 
 func hasCondition(s *control.Status, code reason.Code) bool {

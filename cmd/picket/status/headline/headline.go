@@ -17,11 +17,8 @@ import (
 
 // AddToStatus computes the headlines of s, and marks the entries of s.Brief that the headlines already cover.
 func AddToStatus(s *control.Status) {
-	if s.Brief == nil { // An older leader sends only the full lists.
+	if s.Brief == nil {
 		s.Brief = &control.Brief{Troubles: s.Troubles, Conditions: slices.Clone(s.Conditions)}
-		if s.Survives != nil {
-			s.Brief.Survives = s.Survives.Text
-		}
 	}
 	for i, c := range s.Brief.Conditions {
 		c = inContext(s, c)
@@ -39,7 +36,6 @@ func AddToStatus(s *control.Status) {
 	var seen reason.Seen
 	outageCount := 0
 	for _, t := range MergeSimilarTroubles(s.Troubles) {
-		t = fillLegacyFields(t, s.Nodes)
 		h := forTrouble(s, t, &seen)
 		if i := slices.IndexFunc(s.Headlines, func(o control.Headline) bool { return o.Node == h.Node }); i >= 0 && h.Node != "" &&
 			t.Code == string(reason.VoterDown) { // The node that blocks some groups also puts the others at risk.
@@ -96,8 +92,8 @@ var actPriority = []string{control.ActNow, control.ActWait, control.ActSoon, con
 func MergeSimilarTroubles(list []control.Trouble) (out []control.Trouble) {
 	var keys []string
 	for _, t := range list {
-		parts := fillLegacyFields(t, nil)
-		k := parts.Impact + parts.Problem.Key(t.Groups...)
+		t = troubleWithProblem(t)
+		k := t.Impact + t.Problem.Key(t.Groups...)
 		i := slices.Index(keys, k)
 		if i < 0 || len(t.Groups) != 1 {
 			out, keys = append(out, t), append(keys, k)
@@ -105,12 +101,9 @@ func MergeSimilarTroubles(list []control.Trouble) (out []control.Trouble) {
 		}
 		first := &out[i]
 		if len(first.Groups) == 1 && reason.Mentions(first.Action, first.Groups[0]) {
-			p := *fillLegacyFields(*first, nil).Problem
+			p := *first.Problem
 			p.Remedy = append(slices.Clip(p.Remedy), reason.Do("do the same for the other groups"))
-			first.Action = p.Remedy.String()
-			if first.Problem != nil {
-				first.Problem = &p
-			}
+			first.Action, first.Problem = p.Remedy.String(), &p
 		}
 		first.Groups = append(slices.Clip(first.Groups), t.Groups...)
 	}
@@ -119,7 +112,7 @@ func MergeSimilarTroubles(list []control.Trouble) (out []control.Trouble) {
 
 // ForTrouble returns the headline for trouble t of status s.
 func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
-	return withSentences(forTrouble(s, fillLegacyFields(t, s.Nodes), &reason.Seen{}))
+	return withSentences(forTrouble(s, troubleWithProblem(t), &reason.Seen{}))
 }
 
 func forTrouble(s *control.Status, t control.Trouble, seen *reason.Seen) control.Headline {
@@ -256,7 +249,7 @@ func healthyHeadline(s *control.Status) control.Headline {
 		return c.Code == string(reason.GroupsMove) || c.Code == string(reason.NobodyLeads)
 	}); i >= 0 {
 		h.Act, h.Text, h.Codes = control.ActWait, ConditionText(s, s.Conditions[i]), []string{s.Conditions[i].Code}
-		p := *fillLegacyProblem(s.Conditions[i]).Problem
+		p := *conditionWithProblem(s.Conditions[i]).Problem
 		LimitWait(&p, 0)
 		h.Cause, h.DeadlineMS = h.Text, cmp.Or(longestTimeoutMS(s.Groups), p.DeadlineMS)
 		markCovered(s, &h, &p, false)

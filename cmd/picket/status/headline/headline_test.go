@@ -69,7 +69,7 @@ func TestHeadlines(t *testing.T) {
 	var scripts []control.Trouble
 	for _, g := range appNames(20) {
 		scripts = append(scripts, control.Trouble{State: control.TroubleDown, Code: string(reason.StartFailedHere), Groups: []string{g},
-			Text: g + " is DOWN for 5s: /opt/" + g + "/run ended with 1: NFS is stale", Action: "mend it, then: picket group start " + g})
+			Impact: "DOWN", ForMS: 5000, Cause: "/opt/" + g + "/run ended with 1: NFS is stale", Action: "mend it, then: picket group start " + g})
 	}
 	noQuorum := newStatus("lost", control.Trouble{State: control.TroubleUnknown, Code: string(reason.Leaderless), Action: "bring them back",
 		Groups: []string{"web"}, Impact: "not running on node3", Cause: "node1 and node2 are unreachable"})
@@ -83,7 +83,8 @@ func TestHeadlines(t *testing.T) {
 	rejected.Nodes[0].Fence = []control.FenceStatus{{State: "failed"}}
 	unconfirmed := withStructuredFields(trouble(control.TroubleDown, newReason(reason.FenceUnproven).With("do", "check it; only if it is off: picket fence confirm node1"),
 		"", appNames(20)...), "DOWN", "node1 is unreachable", "fencing is not confirmed")
-	unconfirmed.ForMS = 9500
+	unconfirmed.ForMS, unconfirmed.Problem = 9500, troubleWithProblem(unconfirmed).Problem
+	unconfirmed.Problem.Remedy = reason.Remedy{reason.Do("check it"), reason.Do("only if it is off: picket fence confirm node1").Risky()}
 	held := withConditions(withConditions(newStatus("fencing", unconfirmed, danger), "node1", newReason(reason.FenceUnproven), newReason(reason.VoterDown), newReason(reason.FenceDeviceFailed)),
 		"node2", reason.New(reason.DiskFull))
 	held.Nodes[0].Fence = failedOver.Nodes[0].Fence
@@ -119,11 +120,6 @@ func TestHeadlines(t *testing.T) {
 		"moved before its last start": {withFailover(newStatus("lost", danger), 2*time.Hour, "web"), atRisk},
 		"moved just after its last start, for the loss before": {
 			withFailover(newStatus("lost", danger), now.Sub(newStatus("lost").Nodes[0].Since)-time.Second, "web"), atRisk},
-		"being fenced, as an older leader reports it": {newStatus("fencing", trouble(control.TroubleDown,
-			newReason(reason.WaitsForFence).With("do", "if you have cut the power of the power of node1 yourself, run: picket fence confirm node1"),
-			"web is DOWN: node1 does not answer on any link; node1 is being fenced", "web")),
-			"wait | node1 does not answer on any link; web is DOWN | node1 is being fenced |  | " +
-				"if you have cut the power of the power of node1 yourself, run: picket fence confirm node1"},
 		"held": {held, "now | node1 is unreachable; 20 groups are DOWN for 9s | fencing is not confirmed; " + QuorumWarning +
 			" | check it | only if it is off: picket fence confirm node1\nDISK_FULL"},
 		"twenty scripts, one cause": {newStatus("online", scripts...),
@@ -152,23 +148,6 @@ func TestHeadlines(t *testing.T) {
 		}
 		if strings.Join(got, "\n") != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, strings.Join(got, "\n"), c.want)
-		}
-	}
-}
-
-// TestSplitAction checks that the advice of an older node, which is one sentence, gets a warning for every dangerous command.
-func TestSplitAction(t *testing.T) {
-	for _, e := range reason.All() {
-		r := reason.New(e.Code, "node", "node1", "other", "node2")
-		harmless, risky := SplitHarmlessAndRisky(r.Advice())
-		for _, step := range r.Remedy() {
-			part := harmless
-			if step.DestroysData {
-				part = risky
-			}
-			if !strings.Contains(part, step.String()) {
-				t.Errorf("%s: got %q and %q, which misplaces %+v", e.Code, harmless, risky, step)
-			}
 		}
 	}
 }

@@ -136,8 +136,7 @@ func splitHeading(statements []string) (heading string, rest []string) {
 	return heading, append(rest, statements[1:]...)
 }
 
-// DescribeWait says until when picket handles a problem. left is the time from now until the deadline, or 0 if an older
-// daemon has not reported one.
+// DescribeWait says until when picket handles a problem. left is the time from now until the deadline, or 0 if there is none.
 func DescribeWait(now time.Time, left time.Duration) string {
 	if left <= 0 {
 		return "picket is handling this"

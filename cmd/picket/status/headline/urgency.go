@@ -40,7 +40,7 @@ func IsRoutineTransition(t control.Trouble) bool {
 // TroubleUrgency returns whether and how soon an operator must act on a trouble, as a value of
 // control.Headline.Act.
 func TroubleUrgency(t control.Trouble) string {
-	p := fillLegacyFields(t, nil).Problem
+	p := troubleWithProblem(t).Problem
 	switch {
 	case t.State == control.TroubleDanger && p.Code.Has(reason.Requested):
 		return control.ActNone

@@ -54,11 +54,8 @@ export function normalizeStatus(s) {
   for (const g of s.groups) g.resources ||= [];
   if (s.brief) for (const k of ["troubles", "conditions"]) s.brief[k] ||= [];
   if (s.survives) s.survives.nodes ||= [];
-  for (const x of s.headlines || []) { // An older daemon sends sentences, but it keeps the risky one apart.
-    x.why ||= x.detail ? [x.detail] : [];
-    x.remedy ||= [{ text: x.action }, { text: x.risky, destroys_data: true }].filter((step) => step.text);
-  }
-  s.headlines ||= fallbackHeadlines(s);
+  s.headlines ||= [];
+  for (const x of s.headlines) for (const k of ["why", "remedy"]) x[k] ||= [];
   const interrupted = new Set(s.groups.filter((g) => g.service?.outage).map((g) => g.name));
   for (const x of s.headlines) x.outage = (x.groups || []).some((name) => interrupted.has(name));
   return s;
@@ -121,8 +118,7 @@ export function worstFirst(list, level) {
   return [...list].sort((a, b) => levelOrder.indexOf(level(a)) - levelOrder.indexOf(level(b)) || byName(a, b));
 }
 
-// virtualIPs returns the addresses of a group. An older daemon reports them only as the IDs of ip resources.
-export const virtualIPs = (g) => g.addresses || g.resources.filter((r) => r.kind === "ip").map((r) => r.id.slice("ip:".length));
+export const virtualIPs = (g) => g.addresses || [];
 
 const urgencies = {
   now: { level: "bad", label: "Action required" },
@@ -138,12 +134,4 @@ export function urgencyOf(headline) {
   if (headline.act === "wait" && headline.outage) return { level: "warn", label: "Outage: picket is trying to recover" };
   if (headline.act === "wait" && !headline.deadline_ms) return { ...urgencies.wait, level: "warn" };
   return Object.hasOwn(urgencies, headline.act) ? urgencies[headline.act] : urgencies.now;
-}
-
-// fallbackHeadlines derives headlines from the status of an older daemon, which does not send any.
-function fallbackHeadlines(s) {
-  const list = (s.brief || s).troubles.map((t) => ({ act: t.state === "danger" ? "soon" : "now", text: t.text, action: t.action, groups: t.groups }));
-  if (list.length) return list;
-  if (s.state === "no-quorum") return [{ act: "now", text: "the cluster has no quorum" }];
-  return [s.state === "ok" ? { act: "none", text: "the cluster is healthy" } : { act: "soon", text: "the cluster is degraded" }];
 }

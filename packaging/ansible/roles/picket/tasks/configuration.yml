@@ -1,8 +1,7 @@
 # The configuration can contain passwords, which Ansible would write to the system log.
-# The older spelling of --rollback-after also works on nodes that still run picket 0.3.
 - name: Validate and apply the configuration
   ansible.builtin.command:
-    cmd: picket apply - --json {% if ansible_check_mode %}--dry-run{% elif picket_confirm | int %}--confirm {{ picket_confirm }}s{% endif %}
+    cmd: picket apply - --json {% if ansible_check_mode %}--dry-run{% elif picket_confirm | int %}--rollback-after {{ picket_confirm }}s{% endif %}
     stdin: "{{ picket_configuration if picket_configuration is string else picket_configuration | to_nice_yaml(sort_keys=false) }}"
     stdin_add_newline: false # Any difference in the text would create a new revision.
   register: __picket_apply

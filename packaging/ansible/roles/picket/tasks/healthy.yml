@@ -8,9 +8,7 @@
   ansible.builtin.command: picket wait healthy --timeout {{ picket_timeout }}s {{ __picket_ignore }}
   changed_when: false
   check_mode: false
-  when: __picket_program.stdout is not search(' 0[.][12][.]')
 
-# Versions before 0.3.0 have no wait command, so the status is their only check.
 - name: Wait until all nodes are online and all groups are running
   ansible.builtin.command: picket status --json
   register: __picket_status

@@ -149,16 +149,12 @@ func specimens() []specimen {
 	}
 }
 
-// schemaKeys returns the keys of s and of all schemas nested in it.
-func schemaKeys(s *schema) []string {
-	out := slices.Clone(s.keys)
-	for _, below := range s.children {
-		out = append(out, schemaKeys(below)...)
+// allKeys returns the keys of the cluster and node configurations.
+func allKeys() (keys []string) {
+	for _, fileType := range []FileType{ClusterFile, NodeFile} {
+		buildJSONSchema(fileType).walk(func(s *jsonSchema) { keys = slices.AppendSeq(keys, maps.Keys(s.Properties)) })
 	}
-	if s.anyKey != nil {
-		out = append(out, schemaKeys(s.anyKey)...)
-	}
-	return out
+	return keys
 }
 
 // strayLines returns lines for tests to insert where they do not belong: every key with a value that is valid
@@ -176,7 +172,7 @@ func strayLines(t *testing.T) (out []string) {
 			}
 		}
 	}
-	for _, key := range slices.Concat(schemaKeys(clusterSchema), schemaKeys(nodeFileSchema)) {
+	for _, key := range allKeys() {
 		value, ok := values[key]
 		if !ok {
 			t.Errorf("no sample configuration has the key %s", key)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -75,7 +75,7 @@ func (r *clusterReader) readAlerts(f field) {
 
 // readAlertEntry reads one entry of "alerts" and returns one target per recipient, or nil if the entry is
 // invalid.
-func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
+func (r *clusterReader) readAlertEntry(n *yaml.Node) []state.AlertTarget {
 	const subject = "an entry of alerts"
 	errsBefore := len(r.errs) + r.omittedErrs
 	var common state.AlertTarget
@@ -140,7 +140,7 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 	}
 	for i := range list {
 		list[i].Least, list[i].Groups, list[i].Link = common.Least, common.Groups, common.Link
-		r.astNodes["alert/"+list[i].ID] = byName[kind].key
+		r.nodeAt["alert/"+list[i].ID] = byName[kind].key
 	}
 	return list
 }
@@ -190,7 +190,7 @@ func (r *clusterReader) readAlertGroups(f field) (list []ids.Group) {
 			for _, g := range r.cfg.Groups {
 				names = append(names, string(g.Name))
 			}
-			r.failMisspelled(w.at, "name", w.text, names, "", "alerts refers to group '%s', which is not defined under 'groups:'", clip(w.text))
+			r.failMisspelled(w.at, w.text, names, "", "alerts refers to group '%s', which is not defined under 'groups:'", clip(w.text))
 		}
 		list = append(list, ids.Group(w.text))
 	}
@@ -229,7 +229,7 @@ func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
 	m, errsBefore := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.omittedErrs
 	to := f
 	tls, server := field{}, ""
-	if s := describeValue(f.val); s == "a mapping" || s == "this value" || isMeantAsMapping(f.val) {
+	if isMapping(f.val) {
 		to = field{}
 		for _, k := range r.readMapping(f.val, "mail", mailExample) {
 			switch {
@@ -281,7 +281,7 @@ func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
 
 // parseMailAddress validates an email address and returns it, or "" on error. If the mail server is on this
 // machine, a bare user name such as root is accepted and gets the domain localhost.
-func (r *clusterReader) parseMailAddress(at ast.Node, s string, isLocalServer bool) string {
+func (r *clusterReader) parseMailAddress(at *yaml.Node, s string, isLocalServer bool) string {
 	if isLocalServer && !strings.Contains(s, "@") {
 		s += "@localhost"
 	}
@@ -351,10 +351,10 @@ func (r *clusterReader) chooseMailTLS(f, tls field, m *state.AlertMail) {
 func isSecretName(name string) bool { return secretParamPattern.MatchString(name + ": x") }
 
 // readRecipients reads the value of an alert program's key "to". Only the recipient is set in each result.
-func (r *clusterReader) readRecipients(n ast.Node) (out []state.AlertProgram) {
-	items := []ast.Node{n}
-	if list, ok := n.(*ast.SequenceNode); ok && slices.ContainsFunc(list.Values, isFileReference) {
-		items = list.Values
+func (r *clusterReader) readRecipients(n *yaml.Node) (out []state.AlertProgram) {
+	items := []*yaml.Node{n}
+	if isList(n) && slices.ContainsFunc(n.Content, isFileReference) {
+		items = n.Content
 	}
 	for _, it := range items {
 		if isFileReference(it) {
@@ -397,7 +397,7 @@ func (r *clusterReader) readProgramTargets(byName map[string]field, to []state.A
 func (r *clusterReader) readAlertParams(f field) (out []state.Param) {
 	for _, p := range r.readMapping(f.val, "params", "one key per variable, such as {trap_version: 2c}") {
 		param, name := state.Param{Name: p.name}, clip(p.name)
-		if describeValue(p.val) == "a mapping" {
+		if isMapping(p.val) {
 			for _, k := range r.readMapping(p.val, "the parameter '"+name+"'", "{file: /etc/picket/...}") {
 				if r.checkKey(k, "the parameter '"+name+"'", keySet{known: []string{"file"}}) {
 					param.File = r.readSecretFilePath(k, "file", "/etc/picket/"+name)

@@ -111,7 +111,7 @@ func (r *clusterReader) readWebhookFormat(f field) string {
 	case slices.Contains(state.HookFormats, s):
 		return s
 	default:
-		r.failMisspelled(f.valueOrKey(), "value", s, state.HookFormats, "write "+all, "unknown webhook format '%s'", clip(s))
+		r.failMisspelled(f.valueOrKey(), s, state.HookFormats, "write "+all, "unknown webhook format '%s'", clip(s))
 	}
 	return ""
 }

@@ -17,7 +17,7 @@ func (r *clusterReader) readAsyncNodes(g *state.GroupConfig, nodes, delays field
 	}
 	if nodes.key != nil {
 		subject := "async_nodes of group " + string(g.Name)
-		r.astNodes["async_nodes/"+string(g.Name)] = nodes.key
+		r.nodeAt["async_nodes/"+string(g.Name)] = nodes.key
 		for _, it := range r.readNames(nodes.val, subject, "["+string(example)+"]", "a node's name") {
 			switch n := ids.Node(it.text); {
 			case !r.checkName(it.at, subject+": ", "node name", it.text):
@@ -54,7 +54,7 @@ func (r *clusterReader) checkAsyncNodes(g *state.GroupConfig) {
 		return res.Copies == state.Promoted && !k.Async
 	}
 	if len(g.Async) > 0 && (!g.HasPromotable() || slices.ContainsFunc(g.Resources, lacksSupport)) {
-		r.fail(r.astNodes["async_nodes/"+string(g.Name)], "remove 'async_nodes'",
+		r.fail(r.nodeAt["async_nodes/"+string(g.Name)], "remove 'async_nodes'",
 			"group %s has async_nodes, which requires a 'postgresql' resource and no other kind of replication", g.Name)
 	}
 }

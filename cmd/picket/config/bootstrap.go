@@ -86,8 +86,6 @@ var bootstrapFileKeys = keySet{
 	},
 }
 
-var bootstrapFileSchema = &schema{keys: bootstrapFileKeys.known, children: nodeFileSchema.children}
-
 // bootstrapFileExamples holds the advice on what to write for the keys that nodeFileExamples lacks.
 var bootstrapFileExamples = map[string]string{
 	"seeds":         "one address of each founding machine, such as [192.168.60.11, 192.168.60.12, 192.168.60.13]",
@@ -102,12 +100,6 @@ var bootstrapFileExamples = map[string]string{
 func ParseBootstrap(name string, data []byte, checkWitness func(address string) error) (Bootstrap, error) {
 	b, d := readBootstrap(name, data, checkWitness)
 	if len(d.errs) > 0 {
-		read := func(text string) *document {
-			_, reread := readBootstrap(name, []byte(text), checkWitness)
-			return reread
-		}
-		d.replaceWithLayoutErrors(bootstrapFileSchema, read)
-		d.withdrawInvalidCorrections(read)
 		return Bootstrap{}, d.err()
 	}
 	return b, nil
@@ -118,10 +110,7 @@ func ParseBootstrap(name string, data []byte, checkWitness func(address string) 
 func readBootstrap(name string, data []byte, checkWitness func(string) error) (Bootstrap, *document) {
 	const subject = "the bootstrap configuration"
 	d := &document{file: name, isNodeFile: true, isBootstrapFile: true}
-	_, root := d.parse(data, MaxNodeFile, func(text string) (any, error) {
-		b, try := readBootstrap(name, []byte(text), checkWitness)
-		return b, try.err()
-	})
+	_, root := d.parse(data, MaxNodeFile)
 	if len(d.errs) > 0 {
 		return Bootstrap{}, d
 	}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"encoding/binary"
+	"errors"
 	"os"
 	"reflect"
 	"strings"
@@ -24,7 +25,7 @@ func TestFileEncodings(t *testing.T) {
 	want, _ := parseValid(t, text)
 	dos := strings.ReplaceAll(text, "\n", "\r\n")
 	for name, data := range map[string][]byte{
-		"mark": []byte("\ufeff" + text), "Windows": []byte("\ufeff" + dos), "old Mac": []byte(strings.ReplaceAll(text, "\n", "\r")),
+		"mark": []byte("\ufeff" + text), "Windows": []byte("\ufeff" + dos),
 		"UTF-16LE": encodeUTF16("\ufeff"+dos, binary.LittleEndian), "UTF-16BE": encodeUTF16("\ufeff"+text, binary.BigEndian),
 	} {
 		c, err := ParseCluster("c.yaml", data)
@@ -35,19 +36,7 @@ func TestFileEncodings(t *testing.T) {
 			t.Errorf("%s: %+v", name, c.Config)
 		}
 	}
-	if c, err := ParseCluster("c.yaml", []byte("```yaml\n"+text+"```\n")); err != nil ||
-		c.Config.Source != "\n"+text+"\n" {
-		t.Errorf("the Markdown code fence was not stripped: error %v\n%s", err, c.Config.Source)
-	}
-	page, err := ParseCluster("c.yaml", []byte(strings.Replace(text, "\u00fc", "\xfc", 1)))
-	if err != nil || len(page.Warnings) == 0 ||
-		!strings.Contains(strings.Join(page.Warnings, "\n"), "in a comment, the byte 0xFC is not valid UTF-8") {
-		t.Errorf("invalid UTF-8 in a comment: got error %v, warnings %q; want only a warning about byte 0xFC", err, page.Warnings)
-	}
-	if _, err := ParseCluster("c.yaml", []byte(strings.Replace(text, "eth0", "\xfc0", 1))); err == nil ||
-		!strings.HasPrefix(err.Error(), "c.yaml:17:20: the byte 0xFC") {
-		t.Errorf("invalid UTF-8 in a value: got error %v, want an error about byte 0xFC at c.yaml:17:20", err)
-	}
+	parseValid(t, strings.Replace(text, "\u00fc", "\xfc", 1)) // An invalid byte in a comment is harmless.
 	good, err := os.ReadFile("testdata/node/good.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -60,34 +49,10 @@ func TestFileEncodings(t *testing.T) {
 	}
 }
 
-// TestUnambiguousSpellingsAreAccepted checks that text with only one possible meaning is accepted, with a
-// warning if it contains typographic characters.
+// TestUnambiguousSpellingsAreAccepted checks that text with only one possible meaning is accepted.
 func TestUnambiguousSpellingsAreAccepted(t *testing.T) {
 	const disk = "- filesystem: /data\n  device: /dev/vdb\n  type: ext4"
 	for _, c := range []struct{ place, typed, same, told string }{
-		{
-			"resource", "-\u00a0ip:\u00a0192.168.60.200/24\n\u00a0\u00a0interface: eth0", vipEntry,
-			"a no-break space (U+00A0) was read as a space, 4 times",
-		},
-		{"resource", "- ip\uff1a192.168.60.200/24\n  interface\uff1a eth0", vipEntry, "(U+FF1A) was read as :, 2 times"},
-		{
-			"resource", "\u2013 ip: 192.168.60.200/24\n  interface: \u201ceth0\u201d", vipEntry,
-			"an en dash (U+2013) was read as -",
-		},
-		{
-			"resource", "- ip: 192.168.60.200/\uff12\uff14\n  interface: \u201aeth0\u2018", vipEntry,
-			"a full-width character (U+FF12) was read as 2",
-		},
-		{
-			"resource", "- {ip: 192.168.60.200/24\uff0cinterface: eth0\uff5d", vipEntry,
-			"a full-width character (U+FF0C) was read as ,",
-		},
-		{
-			"resource", "- ip: 192.168.60.200/24\u200b\n  interface: eth0\u00a0", vipEntry,
-			"a zero-width space (U+200B) was ignored",
-		},
-		{"resource", "- ip: fd00\uff1a60\uff1a\uff1a200/64\n  interface: eth0", "- ip: fd00:60::200/64\n  interface: eth0", "was read as :"},
-		{"group", "start\u200b_timeout: 30s", "start_timeout: 30s", "was ignored"},
 		{"resource", "- ip: 192.168.60.200/255.255.255.0\n  interface: eth0", vipEntry, ""},
 		{"resource", "- ip: 192.168.60.200 255.255.255.0\n  interface: eth0", vipEntry, ""},
 		{"resource", "- ip: '[fd00:60::200]/64'\n  interface: eth0", "- ip: fd00:60::200/64\n  interface: eth0", ""},
@@ -113,22 +78,12 @@ func TestUnambiguousSpellingsAreAccepted(t *testing.T) {
 		{"top", "connectivity: {ping: ['[fd00::1]']}", "connectivity: {ping: ['fd00::1']}", ""},
 		// The values of "params" and "args" may contain any character.
 		{"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: \u201cdown\u201d", "- ocf: heartbeat:MailTo\n  params: {subject: \"\\u201cdown\\u201d\"}",
-			`:17:20: a typographic quote (U+201C) was left unchanged; write " if that is what you meant, or enclose the whole value in ASCII quotes`},
-		{
-			"resource", "- script: /etc/ha.d/resource.d/x\n  args: [a\uff0cb]",
-			"- script: /etc/ha.d/resource.d/x\n  args: [\"a\\uff0cb\"]",
-			":16:17: a full-width character (U+FF0C) was left unchanged; write , if",
-		},
+			`:17:20: the line contains the typographic character U+201C, which becomes part of the value`},
 		{
 			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: Caf\u00e9 \u2013 it\u2019s down\uff0ctoo",
 			"- ocf: heartbeat:MailTo\n  params: {subject: \"Caf\\u00e9 \\u2013 it\\u2019s down\\uff0ctoo\"}", "",
 		},
-		{
-			"resource",
-			"- ocf: heartbeat:MailTo\n  params: {subject: '\u201cdown\u201d'}\n  monitor:\u00a0{interval: 9s}",
-			"- ocf: heartbeat:MailTo\n  params: {subject: \"\\u201cdown\\u201d\"}\n  monitor: {interval: 9s}",
-			"a no-break space",
-		},
+		{"group", "checks: [{tcp: '127.0.0.1:80', expect: it\u2019s}]  # picket: literal", `checks: [{tcp: '127.0.0.1:80', expect: "it\u2019s"}]`, ""},
 	} {
 		t.Run(c.typed, func(t *testing.T) {
 			got, warnings := parseValid(t, fillTemplate(c.place, c.typed))
@@ -142,10 +97,6 @@ func TestUnambiguousSpellingsAreAccepted(t *testing.T) {
 			}
 		})
 	}
-	text := strings.Replace(fillTemplate("group", "failback: true"), "[node1, node2]", "[node1\uff0cnode2]", 1)
-	if got, _ := parseValid(t, text); len(got.Groups[0].Nodes) != 2 {
-		t.Errorf("%+v", got.Groups[0])
-	}
 	for _, list := range []string{"node1 node2", "node1, node2", "[node1 node2]", "\n    - node1\n    - node2"} {
 		text := strings.Replace(fillTemplate("group", "failback: true"), "[node1, node2]", list, 1)
 		if got, _ := parseValid(t, text); len(got.Groups[0].Nodes) != 2 {
@@ -154,61 +105,32 @@ func TestUnambiguousSpellingsAreAccepted(t *testing.T) {
 	}
 }
 
-// TestAmbiguousCharactersAreRejected checks that a character with two possible meanings is rejected with its
-// name, its position and a fix.
-func TestAmbiguousCharactersAreRejected(t *testing.T) {
-	for _, c := range []struct{ place, typed, says string }{
-		{
-			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject\uff1a down",
-			":17:18: a full-width character (U+FF1A) follows a key; write : if that is what you meant",
-		},
-		{
-			"resource", "- ip: 192.168.60.200/24\n\u3000\u3000interface: eth0",
-			":16:1: the line is indented with an ideographic space (U+3000); indent with",
-		},
-		{
-			"resource", "- ip: 192.168.60.200/24\n  interface: eth0\vdad: off",
-			":16:24: the line contains a control character (U+000B); replace it with a line break",
-		},
-		{
-			"node", "fence:\n  - ipmitool: -I lanplus -H 10.20.30.102 -U a -P \u201ccanary\u201d -C 3",
-			`:9:54: the password contains a typographic quote (U+201C), which may have been pasted by mistake; retype it ` +
-				`with " if that is what you meant, or store it in a file with mode 0600 and use -f FILE`,
-		},
-		{
-			"node", "fence:\n  - ipmitool: \u201c-I lanplus -H 10.20.30.102 -U a \u2013P canary\u201d",
-			":9:61: the password contains a typographic quote",
-		},
-		{
-			"node", "fence:\n  - ipmitool: -I lanplus -H 10.20.30.102 -U a -P can\u2013ary",
-			":9:57: the password contains an en dash",
-		},
+// TestUnreadableFiles checks that a file which cannot be read as it is gets one message with its line and its cause.
+func TestUnreadableFiles(t *testing.T) {
+	text := fillTemplate("resource", vipEntry)
+	edit := func(old, with string) string { return strings.Replace(text, old, with, 1) }
+	for file, want := range map[string]string{
+		edit("eth0", "\xfc0"):                              "c.yaml:16:20: the line contains bytes that are not valid UTF-8",
+		edit("eth0", "\u201ceth0\u201d"):                   "c.yaml:16:20: the line contains the typographic character U+201C",
+		edit(": eth0", "\uff1aeth0"):                       "c.yaml:16:18: the line contains the typographic character U+FF1A",
+		edit(" eth0", "\u00a0eth0"):                        "c.yaml:16:19: the line contains the invisible character U+00A0",
+		edit("eth0", "eth0\vdad: off"):                     "c.yaml:16:24: the line contains the control character U+000B",
+		edit("        interface", "\tinterface"):           "c.yaml:16:1: not valid YAML: a tab is used for indentation",
+		edit("-H ", "-H\t"):                                "c.yaml:6:19: a tab is part of a key or value",
+		edit("-f /etc/picket/node1.bmc", "\u2013P canary"): "c.yaml:6:56: the line contains the typographic character U+2013",
+		edit("eth0", `"eth0`):                              "c.yaml:16:20: not valid YAML: found unexpected end of stream",
+		edit("node2]", "node2"):                            "c.yaml:11:12: not valid YAML: did not find expected ',' or ']'",
+		edit("interface:", "interface"):                    "c.yaml:16:9: not valid YAML: could not find expected ':'",
+		edit("eth0", "! eth0"):                             "c.yaml:16:20: YAML tags (!) are not supported",
+		strings.ReplaceAll(text, "\n", "\r"):               "c.yaml:1:14: the line contains a carriage return without a line feed",
+		string(encodeUTF16(text, binary.LittleEndian)):     "c.yaml:1:2: the line contains a NUL byte",
+		"```yaml\n" + text + "```\n":                       "c.yaml:1:1: not valid YAML",
+		fillTemplate("resource", "- ocf: heartbeat:MailTo\n  params:\n    subject\uff1a down"): "c.yaml:17:18: the line contains the typographic character U+FF1A",
 	} {
-		_, err := ParseCluster("c.yaml", []byte(fillTemplate(c.place, c.typed)))
-		if err == nil || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), "canary") ||
-			strings.Contains(err.Error(), "ary -C") {
-			t.Errorf("%s: %v", c.typed, err)
+		_, err := ParseCluster("c.yaml", []byte(file))
+		all, ok := errors.AsType[*Errors](err)
+		if !ok || len(all.Diags) != 1 || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "canary") {
+			t.Errorf("got %v, want %s", err, want)
 		}
-	}
-}
-
-// TestTabs checks that tab indentation is accepted only if the file's meaning does not depend on the tab width.
-func TestTabs(t *testing.T) {
-	const blanks = "cluster: prod\nnodes:\n  node1:\n    fence:\n      - watchdog: {}\ngroups:\n  web:\n    nodes: [node1]\n    resources:\n      - ip: 10.0.0.1/24\n        interface: eth0\n"
-	want, base := parseValid(t, blanks)
-	for name, text := range map[string]string{
-		"all":   "cluster: prod\nnodes:\n\tnode1:\n\t\tfence:\n\t\t\t- watchdog: {}\ngroups:\n\tweb:\n\t\tnodes: [node1]\n\t\tresources:\n\t\t\t- ip: 10.0.0.1/24\n\t\t\t  interface: eth0\n",
-		"one":   strings.Replace(blanks, "- ip", "-\tip", 1),
-		"mixed": strings.NewReplacer("    nodes:", "\tnodes:", "    resources:\n", "\tresources:\n").Replace(blanks),
-	} {
-		got, warnings := parseValid(t, text)
-		if !reflect.DeepEqual(got, want) || len(warnings) != len(base)+1 {
-			t.Errorf("%s: %+v, told %q", name, got, warnings)
-		}
-	}
-	_, err := ParseCluster("c.yaml", []byte("cluster: prod\nnodes:\n  node1:\n\tfoo: 1\n"))
-	if err == nil ||
-		!strings.HasPrefix(err.Error(), "c.yaml:4:1: a tab is used for indentation, which YAML forbids; indent with") {
-		t.Errorf("ambiguous tab indentation: got error %v, want an error about the tab at c.yaml:4:1", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -78,9 +78,9 @@ var checkOnlyKeys = []string{"http", "tcp", "postgresql_login", "command", "meth
 func isCheckKind(key string) bool { return slices.Contains(checkKindNames, key) }
 
 // entryKeys returns the keys of a mapping, or of the first entry of a list.
-func entryKeys(n ast.Node) []string {
-	if list, ok := n.(*ast.SequenceNode); ok && len(list.Values) > 0 {
-		n = list.Values[0]
+func entryKeys(n *yaml.Node) []string {
+	if isList(n) && len(n.Content) > 0 {
+		n = n.Content[0]
 	}
 	return mappingKeys(n)
 }
@@ -107,12 +107,12 @@ func (r *clusterReader) readChecks(g *state.GroupConfig, f field, valid bool) {
 		if !ok {
 			continue
 		}
-		if first := r.astNodes["id/"+string(res.ID)]; first != nil {
+		if first := r.nodeAt["id/"+string(res.ID)]; first != nil {
 			line, _ := positionOf(first)
 			r.fail(it, "give one of them a different 'name'", "two checks are named %s (the first is on line %d)", res.ID, line)
 			continue
 		}
-		r.astNodes["id/"+string(res.ID)] = it
+		r.nodeAt["id/"+string(res.ID)] = it
 		if res.Check.Precondition {
 			before = append(before, res)
 		} else {
@@ -124,7 +124,7 @@ func (r *clusterReader) readChecks(g *state.GroupConfig, f field, valid bool) {
 
 // readProbe lets the kind that the mapping n selects read its keys. It returns the keys in syntax.common unread, and
 // reports whether there was no error.
-func (r *clusterReader) readProbe(subject string, n ast.Node, syntax checkSyntax) (res state.ResourceConfig, common map[string]field, ok bool) {
+func (r *clusterReader) readProbe(subject string, n *yaml.Node, syntax checkSyntax) (res state.ResourceConfig, common map[string]field, ok bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
 	failed := func() bool { return len(r.errs)+r.omittedErrs > errsBefore }
 	var chosen []kind.Kind
@@ -160,7 +160,7 @@ func (r *clusterReader) readProbe(subject string, n ast.Node, syntax checkSyntax
 }
 
 // readCheck reads one entry of a "checks" list and reports whether it is valid.
-func (r *clusterReader) readCheck(g *state.GroupConfig, n ast.Node) (res state.ResourceConfig, ok bool) {
+func (r *clusterReader) readCheck(g *state.GroupConfig, n *yaml.Node) (res state.ResourceConfig, ok bool) {
 	subject, errsBefore := "a check of group "+string(g.Name), len(r.errs)+r.omittedErrs
 	failed := func() bool { return len(r.errs)+r.omittedErrs > errsBefore }
 	res, common, ok := r.readProbe(subject, n, checkSyntaxOfEntries)
@@ -313,7 +313,7 @@ func (r *clusterReader) rejectSlowRise(g *state.GroupConfig) {
 		}
 		own := riseTime(res)
 		if total += own; own > 0 && (total >= g.StartTimeout*3/4 || res.StartTimeout > 0 && own >= res.StartTimeout*3/4) {
-			r.fail(r.astNodes["id/"+string(res.ID)], "lower 'rise' or 'interval', or raise 'start_timeout'",
+			r.fail(r.nodeAt["id/"+string(res.ID)], "lower 'rise' or 'interval', or raise 'start_timeout'",
 				"%s needs %v for %d successful probes, which leaves too little of the start timeout of %v",
 				res.ID, own, res.Check.Rise, effectiveTimeout(res.StartTimeout, g.StartTimeout))
 			return

@@ -74,7 +74,7 @@ func isOwnAddress(host string) bool {
 func (r *clusterReader) warnAboutClientChecks() {
 	for i := range r.cfg.Groups {
 		if g := &r.cfg.Groups[i]; g.ClientCheck != nil && len(g.With) > 0 {
-			r.warn(r.astNodes["client_check/"+string(g.Name)], "put it on group "+string(g.With[0])+" instead",
+			r.warn(r.nodeAt["client_check/"+string(g.Name)], "put it on group "+string(g.With[0])+" instead",
 				"the client_check of group %s can only report a failure, because the group cannot move without group %s", g.Name, g.With[0])
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/redact"
@@ -49,7 +49,7 @@ type Cluster struct {
 	GroupsOmitted bool
 
 	fileName      string
-	positions     map[string]position // keyed like clusterReader.astNodes
+	positions     map[string]position // keyed like clusterReader.nodeAt
 	unsetTimeouts map[ids.Group]unsetTimeouts
 	declarations  map[ids.Resource]declarations
 }
@@ -115,11 +115,14 @@ func ParseStoredCluster(name string, data []byte) (Cluster, error) {
 }
 
 func parseCluster(name string, data []byte, stored bool, storedLines map[string]bool) (Cluster, error) {
-	r := readCluster(name, data, stored, storedLines)
+	r := readCluster(document{file: name, wasInUse: stored, storedLines: storedLines}, data)
+	if len(r.errs) > 0 && r.isStored() {
+		lenient := readCluster(document{file: name, wasInUse: stored, storedLines: storedLines, isLenient: true}, data)
+		if len(lenient.errs) == 0 {
+			r = lenient
+		}
+	}
 	if len(r.errs) > 0 {
-		read := func(text string) *document { return readCluster(name, []byte(text), stored, storedLines).document }
-		r.replaceWithLayoutErrors(clusterSchema, read)
-		r.withdrawInvalidCorrections(read)
 		r.maskQuotedSecrets(r.errs)
 		return Cluster{}, r.err()
 	}
@@ -139,23 +142,20 @@ func parseCluster(name string, data []byte, stored bool, storedLines map[string]
 }
 
 // readCluster reads a whole file and returns the reader, which holds the configuration or the errors.
-func readCluster(name string, data []byte, stored bool, storedLines map[string]bool) *clusterReader {
+func readCluster(d document, data []byte) *clusterReader {
+	d.names = redact.Names{}
 	r := &clusterReader{
-		document:          &document{file: name, wasInUse: stored, storedLines: storedLines, names: redact.Names{}},
-		astNodes:          map[string]ast.Node{},
+		document:          &d,
+		nodeAt:            map[string]*yaml.Node{},
 		unsetTimeouts:     map[ids.Group]unsetTimeouts{},
 		declarations:      map[ids.Resource]declarations{},
 		maxTotalResources: MaxTotalResources,
 		maxConstraintRefs: MaxConstraintRefs,
 	}
-	if stored {
+	if d.wasInUse {
 		r.maxTotalResources, r.maxConstraintRefs = MaxGroups*MaxResources, 3*MaxGroups*MaxGroups
 	}
-	text, root := r.parse(data, state.MaxConfigSource, func(text string) (any, error) {
-		try := readCluster(name, []byte(text), stored, storedLines)
-		try.cfg.Source = ""
-		return try.cfg, try.err()
-	})
+	text, root := r.parse(data, state.MaxConfigSource)
 	if len(r.errs) > 0 {
 		return r
 	}
@@ -185,12 +185,12 @@ func (r *clusterReader) checkStateMachineAccepts() {
 	if err == nil {
 		return
 	}
-	var at ast.Node
+	var at *yaml.Node
 	longest := ""
-	for _, key := range slices.Sorted(maps.Keys(r.astNodes)) {
+	for _, key := range slices.Sorted(maps.Keys(r.nodeAt)) {
 		kind, name, _ := strings.Cut(key, "/")
 		if (kind == "id" || kind == "node") && len(name) > len(longest) && strings.Contains(err.Error(), " "+name) {
-			at, longest = r.astNodes[key], name
+			at, longest = r.nodeAt[key], name
 		}
 	}
 	r.fail(at, "", "%s", err)
@@ -201,11 +201,11 @@ type clusterReader struct {
 	*document
 	cfg     state.Config
 	secrets []Secret
-	// astNodes remembers syntax nodes so that later checks can position their messages. The keys have forms
+	// nodeAt remembers syntax nodes so that later checks can position their messages. The keys have forms
 	// such as "node/NAME" and "id/RESOURCE".
-	astNodes map[string]ast.Node
-	// timingASTNodes holds the syntax nodes of the values under "timing" and "heartbeat", by key.
-	timingASTNodes map[string]ast.Node
+	nodeAt map[string]*yaml.Node
+	// timingNodeAt holds the syntax nodes of the values under "timing" and "heartbeat", by key.
+	timingNodeAt map[string]*yaml.Node
 	// hasUnknownKey is set if the current resource has an unknown key. That key may be a misspelling of a
 	// required one, so missing keys are not reported.
 	hasUnknownKey bool
@@ -228,10 +228,10 @@ type clusterReader struct {
 type nodeRef struct {
 	group ids.Group
 	node  ids.Node
-	at    ast.Node
+	at    *yaml.Node
 }
 
-func (r *clusterReader) readTopLevel(root ast.Node) {
+func (r *clusterReader) readTopLevel(root *yaml.Node) {
 	fields := r.readMapping(root, "the cluster configuration", "keys such as 'cluster: prod'")
 	byName := map[string]field{}
 	for _, f := range fields {
@@ -291,9 +291,8 @@ func (r *clusterReader) readName(f field, subject, example string) string {
 func (r *clusterReader) rejectOutdentedKeys(fields []field, inner keySet) bool {
 	name := ""
 	for _, f := range fields {
-		_, list := f.val.(*ast.SequenceNode)
 		_, text := scalarText(f.val)
-		if name != "" && slices.Contains(inner.known, f.name) && (list || text && !isNull(f.val)) {
+		if name != "" && slices.Contains(inner.known, f.name) && (isList(f.val) || text && !isNull(f.val)) {
 			r.fail(f.key, "indent it and its contents so that it is under "+clip(name),
 				"'%s' is indented like a name, but belongs under one", f.name)
 			return true
@@ -339,7 +338,7 @@ func (r *clusterReader) readNodes(f field) {
 			continue
 		}
 		node := state.NodeConfig{Name: ids.Node(n.name)}
-		r.astNodes["node/"+n.name] = n.key
+		r.nodeAt["node/"+n.name] = n.key
 		subject := "node " + n.name
 		for _, k := range r.readMapping(n.val, subject, "{} or a mapping such as {max_groups: 2}") {
 			switch {
@@ -393,8 +392,8 @@ func (c Cluster) diagAt(key string) Diag {
 }
 
 func (r *clusterReader) collectPositions() map[string]position {
-	out := make(map[string]position, len(r.astNodes))
-	for k, n := range r.astNodes {
+	out := make(map[string]position, len(r.nodeAt))
+	for k, n := range r.nodeAt {
 		line, column := positionOf(n)
 		out[k] = position{line, column}
 	}

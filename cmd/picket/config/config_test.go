@@ -230,7 +230,7 @@ func TestExternalise(t *testing.T) {
 		{"plain", file("-I lanplus -H 10.0.0.1 -U ADMIN -P ADMIN -C 3 # c"), file("-I lanplus -H 10.0.0.1 -U ADMIN -f /etc/picket/node1.ipmi-1.bmc -C 3 # c"), ""},
 		{"two", file(`"-I lanplus -H 10.0.0.1 -U a -P canary"`, "'-P canary -I lanplus -H 10.0.0.2 -U a'"),
 			file(`"-I lanplus -H 10.0.0.1 -U a -f /etc/picket/node1.ipmi-1.bmc"`, "'-f /etc/picket/node2.ipmi-1.bmc -I lanplus -H 10.0.0.2 -U a'"), ""},
-		{"pasted", file("ipmitool -I lanplus -U ADMIN -P ADMIN -H\u00a010.0.0.1 power status"),
+		{"pasted", file("ipmitool -I lanplus -U ADMIN -P ADMIN -H 10.0.0.1 power status"),
 			file("ipmitool -I lanplus -U ADMIN -f /etc/picket/node1.ipmi-1.bmc -H 10.0.0.1 power status"), ""},
 		{"folded", file("-I lanplus -H 10.0.0.1\n          -U a -P canary"), "", "quoted or folded"},
 		{"escaped", file(`"-I lanplus -H 10.0.0.1 -U a -P can\x61ry"`), "", "quoted or folded"},

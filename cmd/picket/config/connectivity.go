@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/state"
@@ -33,7 +33,7 @@ var (
 func (r *clusterReader) readConnectivity(f field) {
 	c := &state.Connectivity{Interval: DefaultPingInterval, Timeout: DefaultPingTimeout, Damping: state.DefaultDamping}
 	errsBefore := len(r.errs) + r.omittedErrs
-	at := map[string]ast.Node{"": f.key}
+	at := map[string]*yaml.Node{"": f.key}
 	for _, k := range r.readMapping(f.val, "connectivity", "{"+pingExample+"}") {
 		if !r.checkKey(k, "connectivity", connectivityKeys) {
 			continue
@@ -63,20 +63,20 @@ func (r *clusterReader) readConnectivity(f field) {
 		r.fail(findNodeForTimingError(err.Error(), at), "", "%s", err)
 		return
 	}
-	r.astNodes["connectivity"], r.cfg.Connectivity = at["ping"], c
+	r.nodeAt["connectivity"], r.cfg.Connectivity = at["ping"], c
 }
 
 func (r *clusterReader) readPingTargets(f field) []state.PingTarget {
 	const example = "[192.168.60.1], or [{name: gw, any: [192.168.60.1, 192.168.60.2]}] if any one of several hosts is enough"
-	items := []ast.Node{f.val}
+	items := []*yaml.Node{f.val}
 	if _, ok := scalarText(f.val); !ok || isNull(f.val) {
 		items = r.readList(f.val, "ping", example)
 	}
-	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
+	if len(items) == 0 && (isNull(f.val) || isList(f.val)) {
 		r.fail(f.valueOrKey(), "write "+example, "'ping' is empty")
 	}
 	var out []state.PingTarget
-	add := func(at ast.Node, t state.PingTarget) {
+	add := func(at *yaml.Node, t state.PingTarget) {
 		if slices.ContainsFunc(out, func(o state.PingTarget) bool { return o.Name == t.Name }) {
 			r.fail(at, "remove one", "ping lists %s twice", t.Name)
 			return
@@ -102,7 +102,7 @@ func (r *clusterReader) readPingTargets(f field) []state.PingTarget {
 }
 
 // readPingGroup reads a named ping target with several addresses, which is reachable if any of them responds.
-func (r *clusterReader) readPingGroup(n ast.Node) (state.PingTarget, bool) {
+func (r *clusterReader) readPingGroup(n *yaml.Node) (state.PingTarget, bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
 	var t state.PingTarget
 	for _, k := range r.readMapping(n, "a ping target", pingGroupExample) {
@@ -134,7 +134,7 @@ func (r *clusterReader) readPingGroup(n ast.Node) (state.PingTarget, bool) {
 	return t, true
 }
 
-func (r *clusterReader) parsePingAddr(n ast.Node, s string) (netip.Addr, bool) {
+func (r *clusterReader) parsePingAddr(n *yaml.Node, s string) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
 	if err != nil || a.Zone() != "" {
 		const advice = "write an address such as 192.168.60.1 or \"fd00:60::1\"; host names are not supported, because DNS may be unavailable during a network failure"
@@ -155,7 +155,7 @@ func (r *clusterReader) checkPingTargetsAreNotVIPs() {
 		for _, res := range g.Resources {
 			for _, t := range c.Targets {
 				if res.IP != nil && slices.Contains(t.Addrs, res.IP.Prefix.Addr()) {
-					r.fail(r.astNodes["connectivity"],
+					r.fail(r.nodeAt["connectivity"],
 						"ping a machine outside this cluster, such as the clients' gateway",
 						"ping target %s is a virtual IP of group %s, so the group's node can always reach it", t.Name,
 						g.Name)

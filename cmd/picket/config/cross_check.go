@@ -28,7 +28,7 @@ func (r *clusterReader) crossCheck() {
 		if len(unlisted) > 0 {
 			fix = "define it under 'nodes:', or use " + joinWithOr(unlisted)
 		}
-		r.failMisspelled(u.at, "name", string(u.node), unlisted, fix, "group %s lists node '%s', which is not defined under 'nodes:'", u.group, u.node)
+		r.failMisspelled(u.at, string(u.node), unlisted, fix, "group %s lists node '%s', which is not defined under 'nodes:'", u.group, u.node)
 	}
 	r.checkSharedBMC()
 	r.checkConstraints()
@@ -64,7 +64,7 @@ func (r *clusterReader) checkSharedBMC() {
 	}
 	for _, n := range r.cfg.Nodes {
 		for _, d := range n.Fence {
-			at := r.astNodes["fence/"+string(n.Name)+"/"+d.ID]
+			at := r.nodeAt["fence/"+string(n.Name)+"/"+d.ID]
 			info := devices.InfoOf(d)
 			key := socket{strings.ToLower(info.Host), info.Port, info.Outlet}
 			same := slices.IndexFunc(seen[key], func(u user) bool { return !selectDifferentMachines(u.selectors, info.Selectors) })
@@ -132,7 +132,7 @@ func (r *clusterReader) warnUnfencedNodes() {
 			fix := fmt.Sprintf("add one: 'fence: [{ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/%s.bmc}]'; "+
 				"or, for a group that stores no data, set 'proof: expiry'", n.Name)
 			fix += alternative[n.Name]
-			r.warn(r.astNodes["node/"+string(n.Name)], fix,
+			r.warn(r.nodeAt["node/"+string(n.Name)], fix,
 				"node %s has no fence device, so if it fails, its groups (%s) cannot fail over until an operator confirms that it is off",
 				n.Name, clip(strings.Join(groups, ", ")))
 		}
@@ -160,8 +160,8 @@ func (r *clusterReader) rejectSharedResources() {
 				byClaim[c.What] = byClaim[c.What].add(current)
 			}
 			if conflict != "" {
-				line, _ := positionOf(r.astNodes["id/"+string(other.res.ID)])
-				r.fail(r.astNodes["id/"+string(res.ID)],
+				line, _ := positionOf(r.nodeAt["id/"+string(other.res.ID)])
+				r.fail(r.nodeAt["id/"+string(res.ID)],
 					"remove it from one of the two groups, or put both resources in the same group",
 					"%s of group %s uses %s, as %s of group %s does (line %d)", res.ID, g.Name, conflict, other.res.ID,
 					other.group, line)

@@ -56,7 +56,7 @@ func (r *clusterReader) rejectDataThatStaysBehind() {
 // requireStorage refuses the stateful program that is the i-th resource of g, unless its data is there before it starts.
 func (r *clusterReader) requireStorage(g *state.GroupConfig, i int) {
 	res := &g.Resources[i]
-	at, program := r.astNodes["id/"+string(res.ID)], statefulProgram(res)
+	at, program := r.nodeAt["id/"+string(res.ID)], statefulProgram(res)
 	provides := func(o state.ResourceConfig) bool {
 		return providesData(&o, program) || res.RunsEverywhere() && o.Copies == state.Followed // The clones elect a leader themselves.
 	}

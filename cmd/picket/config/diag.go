@@ -5,7 +5,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 )
 
 // maxErrors is the maximum number of errors reported for one file. It also limits the warnings.
@@ -21,11 +21,7 @@ type Diag struct {
 	// Source is the offending line with secrets redacted. It is empty if there is no position or the line
 	// cannot be shown.
 	Source string
-	// Right holds corrected lines that the user can paste over the lines starting at Line. It is empty if the
-	// correction is unknown or if one of the lines may contain a secret.
-	Right []string
 
-	correction *correction
 	isTemplate bool
 }
 
@@ -43,17 +39,8 @@ func (d Diag) OneLine() string {
 	return b.String()
 }
 
-// String returns Head, followed by the source line, a marker under the column, and the corrected lines.
-func (d Diag) String() string {
-	out := d.OneLine() + d.formatSourceLine()
-	switch n := len(d.Right); {
-	case n == 1:
-		out += fmt.Sprintf("\nreplace line %d with:", d.Line)
-	case n > 1:
-		out += fmt.Sprintf("\nreplace lines %d to %d with:", d.Line, d.Line+n-1)
-	}
-	return strings.Join(append([]string{out}, d.Right...), "\n")
-}
+// String returns the one-line form, followed by the source line and a marker under the column.
+func (d Diag) String() string { return d.OneLine() + d.formatSourceLine() }
 
 // formatSourceLine returns the numbered source line and a caret under the column, or "" if there is no source
 // line.
@@ -126,53 +113,8 @@ func (d *document) line(number int) string {
 	return d.lines[number-1]
 }
 
-// canDisplayLine reports whether text, as the content of the given line, is short enough to display and contains
-// nothing to redact.
-func (d *document) canDisplayLine(line int, text string) bool {
-	return len(text) <= maxShownLineLength && redactLine(text, d.line(line-1)) == text
-}
-
-// replacementLines returns text as a value for Diag.Right, or nil if text cannot be shown.
-func (d *document) replacementLines(line int, text string) []string {
-	if !d.canDisplayLine(line, text) {
-		return nil
-	}
-	return []string{text}
-}
-
-// failWithEdit records an error at n and offers the line as corrected by edit. edit receives the part of the
-// line that starts at n, without its comment, and returns "" if it cannot correct it.
-func (d *document) failWithEdit(n ast.Node, edit func(string) string, fix, format string, args ...any) {
-	if d.omitError() {
-		return
-	}
-	line, col := positionOf(n)
-	g := d.newDiag(line, col, fmt.Sprintf(format, args...), fix)
-	// A redacted line contains a secret that might not be recognized under the corrected key, so it gets no
-	// replacement.
-	if g.Source != "" && g.Source == d.line(line) {
-		l := []rune(g.Source)
-		at := min(g.Column-1, len(l))
-		code, rest := splitComment(string(l[at:]))
-		if right := edit(code); right != "" {
-			g.Right = d.replacementLines(line, string(l[:at])+right+rest)
-		}
-	}
-	d.recordError(g)
-}
-
-// replacePrefixEdit returns an edit for failWithEdit that replaces the prefix old with right.
-func replacePrefixEdit(old, right string) func(string) string {
-	return func(s string) string {
-		if rest, ok := strings.CutPrefix(s, old); ok {
-			return right + rest
-		}
-		return ""
-	}
-}
-
 // fail records an error at n. fix is the advice and may be empty.
-func (d *document) fail(n ast.Node, fix, format string, args ...any) {
+func (d *document) fail(n *yaml.Node, fix, format string, args ...any) {
 	line, col := positionOf(n)
 	d.failAt(line, col, fix, format, args...)
 }
@@ -199,7 +141,7 @@ func (d *document) omitError() bool {
 	return true
 }
 
-func (d *document) warn(n ast.Node, fix, format string, args ...any) {
+func (d *document) warn(n *yaml.Node, fix, format string, args ...any) {
 	line, col := positionOf(n)
 	d.warnAt(line, col, fix, format, args...)
 }
@@ -212,7 +154,7 @@ func (d *document) warnAt(line, col int, fix, format string, args ...any) {
 
 // unsafe records a finding that can lose data, run a service twice or leak a secret. fix must give the line that
 // corrects it. The finding becomes an error only after the whole file has been read, and never in a stored file.
-func (d *document) unsafe(n ast.Node, fix, format string, args ...any) {
+func (d *document) unsafe(n *yaml.Node, fix, format string, args ...any) {
 	line, col := positionOf(n)
 	d.unsafeAt(line, col, fix, format, args...)
 }
@@ -232,15 +174,6 @@ func (d *document) err() error {
 		return &Errors{Diags: []Diag{*d.oversized}}
 	}
 	sortByPosition(d.errs)
-	edits := map[int]int{}
-	for _, g := range d.errs {
-		edits[g.Line] += min(len(g.Right), 1)
-	}
-	for i := range d.errs {
-		if edits[d.errs[i].Line] > 1 {
-			d.errs[i].Right = nil // Each replacement of this line would undo the others.
-		}
-	}
 	return &Errors{Diags: d.errs, More: d.omittedErrs}
 }
 
@@ -249,17 +182,4 @@ func sortByPosition(ds []Diag) {
 		a, b := ds[i], ds[j]
 		return a.Line < b.Line || a.Line == b.Line && a.Column < b.Column
 	})
-}
-
-func positionOf(n ast.Node) (line, col int) {
-	if n == nil {
-		return 1, 1
-	}
-	if m, ok := n.(*ast.MappingNode); ok && !m.IsFlowStyle && len(m.Values) > 0 {
-		n = m.Values[0].Key
-	}
-	if t := n.GetToken(); t != nil && t.Position != nil {
-		return t.Position.Line, t.Position.Column
-	}
-	return 1, 1
 }

@@ -24,7 +24,7 @@ func reservedDevices(g *state.GroupConfig) (devices []string) {
 func (r *clusterReader) coverByDisks(g *state.GroupConfig, i int, devices []string) bool {
 	res := &g.Resources[i]
 	ok, err := kinds.CanCover(*res, g.Resources[:i])
-	(&clusterfile.Entry{File: fileAdapter{r.document}}).FailIfError(r.astNodes["id/"+string(res.ID)], err)
+	(&clusterfile.Entry{File: fileAdapter{r.document}}).FailIfError(r.nodeAt["id/"+string(res.ID)], err)
 	if res.IsDisk() {
 		devices = res.Disks.Devices
 	}
@@ -46,7 +46,7 @@ func (r *clusterReader) checkDiskEntries() {
 		}
 		firstUser := slices.IndexFunc(g.Resources, mayUseDisks)
 		for i, res := range g.Resources {
-			at := r.astNodes["id/"+string(res.ID)]
+			at := r.nodeAt["id/"+string(res.ID)]
 			switch {
 			case g.Parallel && i == firstDisk:
 				r.fail(at, "remove 'parallel' from the group", "group %s is parallel, so its resources would not wait until its disks are reserved", g.Name)
@@ -62,5 +62,5 @@ func (r *clusterReader) checkDiskEntries() {
 }
 
 func (r *clusterReader) failIgnoredCoverage(id ids.Resource) {
-	r.fail(r.astNodes["id/"+string(id)], "remove 'on_fail'", "the failures of %s cannot be ignored, because its health check verifies that the data is protected", id)
+	r.fail(r.nodeAt["id/"+string(id)], "remove 'on_fail'", "the failures of %s cannot be ignored, because its health check verifies that the data is protected", id)
 }

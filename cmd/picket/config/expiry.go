@@ -23,7 +23,7 @@ func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
 			"proof of %s is '%s', but the only valid values are expiry and replication", subject, clip(s))
 		return
 	}
-	r.astNodes["proof/"+string(g)] = f.key
+	r.nodeAt["proof/"+string(g)] = f.key
 	if r.proofs == nil {
 		r.proofs = map[ids.Group]string{}
 	}
@@ -36,7 +36,7 @@ func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
 func (r *clusterReader) applyExpiryProof() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
-		at := r.astNodes["proof/"+string(g.Name)]
+		at := r.nodeAt["proof/"+string(g.Name)]
 		if at == nil || r.rejectProofWithoutPrimary(g) || !g.Proof().NeedsFencing() { // A group that has only clones needs no proof.
 			continue
 		}
@@ -46,7 +46,7 @@ func (r *clusterReader) applyExpiryProof() {
 		for j := range g.Resources {
 			res := &g.Resources[j]
 			if protected && res.IsService() && programNameHasPrefix(res, kernelNFSServers) && !r.declarations[res.ID].mayRunTwice {
-				r.unsafe(r.astNodes["id/"+string(res.ID)],
+				r.unsafe(r.nodeAt["id/"+string(res.ID)],
 					"if all clients mount the virtual IP, add 'may_run_twice: true' to it; otherwise remove 'proof' and configure fencing",
 					"no deadline covers the kernel's NFS server, so %s can serve outdated reads at the own address of a failed node", res.ID)
 			}
@@ -91,7 +91,7 @@ func (r *clusterReader) applyExpiryProof() {
 // the group's expiring virtual IPs.
 func (r *clusterReader) warnIfLeaseOutlastsVIPs(g ids.Group) {
 	t := r.cfg.Timing
-	if at := r.timingASTNodes["lease"]; at != nil && t.Lease > 2*t.AddressLifetime() {
+	if at := r.timingNodeAt["lease"]; at != nil && t.Lease > 2*t.AddressLifetime() {
 		r.warn(at, "to keep them longer, increase 'grant_latency' under 'timing', which delays failover by the same amount",
 			"the lease is %s, but without quorum the virtual IPs of group %s expire within %s", t.Lease, g, t.AddressLifetime())
 	}
@@ -107,13 +107,13 @@ func (r *clusterReader) failUnsafeOverlap(g ids.Group, res *state.ResourceConfig
 	if res.Kind() == state.VolumeGroupKind || res.OCF != nil && programNameHasPrefix(res, []string{"lvm", "iscsi"}) {
 		fix = "use 'disk' and 'lvm' entries as in docs/how-to/shared-storage.md, or " + fix
 	}
-	r.fail(r.astNodes["id/"+string(res.ID)], fix,
+	r.fail(r.nodeAt["id/"+string(res.ID)], fix,
 		"group %s has 'proof: %s', but %s stores data that would be destroyed if it ran on two nodes", g, r.proofs[g], res.ID)
 }
 
 // requirePermissionToRunTwice refuses a service that may run on two nodes, unless that is known or declared to be harmless.
 func (r *clusterReader) requirePermissionToRunTwice(g ids.Group, res *state.ResourceConfig) {
-	switch at, declared := r.astNodes["id/"+string(res.ID)], r.declarations[res.ID]; {
+	switch at, declared := r.nodeAt["id/"+string(res.ID)], r.declarations[res.ID]; {
 	case storesData(res) && (declared.data != dataDisposable || !declared.mayRunTwice):
 		r.unsafe(at, "remove 'proof', configure fencing, and "+storageAdvice(res)+"; if it is only a cache, add 'data: disposable' and 'may_run_twice: true' to it",
 			"group %s has 'proof: %s', but %s stores data that would be destroyed if it ran on two nodes", g, r.proofs[g], res.ID)

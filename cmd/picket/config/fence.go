@@ -6,7 +6,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -89,7 +89,7 @@ func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevi
 		} else {
 			dev.Level = nth
 		}
-		r.astNodes["fence/"+string(node)+"/"+dev.ID] = it
+		r.nodeAt["fence/"+string(node)+"/"+dev.ID] = it
 		out = append(out, dev)
 	}
 	if levels > 0 && levels < len(out) {
@@ -102,7 +102,7 @@ func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevi
 
 // readFenceDevice reads one device from the fence list of the named node. nth is its position among the entries
 // that are not watchdogs, starting at 1. Inline passwords are added to r.secrets.
-func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n ast.Node) (dev state.FenceDevice, hasLevel, ok bool) {
+func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n *yaml.Node) (dev state.FenceDevice, hasLevel, ok bool) {
 	subject, errsBefore := "a fence device of "+string(name), len(r.errs)+r.omittedErrs
 	kind, entryKeys, known := devices.All[0], mappingKeys(n), fenceKeys
 	if i := slices.IndexFunc(devices.All, func(k device.Kind) bool { return slices.Contains(entryKeys, k.Name) }); i >= 0 {

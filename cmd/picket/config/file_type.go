@@ -26,7 +26,7 @@ var distinctiveKeyPattern = lazyregexp.New(`(?m)^(?:[^#\n]*?[\s{,])??["']?(nodes
 
 // DetectFileType returns the type of a configuration file, judging by its keys. The default is [ClusterFile].
 func DetectFileType(data []byte) FileType {
-	text, _ := plaintext.Decode(data)
+	text := plaintext.Decode(data)
 	t := ClusterFile
 	if !strings.Contains(text, "cluster_id") && !strings.Contains(text, "seeds") && !strings.Contains(text, "secret_file") {
 		return t

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
-
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -111,7 +109,7 @@ func (r *clusterReader) readGroup(f field) {
 		case "checks":
 			checks = k
 		case "client_check":
-			g.ClientCheck, r.astNodes["client_check/"+f.name] = r.readClientCheck(subject, k), k.key
+			g.ClientCheck, r.nodeAt["client_check/"+f.name] = r.readClientCheck(subject, k), k.key
 		case "async_nodes":
 			asyncNodes = k
 		case "replay_delay":
@@ -162,7 +160,7 @@ func (r *clusterReader) readGroupNodes(group ids.Group, f field) []ids.Node {
 		r.fail(f.key, "", "%s lists %d nodes, but the maximum is %d", subject, len(items), MaxNodes)
 		return nil
 	}
-	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
+	if len(items) == 0 && (isNull(f.val) || isList(f.val)) {
 		r.fail(f.valueOrKey(), "write "+r.formatAllNodes()+" in order of preference", "%s is empty, so no node can run the group", subject)
 	}
 	var out []ids.Node
@@ -209,7 +207,7 @@ func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 		out = append(out, ids.Group(it.text))
 	}
 	slices.Sort(out)
-	r.astNodes[f.name+"/"+string(g.Name)] = f.key
+	r.nodeAt[f.name+"/"+string(g.Name)] = f.key
 	switch f.name {
 	case "with":
 		g.With = out
@@ -233,6 +231,6 @@ func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 // checkConstraints rejects contradictory constraints between groups.
 func (r *clusterReader) checkConstraints() {
 	if err := state.CheckPolicies(&r.cfg); err != nil {
-		r.fail(r.astNodes[err.Key+"/"+string(err.Group)], "", "%s", err)
+		r.fail(r.nodeAt[err.Key+"/"+string(err.Group)], "", "%s", err)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
@@ -17,12 +17,12 @@ const literalAdvice = "; if it is not a secret, end the line with '" + plaintext
 
 // HasInlineSecrets reports whether a stored configuration contains a secret for which a new file would be refused.
 func HasInlineSecrets(source string) bool {
-	return readCluster("", []byte(source), true, nil).hasInlineSecrets
+	return readCluster(document{file: "", wasInUse: true}, []byte(source)).hasInlineSecrets
 }
 
 // isLiteral reports whether the line of n declares that it is meant as written. A comment cannot follow the lines of a block
 // scalar, so for those it is the line of the key.
-func (d *document) isLiteral(n ast.Node) bool {
+func (d *document) isLiteral(n *yaml.Node) bool {
 	line, _ := positionOf(n)
 	_, found := plaintext.CutLiteralComment(d.line(line))
 	return found
@@ -40,7 +40,7 @@ func (d *document) refuseSecret(line, col int, fix, format string, args ...any) 
 }
 
 // refuseInlineSecrets refuses the apparent secrets in the file, whose whole text is replicated and displayed.
-func (r *clusterReader) refuseInlineSecrets(root ast.Node) {
+func (r *clusterReader) refuseInlineSecrets(root *yaml.Node) {
 	var s Secrets
 	s.collect(r.document, root, nil)
 	for _, v := range slices.CompactFunc(s.Values, func(a, b SecretValue) bool { return a.at == b.at }) {
@@ -99,7 +99,7 @@ var examplePasswordPattern = lazyregexp.New(`^([.xX]+|:?\*\*\*.*|<.*|[A-Z_]+|/.*
 // refuseSecretsInComments refuses comments that contain a secret, such as a setting that was commented out.
 func (d *document) refuseSecretsInComments() {
 	for i, l := range d.lines {
-		_, comment := splitComment(l)
+		comment := l[len(stripUnquotedComment(l)):]
 		if comment == "" || len(l) > maxLineLength {
 			continue
 		}
@@ -135,7 +135,7 @@ var wordBeforeHashPattern = lazyregexp.New(`(\S+)\s+#\S`)
 func (r *clusterReader) refuseCutPasswords() {
 	for _, s := range r.secrets {
 		line := r.line(s.Line)
-		code, _ := splitComment(line)
+		code := stripUnquotedComment(line)
 		m := wordBeforeHashPattern.FindStringSubmatchIndex(line)
 		if m != nil && m[3] <= len(code) && strings.HasSuffix(line[:m[3]], s.Password) {
 			// The finding points to the start of the line, because the column of the '#' would reveal the length of the password.

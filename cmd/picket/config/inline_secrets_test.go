@@ -167,7 +167,7 @@ func TestWhatIsNoSecret(t *testing.T) {
 		"- {systemd: haproxy} # picket join ADDRESS --token-file - --name node2",
 		"- {systemd: haproxy} # password: see the vault, and https://wiki.example.org/5bf66975-d4c7-4bf5-bcc8-b8d8a82ea278",
 	} {
-		if file := fillTemplate("resource", resource); HasInlineSecrets(file) || len(readCluster("", []byte(file), true, nil).errs) > 0 {
+		if file := fillTemplate("resource", resource); HasInlineSecrets(file) || len(readCluster(document{file: "", wasInUse: true}, []byte(file)).errs) > 0 {
 			t.Errorf("%s: %v", resource, parseClusterText(file))
 		}
 	}

@@ -23,7 +23,7 @@ func (r *clusterReader) rejectUnwatchedInterfaces() {
 		return
 	}
 	unwatched := slices.Sorted(maps.Keys(firstUser))[linkmon.MaxInterfaces]
-	r.unsafe(r.astNodes["id/"+string(firstUser[unwatched])], "move this virtual IP to another cluster, or use fewer interfaces",
+	r.unsafe(r.nodeAt["id/"+string(firstUser[unwatched])], "move this virtual IP to another cluster, or use fewer interfaces",
 		"the virtual IPs use %d interfaces, but picket watches only %d, so a group does not move if %s or an interface "+
 			"whose name sorts after it loses its carrier", len(firstUser), linkmon.MaxInterfaces, unwatched)
 }

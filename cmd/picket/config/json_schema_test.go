@@ -42,7 +42,7 @@ func TestJSONSchemaKeys(t *testing.T) {
 	timing, heartbeat := timingKeys(&state.Timing{})
 	parsers := [][]string{
 		topKeys.known, nodeKeys.known, groupKeys.known, connectivityKeys.known, pingKeys.known, monitorKeys.known,
-		append(slices.Collect(maps.Keys(timing)), "profile"), slices.Collect(maps.Keys(heartbeat)), paramsSchema.anyKey.keys,
+		append(slices.Collect(maps.Keys(timing)), "profile"), slices.Collect(maps.Keys(heartbeat)), {"file"},
 		resourceKindNames, append(slices.Clone(deviceKindNames), "watchdog"), {"watchdog"}, watchdogKeys.known,
 		slices.Collect(maps.Keys(alertKinds)), mailKeys.known, webhookKeys.known,
 		nodeFileKeys.known, linkKeys.known, bootstrapFileKeys.known, replicaOfKeys.known,
@@ -134,14 +134,14 @@ func validateYAML(schema *jsonschema.Schema, text string) error {
 func parseAs(fileType FileType, text string) (any, error) {
 	switch fileType {
 	case NodeFile:
-		n, d := readNode("c.yaml", []byte(text), false)
+		n, d := readNode(&document{file: "c.yaml"}, []byte(text))
 		return n, d.err()
 	case BootstrapFile:
 		b, d := readBootstrap("c.yaml", []byte(text), nil)
 		b.Omitted = nil // A default that is written out means the same as one that is omitted.
 		return b, d.err()
 	}
-	r := readCluster("c.yaml", []byte(text), false, nil)
+	r := readCluster(document{file: "c.yaml"}, []byte(text))
 	r.cfg.Source = ""
 	return r.cfg, r.err()
 }
@@ -346,9 +346,7 @@ func TestJSONSchemaAcceptsFiles(t *testing.T) {
 			if strings.Contains(file, "convert") && parseClusterText(string(data)) != nil {
 				continue // The importer reported that this file is incomplete.
 			}
-			if !strings.HasSuffix(file, "good_tab.yaml") { // picket repairs the tabs, but the file is not YAML.
-				check(file, string(data))
-			}
+			check(file, string(data))
 			if c, err := ParseCluster(file, data); err == nil {
 				stored, _, err := ExternalizePasswords(file, c, "/etc/picket")
 				if err != nil {
@@ -379,7 +377,7 @@ func TestJSONSchemaAcceptsFiles(t *testing.T) {
 			block := ""
 			for _, l := range lines[i:] {
 				rest, ok := strings.CutPrefix(l, m[1])
-				if !ok || rest == "" || rest[0] != ' ' && !keyLinePattern.MatchString(rest) {
+				if !ok || rest == "" || rest[0] != ' ' && !linePartsPattern.MatchString(rest) {
 					break
 				}
 				block += rest + "\n"

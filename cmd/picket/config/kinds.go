@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/resources/kind"
@@ -34,8 +34,8 @@ func fromField(f clusterfile.Field) field {
 	return field{name: f.Name, key: toNode(f.Key), val: toNode(f.Val)}
 }
 
-func toNode(p clusterfile.Position) ast.Node {
-	n, _ := p.(ast.Node)
+func toNode(p clusterfile.Position) *yaml.Node {
+	n, _ := p.(*yaml.Node)
 	return n
 }
 
@@ -66,7 +66,7 @@ func (v fileAdapter) Duration(f clusterfile.Field, subject string, def, lo, hi t
 func (v fileAdapter) Interface(f clusterfile.Field) string { return v.readInterfaceName(fromField(f)) }
 
 func (v fileAdapter) Texts(f clusterfile.Field, subject, example, each string) (texts []string) {
-	items := []ast.Node{toNode(f.Val)}
+	items := []*yaml.Node{toNode(f.Val)}
 	if one, ok := scalarText(items[0]); !ok || strings.ContainsAny(one, " ,") {
 		items = v.readList(items[0], subject, example)
 	}
@@ -87,13 +87,7 @@ func (v fileAdapter) Fields(f clusterfile.Field, subject, example string) (list 
 	return list
 }
 
-func (v fileAdapter) IsMapping(f clusterfile.Field) bool {
-	switch f.Val.(type) {
-	case *ast.MappingNode, *ast.MappingValueNode:
-		return true
-	}
-	return false
-}
+func (v fileAdapter) IsMapping(f clusterfile.Field) bool { return isMapping(toNode(f.Val)) }
 
 func (v fileAdapter) Known(f clusterfile.Field, subject string, known ...string) bool {
 	return v.checkKey(fromField(f), subject, keySet{known: known})
@@ -101,7 +95,7 @@ func (v fileAdapter) Known(f clusterfile.Field, subject string, known ...string)
 
 // newKindEntry wraps a list entry for the package that implements its kind. That package iterates over the
 // fields whose keys are in own, and during the iteration every other field is passed to other.
-func (r *clusterReader) newKindEntry(subject string, n ast.Node, all []field, own []string,
+func (r *clusterReader) newKindEntry(subject string, n *yaml.Node, all []field, own []string,
 	other func(field)) *clusterfile.Entry {
 	errsBefore := len(r.errs) + r.omittedErrs
 	return &clusterfile.Entry{
@@ -112,18 +106,15 @@ func (r *clusterReader) newKindEntry(subject string, n ast.Node, all []field, ow
 		Bad:    func() bool { return len(r.errs)+r.omittedErrs > errsBefore },
 		Int:    func(f clusterfile.Field, what string, lo, hi int) int { return r.readInt(fromField(f), what, lo, hi) },
 		IsList: func(f clusterfile.Field) bool {
-			return describeValue(toNode(f.Val)) == "a list" || isMeantAsList(toNode(f.Val))
+			return isList(toNode(f.Val)) || isMeantAsList(toNode(f.Val))
 		},
 		Arguments: func(f clusterfile.Field, what, example, each string) ([]string, []int) {
 			return r.readArguments(toNode(f.Val), what, example, each)
 		},
 		IsLiteral: func(at clusterfile.Position) bool { return r.isLiteral(toNode(at)) },
 		RawText: func(f clusterfile.Field, what, example string) (string, bool) {
-			switch v := f.Val.(type) {
-			case *ast.StringNode:
-				return v.Value, true
-			case *ast.LiteralNode:
-				return v.Value.Value, true
+			if n := toNode(f.Val); isScalar(n) {
+				return n.Value, true
 			}
 			return r.readText(fromField(f), what, example)
 		},
@@ -152,7 +143,7 @@ func (r *clusterReader) crossCheckResourceKinds() {
 	for _, g := range r.cfg.Groups {
 		for i := range g.Resources {
 			c := &g.Resources[i]
-			all[c.Kind()] = append(all[c.Kind()], kind.Member{Group: g.Name, Conf: c, At: r.astNodes["id/"+string(c.ID)]})
+			all[c.Kind()] = append(all[c.Kind()], kind.Member{Group: g.Name, Conf: c, At: r.nodeAt["id/"+string(c.ID)]})
 		}
 	}
 	for _, k := range kinds.All {
@@ -162,7 +153,7 @@ func (r *clusterReader) crossCheckResourceKinds() {
 	}
 	for _, m := range all[postgresql.Kind.Name] {
 		for _, unit := range postgresql.Units(*m.Conf) {
-			if at := r.astNodes["id/systemd:"+unit]; at != nil {
+			if at := r.nodeAt["id/systemd:"+unit]; at != nil {
 				r.fail(at, "remove this entry, because picket starts the server itself", "%s would start and stop the server of %s", unit, m.Conf.ID)
 			}
 		}

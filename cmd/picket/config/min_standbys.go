@@ -8,7 +8,7 @@ import (
 
 // checkMinStandbys checks a resource's min_standbys against the size of its group, and records a waiver of the default.
 func (r *clusterReader) checkMinStandbys(g *state.GroupConfig, res *state.ResourceConfig) {
-	at := r.astNodes["id/"+string(res.ID)]
+	at := r.nodeAt["id/"+string(res.ID)]
 	isStated := slices.Contains(mappingKeys(at), "min_standbys")
 	switch {
 	case res.MinStandbys > 0 && res.MinStandbys >= len(g.Nodes):

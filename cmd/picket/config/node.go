@@ -116,9 +116,8 @@ func ReadNode(path string) (Node, error) {
 		return Node{}, fmt.Errorf("cannot read the node configuration: %w", err)
 	}
 	n, err := ParseNode(path, data)
-	if IsTemplateError(err) {
-		// Older versions accepted an interface named {{nic}}, and an upgrade must not keep the daemon from starting.
-		if n, d := readNode(path, data, true); len(d.errs) == 0 {
+	if err != nil {
+		if n, ok := readNodeInUse(path, data); ok {
 			return n, nil
 		}
 	}
@@ -128,23 +127,17 @@ func ReadNode(path string) (Node, error) {
 // ParseNode parses a node configuration. name identifies the file in messages. If the file is invalid, the
 // error is an [*Errors] with all findings.
 func ParseNode(name string, data []byte) (Node, error) {
-	n, d := readNode(name, data, false)
+	n, d := readNode(&document{file: name}, data)
 	if len(d.errs) > 0 {
-		read := func(text string) *document { _, reread := readNode(name, []byte(text), false); return reread }
-		d.replaceWithLayoutErrors(nodeFileSchema, read)
-		d.withdrawInvalidCorrections(read)
 		return Node{}, d.err()
 	}
 	return n, nil
 }
 
 // readNode parses a node configuration and returns it together with the document, which holds any errors.
-func readNode(name string, data []byte, wasInUse bool) (Node, *document) {
-	d := &document{file: name, isNodeFile: true, wasInUse: wasInUse}
-	_, root := d.parse(data, MaxNodeFile, func(text string) (any, error) {
-		n, try := readNode(name, []byte(text), wasInUse)
-		return n, try.err()
-	})
+func readNode(d *document, data []byte) (Node, *document) {
+	d.isNodeFile = true
+	_, root := d.parse(data, MaxNodeFile)
 	if len(d.errs) > 0 {
 		return Node{}, d
 	}

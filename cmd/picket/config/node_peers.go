@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 )
@@ -16,7 +16,7 @@ const maxPeers = 64
 // readPeers reads the key "peers" of the node configuration, whose value is one address or a list of them.
 func (d *document) readPeers(f field) []netip.Addr {
 	const example = "the address of another node, such as 192.168.60.12"
-	items := []ast.Node{f.val}
+	items := []*yaml.Node{f.val}
 	if _, single := scalarText(f.val); !single || isNull(f.val) {
 		items = d.readList(f.val, "peers", example)
 	}

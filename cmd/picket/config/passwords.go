@@ -37,7 +37,7 @@ func (p PasswordFile) GoString() string { return p.Path }
 // absolute path. "-P" becomes "-f PATH", and a key such as "password" becomes "password_file". It returns the
 // rewritten configuration and the files that the caller must create; it writes nothing itself.
 //
-// Externalise parses the rewritten text and verifies that it differs from c only in where the passwords are
+// It parses the rewritten text and verifies that it differs from c only in where the passwords are
 // stored. If it cannot rewrite the text safely, the error explains what to change by hand.
 func ExternalizePasswords(name string, c Cluster, dir string) (Cluster, []PasswordFile, error) {
 	if len(c.Secrets) == 0 {

@@ -14,7 +14,7 @@ func (r *clusterReader) checkPoolsLast(g *state.GroupConfig) {
 		return
 	}
 	pool := g.Resources[first].ID
-	at := r.astNodes["id/"+string(pool)]
+	at := r.nodeAt["id/"+string(pool)]
 	later := slices.IndexFunc(g.Resources[first:], func(res state.ResourceConfig) bool {
 		return !res.PausesClients() && !res.IsCheck() && !res.RunsEverywhere()
 	})

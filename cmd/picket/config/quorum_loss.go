@@ -15,7 +15,7 @@ func (r *clusterReader) readOnQuorumLoss(subject string, g ids.Group, f field) b
 	if ok && s != quorumLossStop && s != quorumLossKeep {
 		r.fail(f.val, "use "+words, "on_quorum_loss of %s has the invalid value '%s'", subject, clip(s))
 	}
-	r.astNodes["on_quorum_loss/"+string(g)] = f.key
+	r.nodeAt["on_quorum_loss/"+string(g)] = f.key
 	return s == quorumLossKeep
 }
 
@@ -27,7 +27,7 @@ func (r *clusterReader) rejectUnsafeKeep() {
 			continue
 		}
 		if why, fix := r.cfg.KeepObstacle(g); why != "" {
-			r.fail(r.astNodes["on_quorum_loss/"+string(g.Name)], fix, "group %s cannot keep running without quorum: %s", g.Name, why)
+			r.fail(r.nodeAt["on_quorum_loss/"+string(g.Name)], fix, "group %s cannot keep running without quorum: %s", g.Name, why)
 		}
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
+// dashCharacters are the hyphen and the characters that a word processor puts in its place.
+const dashCharacters = "\\-\u2010-\u2014\u2212"
+
 // passwordOptionPattern matches the -P option of ipmitool and the rest of the line. All of it is redacted,
 // because a quoted password may contain spaces.
 var passwordOptionPattern = lazyregexp.New(`(^|[^A-Za-z0-9])[` + dashCharacters + `]P.*`)
@@ -63,9 +66,6 @@ func (d *document) maskQuotedSecrets(list []Diag) {
 				before := line[max(len(strings.TrimRight(line[:at], " "))-1, 0):at]
 				mask := strings.NewReplacer(before+s.Text, before+"***", "-"+s.Text, "-***")
 				g.Text, g.Fix = mask.Replace(g.Text), mask.Replace(g.Fix)
-				if right := strings.Join(g.Right, "\n"); mask.Replace(right) != right {
-					g.Right = nil
-				}
 			}
 		}
 	}

@@ -31,7 +31,7 @@ func (r *clusterReader) readReplicaOf(group string, f field) *state.ReplicaOf {
 	of := &state.ReplicaOf{}
 	readSource := func(f field) {
 		if s, ok := r.readText(f, subject, "the name of the database's group"); ok && r.checkName(f.val, subject+": ", "group name", s) {
-			of.Group, r.astNodes["replica_of/"+group] = ids.Group(s), f.val
+			of.Group, r.nodeAt["replica_of/"+group] = ids.Group(s), f.val
 		}
 	}
 	var fields []field
@@ -48,7 +48,7 @@ func (r *clusterReader) readReplicaOf(group string, f field) *state.ReplicaOf {
 		case "group":
 			readSource(k)
 		case "max_lag":
-			of.MaxLag, r.astNodes["max_lag/"+group] = r.readMaxLag(k, what), k.key
+			of.MaxLag, r.nodeAt["max_lag/"+group] = r.readMaxLag(k, what), k.key
 		case "spread":
 			of.Spread = r.readBool(k, what)
 		case "fallback":
@@ -88,7 +88,7 @@ func (r *clusterReader) checkReplicaOf(g *state.GroupConfig) {
 	if of == nil {
 		return
 	}
-	at, source := r.astNodes["replica_of/"+string(g.Name)], r.cfg.Group(of.Group)
+	at, source := r.nodeAt["replica_of/"+string(g.Name)], r.cfg.Group(of.Group)
 	if source == nil {
 		var known []string
 		for i := range r.cfg.Groups {
@@ -96,7 +96,7 @@ func (r *clusterReader) checkReplicaOf(g *state.GroupConfig) {
 				known = append(known, string(o.Name))
 			}
 		}
-		r.failMisspelled(at, "name", string(of.Group), known, "name the group that has the database",
+		r.failMisspelled(at, string(of.Group), known, "name the group that has the database",
 			"group %s follows a replica of '%s', which is not defined under 'groups:'", g.Name, of.Group)
 		return
 	}
@@ -110,13 +110,13 @@ func (r *clusterReader) checkReplicaOf(g *state.GroupConfig) {
 		r.fail(at, "to keep the group off the primary, replace 'replica_of' with 'apart: "+string(of.Group)+"'",
 			"group %s follows a replica of %s, but a DRBD secondary cannot be read", g.Name, of.Group)
 	case unmeasured >= 0 && of.MaxLag != 0:
-		r.fail(r.astNodes["max_lag/"+string(g.Name)], "remove 'max_lag' to accept every working replica",
+		r.fail(r.nodeAt["max_lag/"+string(g.Name)], "remove 'max_lag' to accept every working replica",
 			"max_lag of group %s cannot be enforced, because %s does not report its lag", g.Name, source.Resources[unmeasured].ID)
 	case unmeasured < 0 && of.MaxLag == 0:
 		of.MaxLag = defaultMaxLag
 	}
 	if slices.Contains(g.After, of.Group) {
-		r.warn(r.astNodes["after/"+string(g.Name)], "take it out of 'after'; the group waits for a replica anyway",
+		r.warn(r.nodeAt["after/"+string(g.Name)], "take it out of 'after'; the group waits for a replica anyway",
 			"group %s starts after %s, so it stops during every switchover and failover", g.Name, of.Group)
 	}
 	if len(source.Nodes) <= 2 && !of.Fallback {

@@ -72,7 +72,7 @@ func (r *clusterReader) checkReplicatedResources() {
 			}
 			r.checkMinStandbys(g, &res)
 			if count++; count == state.MaxReplicas+1 {
-				r.fail(r.astNodes["id/"+string(res.ID)], "let systemd run the services that no group needs, or split the cluster in two",
+				r.fail(r.nodeAt["id/"+string(res.ID)], "let systemd run the services that no group needs, or split the cluster in two",
 					"more than %d resources are replicated, cloned or followed", state.MaxReplicas)
 			}
 		}
@@ -112,7 +112,7 @@ func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 		return
 	}
 	promoted, other := g.Resources[first].ID, g.Resources[plain].ID
-	at := r.astNodes["id/"+string(promoted)]
+	at := r.nodeAt["id/"+string(promoted)]
 	onDRBD := func(res state.ResourceConfig) bool { return strings.HasPrefix(res.Device(), "/dev/drbd") }
 	// The standbys of pgsql and pgsqlms connect to the virtual IP, and must catch up during a demotion.
 	needsAddress := programNameHasPrefix(&g.Resources[first], []string{"pgsql"})
@@ -132,7 +132,7 @@ func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 // checkBesideConstraints checks that each group in g's "beside" list exists, has clones, and runs on all of g's
 // nodes.
 func (r *clusterReader) checkBesideConstraints(g *state.GroupConfig) {
-	at := r.astNodes["beside/"+string(g.Name)]
+	at := r.nodeAt["beside/"+string(g.Name)]
 	for _, name := range g.Beside {
 		switch o := r.cfg.Group(name); {
 		case o == nil:

@@ -17,7 +17,7 @@ func standbysCanFence(res state.ResourceConfig) bool {
 // applyReplicationProof applies the "proof" key of g to a promoted resource. It rejects the key unless every write of
 // the resource waits for standbys that can detach.
 func (r *clusterReader) applyReplicationProof(g *state.GroupConfig, res *state.ResourceConfig) {
-	at, proof := r.astNodes["proof/"+string(g.Name)], r.proofs[g.Name]
+	at, proof := r.nodeAt["proof/"+string(g.Name)], r.proofs[g.Name]
 	switch k, _ := kinds.Lookup(res.Kind()); {
 	case !k.Detaches:
 		r.fail(at, "remove the line, because the old primary must be fenced",
@@ -45,7 +45,7 @@ func (r *clusterReader) rejectProofWithoutPrimary(g *state.GroupConfig) bool {
 	if r.proofs[g.Name] != proofReplication || slices.ContainsFunc(g.Resources, isPromoted) {
 		return false
 	}
-	r.fail(r.astNodes["proof/"+string(g.Name)], "write 'proof: expiry' for a group that stores no data, or remove the line",
+	r.fail(r.nodeAt["proof/"+string(g.Name)], "write 'proof: expiry' for a group that stores no data, or remove the line",
 		"group %s has 'proof: replication', but no postgresql resource or drbd resource", g.Name)
 	return true
 }
@@ -67,7 +67,7 @@ func (r *clusterReader) coverByDRBD(g *state.GroupConfig, i int) bool {
 		return false
 	}
 	res.Disks.Replicated = true
-	switch at := r.astNodes["id/"+string(res.ID)]; {
+	switch at := r.nodeAt["id/"+string(res.ID)]; {
 	case res.IsStorage() && !strings.HasPrefix(res.Device(), "/dev/drbd"):
 		r.fail(at, "use a file system on a device such as /dev/drbd0, or remove 'proof' from the group and configure fencing",
 			"%s is not a file system directly on a DRBD device, so 'proof: replication' does not protect it", res.ID)

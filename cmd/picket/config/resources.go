@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
@@ -26,7 +26,7 @@ func (r *clusterReader) readResources(subject string, f field) []state.ResourceC
 		r.fail(f.key, "", "%s lists %d resources, but the maximum is %d", subject, len(items), MaxResources)
 		return nil
 	}
-	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
+	if len(items) == 0 && (isNull(f.val) || isList(f.val)) {
 		r.fail(f.valueOrKey(), "write an entry such as "+ipResourceExample, "%s has no resources", subject)
 	}
 	if r.totalResources += len(items); r.totalResources > r.maxTotalResources {
@@ -38,12 +38,12 @@ func (r *clusterReader) readResources(subject string, f field) []state.ResourceC
 			if name, hasArguments := redact.WithoutArguments(res.ID); hasArguments {
 				r.names[string(res.ID)] = name
 			}
-			if first := r.astNodes["id/"+string(res.ID)]; first != nil {
+			if first := r.nodeAt["id/"+string(res.ID)]; first != nil {
 				line, _ := positionOf(first)
 				r.fail(it, "a resource can appear only once, in one group", "resource %s appears twice (first on line %d)", res.ID, line)
 				continue
 			}
-			r.astNodes["id/"+string(res.ID)] = it
+			r.nodeAt["id/"+string(res.ID)] = it
 			out = append(out, res)
 		}
 	}
@@ -62,7 +62,7 @@ func keysOfResource(present []string) []string {
 
 // readResource reads one entry of a "resources" list and reports whether it is valid. It handles the common
 // keys itself and passes the others to the package that implements the resource's kind.
-func (r *clusterReader) readResource(subject string, n ast.Node) (state.ResourceConfig, bool) {
+func (r *clusterReader) readResource(subject string, n *yaml.Node) (state.ResourceConfig, bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
 	var res state.ResourceConfig
 	var kindFields []field
@@ -75,7 +75,7 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 		known.fallbackAdvice = "if it is a parameter of the agent, move it under 'params:'"
 	}
 	if s, _ := scalarText(n); strings.HasSuffix(s, ".service") && !strings.ContainsAny(s, " :=;") {
-		r.failWithEdit(n, replacePrefixEdit(s, "systemd: "+s), adviceToWrite("systemd", s), "%s does not specify its kind", subject)
+		r.fail(n, adviceToWrite("systemd", s), "%s does not specify its kind", subject)
 		return res, false
 	}
 	fields := r.readMapping(n, subject, ipResourceExample+" or "+filesystemResourceExample)
@@ -95,7 +95,7 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 					mixed = true
 				}
 				kind = f.name
-				if s, ok := f.val.(*ast.SequenceNode); ok && len(s.Values) > 1 && kind != state.PoolKind { // Pools are paused together.
+				if isList(f.val) && len(f.val.Content) > 1 && kind != state.PoolKind { // Pools are paused together.
 					r.fail(f.val, "write a separate entry for each", "%s accepts only one '%s'", subject, kind)
 					mixed = true
 				}
@@ -149,9 +149,9 @@ func (r *clusterReader) rejectMisusedFilesystemKey(fields []field) bool {
 	case j < 0:
 		r.fail(fields[i].val, adviceToWrite(meantKey, value)+" and the mount point, such as 'filesystem: /webdata'", "%s", problem)
 	default:
-		r.failWithEdit(fields[i].key, replacePrefixEdit("filesystem", meantKey), adviceToWrite(meantKey, value), "%s", problem)
+		r.fail(fields[i].key, adviceToWrite(meantKey, value), "%s", problem)
 		mount, _ := scalarText(fields[j].val)
-		r.failWithEdit(fields[j].key, replacePrefixEdit(fields[j].name, "filesystem"), adviceToWrite("filesystem", mount),
+		r.fail(fields[j].key, adviceToWrite("filesystem", mount),
 			"'%s' is not a key of a file system", fields[j].name)
 	}
 	return true

@@ -3,7 +3,7 @@ package config
 import (
 	"slices"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
@@ -29,7 +29,7 @@ type SecretValue struct {
 	// Address is true if Text is a webhook URL, in which only the path or the query is secret.
 	Address bool
 
-	at ast.Node
+	at *yaml.Node
 	// element is the position of the value in its list, starting at 1, or 0 if it is not in a list.
 	element int
 }
@@ -42,10 +42,13 @@ var ipmiPasswordFilePattern = lazyregexp.New(`(?:^|\s)-f\s*(?:["'](/[^"']+)|(/\S
 // of resources or devices.
 func FindSecrets(text string) (s Secrets) {
 	_, s.Files = redact.FindByPattern(text) // This also finds the files that comments mention.
-	d := &document{}
-	if _, root := d.parse([]byte(text), state.MaxConfigSource, func(string) (any, error) { return nil, nil }); root != nil {
-		s.collect(d, root, nil)
+	d := &document{wasInUse: true}
+	_, root := d.parse([]byte(text), state.MaxConfigSource)
+	if root == nil {
+		d = &document{wasInUse: true, isLenient: true}
+		_, root = d.parse([]byte(text), state.MaxConfigSource)
 	}
+	s.collect(d, root, nil)
 	if c, err := ParseStoredCluster("", []byte(text)); err == nil {
 		for _, n := range c.Config.Nodes {
 			for _, f := range n.Fence {
@@ -64,24 +67,21 @@ func FindSecrets(text string) (s Secrets) {
 }
 
 // collect adds the secrets in the subtree n to s. keys is the path of keys that leads to n.
-func (s *Secrets) collect(d *document, n ast.Node, keys []string) {
-	switch n := n.(type) {
-	case *ast.MappingNode, *ast.MappingValueNode:
+func (s *Secrets) collect(d *document, n *yaml.Node, keys []string) {
+	switch {
+	case isMapping(n):
 		for _, f := range d.readMapping(n, "", "") {
 			s.collect(d, f.val, append(slices.Clone(keys), f.name))
 		}
-	case *ast.SequenceNode:
-		s.collectList(d, n.Values, keys)
-	case *ast.LiteralNode:
-		s.collectScalar(n, keys, n.Value.Value)
-	default:
-		text, _ := scalarText(n)
-		s.collectScalar(n, keys, text)
+	case isList(n):
+		s.collectList(d, n.Content, keys)
+	case !isNull(n):
+		s.collectScalar(n, keys, n.Value)
 	}
 }
 
 // collectList reads the texts in a list as one command line, because an option and its value are separate arguments.
-func (s *Secrets) collectList(d *document, items []ast.Node, keys []string) {
+func (s *Secrets) collectList(d *document, items []*yaml.Node, keys []string) {
 	if len(keys) == 0 {
 		keys = []string{""} // The whole file is a list.
 	}
@@ -107,7 +107,7 @@ func isFileKey(keys []string) bool {
 		(keys[n-3] == "params" || keys[n-3] == "headers" || slices.Contains([]string{"args", "command", "to"}, keys[n-2]))
 }
 
-func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
+func (s *Secrets) collectScalar(n *yaml.Node, keys []string, text string) {
 	if len(keys) == 0 || text == "" {
 		return
 	}

@@ -17,7 +17,7 @@ const (
 func (r *clusterReader) readDeadlineCovers(subject string, g ids.Group, f field) {
 	switch s, ok := r.readText(f, "deadline_covers of "+subject, coversServices); {
 	case s == coversServices, s == coversAddresses:
-		r.astNodes["deadline_covers/"+s+"/"+string(g)] = f.key
+		r.nodeAt["deadline_covers/"+s+"/"+string(g)] = f.key
 	case ok:
 		r.fail(f.val, "use "+coversServices, "deadline_covers of %s has the invalid value '%s'", subject, clip(s))
 	}
@@ -30,10 +30,10 @@ func (r *clusterReader) applyServiceDeadline(g *state.GroupConfig) {
 	hasProcesses := func(res state.ResourceConfig) bool {
 		return res.IsService() && res.Disks == nil && !isDRBD(res) && !programNameHasPrefix(&res, kernelNFSPrograms)
 	}
-	if !slices.ContainsFunc(g.Resources, hasProcesses) && r.astNodes[key(coversServices)] == nil {
+	if !slices.ContainsFunc(g.Resources, hasProcesses) && r.nodeAt[key(coversServices)] == nil {
 		return
 	}
-	if at := r.astNodes[key(coversAddresses)]; at != nil {
+	if at := r.nodeAt[key(coversAddresses)]; at != nil {
 		r.unsafe(at, "remove the line", "with 'deadline_covers: addresses', the services of group %s keep serving clients on a failed node", g.Name)
 		return
 	}

@@ -1,7 +1,10 @@
 package config
 
 import (
+	"fmt"
 	"strings"
+
+	"go.yaml.in/yaml/v4"
 )
 
 // closestWord returns the word in known that is most similar to got, or "" if none is close enough to suggest.
@@ -44,4 +47,23 @@ func editDistance(a, b string, limit int) int {
 		}
 	}
 	return rows[(len(a)+1)%3][len(b)]
+}
+
+const didYouMean = "did you mean '%s'?"
+
+// failMisspelled records an error for a word that is not in known. The advice proposes the closest known word,
+// or is fix if no word is close enough.
+func (d *document) failMisspelled(n *yaml.Node, word string, known []string, fix, format string, args ...any) {
+	if intended := closestWord(word, known); intended != "" {
+		fix = fmt.Sprintf(didYouMean, intended)
+	}
+	d.fail(n, fix, format, args...)
+}
+
+// joinWithOr formats words as "a, b or c".
+func joinWithOr(words []string) string {
+	if len(words) < 2 {
+		return strings.Join(words, "")
+	}
+	return strings.Join(words[:len(words)-1], ", ") + " or " + words[len(words)-1]
 }

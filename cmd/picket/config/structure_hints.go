@@ -5,24 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/fencing/devices"
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// isNotSinglePair reports whether a list entry is anything other than one key-value pair without braces.
-func isNotSinglePair(n ast.Node) bool { return isFlowMapping(n) || len(mappingPairs(n)) != 1 }
-
-// isMeantAsMapping reports whether n is a list in brackets that holds only keys with their values.
-func isMeantAsMapping(n ast.Node) bool {
-	s, ok := n.(*ast.SequenceNode)
-	return ok && s.IsFlowStyle && len(s.Values) > 0 && !slices.ContainsFunc(s.Values, isNotSinglePair)
-}
-
 // isMeantAsList reports whether n is a mapping in braces that was probably meant as a list, because it holds
 // only words without values or only several complete entries.
-func isMeantAsList(n ast.Node) bool {
+func isMeantAsList(n *yaml.Node) bool {
 	words, heads := 0, 0
 	for _, p := range mappingPairs(n) {
 		switch key, _ := scalarText(p.Key); {
@@ -35,35 +26,24 @@ func isMeantAsList(n ast.Node) bool {
 	return isFlowMapping(n) && (words > 0 && words == len(mappingPairs(n)) || heads > 1 && heads == len(mappingPairs(n)))
 }
 
-// replaceBracketsEdit returns an edit for failWithEdit that replaces the brackets around a value with pair,
-// such as "[]". The edit applies only if the value ends on the same line.
-func replaceBracketsEdit(pair string) func(string) string {
-	return func(s string) string {
-		for i := 1; i < len(s); i++ {
-			if strings.ContainsAny(s[i:i+1], "]}") && countOpenBrackets(s[:i+1]) == 0 {
-				return pair[:1] + s[1:i] + pair[1:] + s[i+1:]
-			}
-		}
+// adviceForList returns the advice for a list where a mapping is required, or "" if it has none or n is no list.
+func adviceForList(n *yaml.Node) string {
+	if !isList(n) {
 		return ""
 	}
-}
-
-// adviceForNamedList returns the advice for a list of named items where a mapping keyed by name is required. It
-// returns "" for any other node.
-func adviceForNamedList(n ast.Node) string {
-	s, ok := n.(*ast.SequenceNode)
-	if !ok || len(s.Values) == 0 {
+	if len(n.Content) == 0 {
+		return "write {}"
+	}
+	own := mappingPairs(n.Content[0])
+	if len(own) == 0 || isFlowMapping(n.Content[0]) {
 		return ""
 	}
-	own := mappingPairs(s.Values[0])
-	if len(own) == 0 || isFlowMapping(s.Values[0]) {
-		return ""
-	}
-	name, text := scalarText(own[0].Value)
+	key, _ := scalarText(own[0].Key)
+	name, isText := scalarText(own[0].Value)
 	switch {
-	case len(own) == 1 && mappingKeys(own[0].Value) != nil:
+	case len(own) == 1 && isMapping(own[0].Value):
 		return "replace each dash with a space"
-	case text && slices.Equal(mappingKeys(own[0]), []string{"name"}):
+	case isText && key == "name":
 		return fmt.Sprintf("write '%s:' instead of '- name: %s', and change the other entries in the same way", clip(name), clip(name))
 	}
 	return ""
@@ -71,7 +51,7 @@ func adviceForNamedList(n ast.Node) string {
 
 // guessKindFromKeys returns "group" or "node" if the keys of the mapping n identify it as one, and ""
 // otherwise.
-func guessKindFromKeys(n ast.Node) string {
+func guessKindFromKeys(n *yaml.Node) string {
 	own := mappingKeys(n)
 	switch {
 	case slices.Contains(own, "resources"):
@@ -89,7 +69,7 @@ func isKindKey(key string) bool {
 
 // rejectNamedEntry records an error if a list entry is nested under a name, as resources are in other programs,
 // and reports whether it did so.
-func (d *document) rejectNamedEntry(entry ast.Node) (rejected bool) {
+func (d *document) rejectNamedEntry(entry *yaml.Node) (rejected bool) {
 	if slices.ContainsFunc(mappingKeys(entry), func(key string) bool { return isKindKey(key) || isCheckKind(key) }) {
 		return false
 	}
@@ -98,11 +78,11 @@ func (d *document) rejectNamedEntry(entry ast.Node) (rejected bool) {
 		if misplacedKeyAdvice[name] != "" || isFlowMapping(entry) || !slices.ContainsFunc(mappingKeys(p.Value), isKindKey) {
 			continue
 		}
-		fix, right := "replace the name and its colon with '-'", "-"
+		fix := "replace the name and its colon with '-'"
 		if line, _ := positionOf(p.Key); strings.HasPrefix(strings.TrimSpace(d.line(line)), "-") {
-			fix, right = "delete the name and its colon", " "
+			fix = "delete the name and its colon"
 		}
-		d.failWithEdit(p.Key, replacePrefixEdit(name+":", right), fix, "'%s' looks like a name, but the entries of this list have no names", redactAndClip(name))
+		d.fail(p.Key, fix, "'%s' looks like a name, but the entries of this list have no names", redactAndClip(name))
 		rejected = true
 	}
 	return rejected
@@ -110,19 +90,15 @@ func (d *document) rejectNamedEntry(entry ast.Node) (rejected bool) {
 
 // rejectStrayEntries records an error for each list entry that has a name, or that continues the previous entry
 // and should have no dash. It returns the remaining entries.
-func (d *document) rejectStrayEntries(items []ast.Node) []ast.Node {
-	var out []ast.Node
+func (d *document) rejectStrayEntries(items []*yaml.Node) []*yaml.Node {
+	var out []*yaml.Node
 	for _, it := range items {
 		if d.rejectNamedEntry(it) {
 			continue
 		}
 		above := len(out) - 1
 		if own := mappingKeys(it); above >= 0 && !isFlowMapping(it) && !isFlowMapping(out[above]) && canContinueEntry(own, mappingKeys(out[above])) {
-			fix := "replace its dash with a space"
-			if line, _ := positionOf(it); !strings.HasPrefix(strings.TrimSpace(d.line(line)), "-") {
-				fix = "enclose both in one pair of braces"
-			}
-			d.fail(it, fix, "'%s' starts a new entry, but belongs to the previous one", own[0])
+			d.fail(it, "replace its dash with a space", "'%s' starts a new entry, but belongs to the previous one", own[0])
 			out = out[:above] // Drop the previous entry too, so that the keys split from it are not reported as missing.
 			continue
 		}
@@ -150,4 +126,16 @@ func canContinueEntry(own, above []string) bool {
 		})
 	}
 	return false
+}
+
+// adviceToWrite returns advice to write "key: value". The advice omits the value if it is long or may be a
+// secret.
+func adviceToWrite(key, value string) string {
+	if s := strings.TrimSpace(key + ": " + value); clip(s) == s && redactLine(s, "") == s {
+		return "write '" + s + "'"
+	}
+	if strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "'") {
+		return "enclose the whole value in quotes"
+	}
+	return "write '" + key + ": ' before the value"
 }

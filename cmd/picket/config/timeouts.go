@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -146,7 +146,7 @@ func RemoveKillMargin(d time.Duration) time.Duration { return d - min(d/4, maxKi
 //
 // A derived stop timeout is also at least twice the longest health check timeout, because nodes that do not
 // support log format 8 reject a shorter one.
-func (r *clusterReader) deriveGroupTimeouts(at ast.Node, g *state.GroupConfig, seen map[string]bool) {
+func (r *clusterReader) deriveGroupTimeouts(at *yaml.Node, g *state.GroupConfig, seen map[string]bool) {
 	add := func(sum *time.Duration, d time.Duration) {
 		if g.Parallel {
 			*sum = max(*sum, d)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -25,8 +25,8 @@ func (r *clusterReader) readTiming(top map[string]field) {
 	t, hasTiming := top["timing"]
 	h, hasHeartbeat := top["heartbeat"]
 	profile, fields := "default", []field(nil)
-	at := map[string]ast.Node{}
-	r.timingASTNodes = at
+	at := map[string]*yaml.Node{}
+	r.timingNodeAt = at
 	errsBefore := len(r.errs)
 	if hasTiming {
 		at[""] = t.key
@@ -44,7 +44,7 @@ func (r *clusterReader) readTiming(top map[string]field) {
 	}
 	base, err := state.Profile(profile)
 	if err != nil {
-		r.failMisspelled(at["profile"], "value", profile, state.Profiles, "", "unknown timing profile '%s': use %s", clip(profile), state.ProfileNames)
+		r.failMisspelled(at["profile"], profile, state.Profiles, "", "unknown timing profile '%s': use %s", clip(profile), state.ProfileNames)
 		base, _ = state.Profile("default")
 	}
 	r.cfg.Timing = base
@@ -67,7 +67,7 @@ func (r *clusterReader) readTiming(top map[string]field) {
 
 // readDurations stores the value of each field through the matching pointer in m, and records its syntax node
 // in at.
-func (r *clusterReader) readDurations(fields []field, subject string, m map[string]*time.Duration, at map[string]ast.Node) {
+func (r *clusterReader) readDurations(fields []field, subject string, m map[string]*time.Duration, at map[string]*yaml.Node) {
 	names := []string{"profile"}
 	if subject == "heartbeat" {
 		names = nil
@@ -99,7 +99,7 @@ func (r *clusterReader) readDurations(fields []field, subject string, m map[stri
 // findNodeForTimingError chooses the syntax node at which to report msg, an error about inconsistent durations. at
 // holds the nodes of the keys that the file specifies. The function prefers a value whose key msg mentions,
 // then any other value, and then the section itself.
-func findNodeForTimingError(msg string, at map[string]ast.Node) ast.Node {
+func findNodeForTimingError(msg string, at map[string]*yaml.Node) *yaml.Node {
 	spaced := strings.ReplaceAll(msg, "_", " ")
 	var names []string
 	for n := range at {

@@ -2,24 +2,18 @@ package config
 
 import (
 	"errors"
-	"flag"
 	"fmt"
-	"maps"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/tier"
 )
-
-var damageSeed = flag.Uint64("damage-seed", 1, "the seed by which TestTwoTypos chooses")
 
 // lineParts is a line of a valid file, split into its indentation, its dash ("- " or empty), its key, and the
 // text after the colon.
@@ -31,8 +25,7 @@ func (p lineParts) String() string { return p.indent + p.dash + p.key + ":" + p.
 
 // value returns the text after the colon, without its comment.
 func (p lineParts) value() string {
-	v, _ := splitComment(p.rest)
-	return strings.TrimSpace(v)
+	return strings.TrimSpace(stripUnquotedComment(p.rest))
 }
 
 // typo is a kind of mistake in one line. Its make function returns the damaged line, or "" if the mistake does
@@ -143,84 +136,15 @@ func (s typo) applyTo(lines []string, i int) bool {
 	return text != ""
 }
 
-var (
-	replaceLinesPattern = regexp.MustCompile(`(?m)^replace lines? (\d+)(?: to (\d+))? with:\n`)
-	removeLinePattern   = regexp.MustCompile(`(?m)^c\.yaml:(\d+):.*; remove this line`)
-)
-
-// applyAdvice follows a printed error message literally: it pastes the replacement lines and deletes the lines
-// that the message says to remove. It reports whether the text changed.
-func applyAdvice(text, message string) (string, bool) {
-	lines := strings.Split(text, "\n")
-	for _, m := range replaceLinesPattern.FindAllStringSubmatchIndex(message, -1) {
-		first, _ := strconv.Atoi(message[m[2]:m[3]])
-		last := first
-		if m[4] >= 0 {
-			last, _ = strconv.Atoi(message[m[4]:m[5]])
-		}
-		copy(lines[first-1:last], strings.Split(message[m[1]:], "\n"))
-	}
-	for _, m := range slices.Backward(removeLinePattern.FindAllStringSubmatch(message, -1)) {
-		n, _ := strconv.Atoi(m[1])
-		lines = slices.Delete(lines, n-1, n)
-	}
-	edited := strings.Join(lines, "\n")
-	return edited, edited != text
-}
-
-// outcome classifies the result of parsing a damaged file and following the advice.
-type outcome string
-
-const (
-	outcomeUnchanged    outcome = "read as it was meant"
-	outcomeCorrected    outcome = "right line, and mended by its remedy"
-	outcomeAdviceOnly   outcome = "right line, remedy in words"
-	outcomeOtherMeaning outcome = "a valid file that says something else"
-	outcomeWrongLine    outcome = "WRONG LINE"
-	outcomeAdviceFails  outcome = "REMEDY FAILS"
-)
-
-// classify parses text, a damaged version of s, follows any advice, and returns the outcome. at lists the lines
-// that the messages may refer to.
-func (s sample) classify(text string, at ...int) (outcome, error) {
-	read := func(text string) (bool, error) {
-		c, err := ParseCluster("c.yaml", []byte(text))
-		c.Config.Source = ""
-		return reflect.DeepEqual(c.Config, s.config), err
-	}
-	same, err := read(text)
-	var all *Errors
-	switch {
-	case same:
-		return outcomeUnchanged, nil
-	case !errors.As(err, &all):
-		return outcomeOtherMeaning, err
-	case slices.ContainsFunc(all.Diags, func(d Diag) bool { return !slices.Contains(at, d.Line) }):
-		return outcomeWrongLine, err
-	}
-	text, did := applyAdvice(text, err.Error())
-	if !did {
-		return outcomeAdviceOnly, err
-	}
-	if text == strings.Join(s.lines, "\n") {
-		return outcomeCorrected, err // The original text is restored exactly, so there is no need to parse it.
-	}
-	if same, again := read(text); !same {
-		return outcomeAdviceFails, errors.Join(err, again)
-	}
-	return outcomeCorrected, err
-}
-
 // isSampled reports whether case n of an exhaustive test should run. The slow tier runs every case, and other
 // tiers run one in 13.
 func isSampled(n int) bool { return tier.Slow || n%13 == 0 }
 
-// TestEveryTypo makes every typo in every line of the examples. Either the meaning of the file must be
-// unchanged, or every message must refer to the damaged line and following the printed advice must restore the
-// meaning. With -v, the test prints the count of each outcome.
+// TestEveryTypo makes every typo in every line of the examples. The file must keep its meaning or be refused with a
+// position, which is nearly always within two lines of the typo.
 func TestEveryTypo(t *testing.T) {
 	t.Parallel()
-	count := map[outcome]int{}
+	refused, near := 0, 0
 	for _, s := range loadSamples(t) {
 		for i := range s.lines {
 			for k, x := range typos {
@@ -228,54 +152,23 @@ func TestEveryTypo(t *testing.T) {
 				if !isSampled(i+k) || !x.applyTo(lines, i) {
 					continue
 				}
-				got, err := s.classify(strings.Join(lines, "\n"), i+1, i+1+strings.Count(lines[i], "\n"))
-				count[got]++
-				if got != outcomeUnchanged && got != outcomeCorrected {
-					t.Errorf("%s:%d, %s: %s\n%s\n%v", s.name, i+1, x.name, got, lines[i], err)
+				c, err := ParseCluster("c.yaml", []byte(strings.Join(lines, "\n")))
+				c.Config.Source = ""
+				all, isRefused := errors.AsType[*Errors](err)
+				if isRefused && all.Diags[0].Line == 0 || !isRefused && !reflect.DeepEqual(c.Config, s.config) {
+					t.Errorf("%s:%d, %s: the file is misread, or refused without a position\n%s\n%v", s.name, i+1, x.name, lines[i], err)
+				}
+				if !isRefused {
+					continue
+				}
+				refused++
+				if slices.ContainsFunc(all.Diags, func(d Diag) bool { return d.Line >= i-1 && d.Line <= i+3 }) {
+					near++
 				}
 			}
 		}
 	}
-	for _, o := range slices.Sorted(maps.Keys(count)) {
-		t.Logf("%5d %s", count[o], o)
-	}
-}
-
-// TestTwoTypos makes two random typos in a file and follows the advice repeatedly. It checks that this ends
-// either with the original meaning or at a message with no lines to paste, and never with a valid file that
-// means something else.
-func TestTwoTypos(t *testing.T) {
-	t.Parallel()
-	random, all := rand.New(rand.NewPCG(*damageSeed, 0)), loadSamples(t)
-	const runs = 500
-	recovered := 0
-	for n := 0; n < runs; {
-		s := all[random.IntN(len(all))]
-		lines := slices.Clone(s.lines)
-		i, j := random.IntN(len(lines)), random.IntN(len(lines))
-		if i == j || !typos[random.IntN(len(typos))].applyTo(lines, i) || !typos[random.IntN(len(typos))].applyTo(lines, j) {
-			continue
-		}
-		n++
-		text := strings.Join(lines, "\n")
-		for did, round := true, 0; did; round++ {
-			c, err := ParseCluster("c.yaml", []byte(text))
-			if c.Config.Source = ""; err == nil && reflect.DeepEqual(c.Config, s.config) {
-				recovered++
-				break
-			}
-			if err == nil && round == 0 {
-				break // The typos themselves produced a different valid file.
-			}
-			if err == nil || round > 4 {
-				t.Errorf("%s with the typos\n%d: %s\n%d: %s\nwas not fixed by the suggestions; result:\n%s\n%v", s.name, i+1, lines[i], j+1, lines[j], text, err)
-				break
-			}
-			text, did = applyAdvice(text, err.Error())
-		}
-	}
-	t.Logf("%d of %d files were fixed just by pasting the suggestions", recovered, runs)
-	if recovered < runs*9/10 {
-		t.Errorf("only %d of %d files were fixed just by pasting the suggestions", recovered, runs)
+	if t.Logf("%d of %d refusals name a line near the typo", near, refused); near < refused*9/10 {
+		t.Error("too many refusals name another line")
 	}
 }

@@ -15,8 +15,7 @@ func (d *document) checkFinished() {
 		return
 	}
 	if e := plaintext.FindConflictMarker(d.lines); e != nil {
-		d.isUnfinished = true
-		d.failAt(e.Line, e.Col, e.Fix, "%s", e.Text)
+		d.failText(e)
 		return
 	}
 	var passthrough []bool
@@ -34,7 +33,6 @@ func (d *document) checkFinished() {
 			d.warnAt(e.Line, e.Col, e.Fix, "%s, and is accepted only because a stored revision has the same line", e.Text)
 			continue
 		}
-		d.isUnfinished = true
 		g := d.newDiag(e.Line, e.Col, e.Text, e.Fix)
 		g.isTemplate = true
 		d.recordError(g)
@@ -44,10 +42,12 @@ func (d *document) checkFinished() {
 
 // quotedScalarOrComment matches a quoted YAML scalar together with the punctuation before it, or the start of a
 // comment.
-var quotedScalarOrComment = lazyregexp.New(`(^|[:,\[{-])\s*("([^"\\]|\\.)*"|'([^']|'')*')|` + commentStartPattern.String())
+var quotedScalarOrComment = lazyregexp.New(`(^|[:,\[{-])\s*("([^"\\]|\\.)*"|'([^']|'')*')|(^|\s)#`)
 
-// stripUnquotedComment returns a line without its comment. Unlike splitComment, it knows that " #" in a quoted
-// scalar does not start one.
+// passthroughKeyPattern matches a key whose values picket only passes on to other programs.
+var passthroughKeyPattern = lazyregexp.New(`(^|[\s{,])(params|args)["']?\s*:`)
+
+// stripUnquotedComment returns a line without its comment.
 func stripUnquotedComment(line string) string {
 	if !strings.Contains(line, "#") {
 		return line
@@ -66,7 +66,7 @@ func markPassthroughLines(lines []string) []bool {
 	marks := make([]bool, len(lines))
 	keyIndent := -1
 	for i, l := range lines {
-		code, _ := splitComment(l)
+		code := stripUnquotedComment(l)
 		text := strings.TrimLeft(code, " \t")
 		if text == "" {
 			continue

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
@@ -17,27 +17,19 @@ import (
 // field is one key-value pair of a mapping.
 type field struct {
 	name string
-	key  ast.Node
-	val  ast.Node
+	key  *yaml.Node
+	val  *yaml.Node
 	// siblingLines maps every key of the same mapping to its line number.
 	siblingLines map[string]int
 }
 
 // valueOrKey returns the node at which to report a problem with f's value: the value, or the key if the value
 // is missing.
-func (f field) valueOrKey() ast.Node {
+func (f field) valueOrKey() *yaml.Node {
 	if isNull(f.val) {
 		return f.key
 	}
 	return f.val
-}
-
-func isNull(n ast.Node) bool {
-	if n == nil {
-		return true
-	}
-	_, ok := n.(*ast.NullNode)
-	return ok
 }
 
 // keySet describes the keys that a mapping accepts, and the advice for other keys.
@@ -58,36 +50,19 @@ type keySet struct {
 //
 // As in the other read methods, subject describes the value in messages, and example is the advice on what to
 // write.
-func (d *document) readMapping(n ast.Node, subject, example string) []field {
+func (d *document) readMapping(n *yaml.Node, subject, example string) []field {
 	if isNull(n) {
 		return nil
 	}
-	var values []*ast.MappingValueNode
-	switch m := n.(type) {
-	case *ast.MappingNode:
-		values = m.Values
-	case *ast.MappingValueNode:
-		values = []*ast.MappingValueNode{m}
-	default:
-		if d.omitError() {
-			return nil
+	if !isMapping(n) {
+		if !d.omitError() {
+			d.fail(n, cmp.Or(adviceForList(n), "write "+example), "%s must be a mapping of keys to values, not %s", subject, describeValue(n))
 		}
-		if s, ok := n.(*ast.SequenceNode); ok && len(s.Values) == 0 {
-			d.failWithCorrection(n, correction{"value", "[]", []string{"{}"}, "write %s"}, "%s must be a mapping of keys to values, not a list", subject)
-			return nil
-		} else if isMeantAsMapping(n) {
-			d.failWithEdit(n, replaceBracketsEdit("{}"), "replace [ and ] with { and }", "%s must be a mapping of keys to values, not a list", subject)
-			return nil
-		}
-		if line, _ := positionOf(n); d.failWithHint(d.diagnoseLine(line)) {
-			return nil
-		}
-		d.fail(n, cmp.Or(adviceForNamedList(n), "write "+example), "%s must be a mapping of keys to values, not %s", subject, describeValue(n))
 		return nil
 	}
 	var out []field
 	seen := map[string]int{}
-	for _, v := range values {
+	for _, v := range mappingPairs(n) {
 		name, ok := scalarText(v.Key)
 		if !ok {
 			d.fail(v.Key, "", "a key of %s must be plain text", subject)
@@ -179,38 +154,36 @@ func (d *document) failMisnamedKey(f field, key, advice, text string) {
 		d.fail(f.key, fmt.Sprintf("if it means '%s', %s; the other is on line %d", key, fix, line), "%s", text)
 		return
 	}
-	d.failWithCorrection(f.key, correction{"key", f.name, []string{key}, advice}, "%s", text)
+	d.fail(f.key, fmt.Sprintf(advice, key), "%s", text)
 }
 
 const removeThisLine = "remove this line"
 
 // adviceToRemove returns advice to remove f. The advice is removeThisLine if f occupies exactly one line.
 func (d *document) adviceToRemove(f field) string {
-	line, col := positionOf(f.key)
-	code, _ := splitComment(d.line(line))
-	if at, _ := positionOf(f.val); isNull(f.val) || at == line {
-		if len(code)-len(strings.TrimLeft(code, " ")) == col-1 && countOpenBrackets(code) == 0 && !d.continuesOnNextLine(line) {
-			return removeThisLine
-		}
+	line := d.line(f.key.Line)
+	startsLine := len(line)-len(strings.TrimLeft(line, " ")) == f.key.Column-1
+	endsOnLine := isNull(f.val) || lastLine(f.val) == f.key.Line && strings.Contains(line, f.val.Value) && !isTextBlock(f.val)
+	if startsLine && endsOnLine && strings.Count(line, "{")+strings.Count(line, "[") == strings.Count(line, "}")+strings.Count(line, "]") {
+		return removeThisLine
 	}
 	return "remove the key and its value"
 }
 
 // readList returns the entries of a list. An empty value has no entries, and a mapping counts as a single
 // entry. It records an error for any other value.
-func (d *document) readList(n ast.Node, subject, example string) []ast.Node {
+func (d *document) readList(n *yaml.Node, subject, example string) []*yaml.Node {
 	if isNull(n) {
 		return nil
 	}
-	switch s := n.(type) {
-	case *ast.SequenceNode:
-		return s.Values
-	case *ast.MappingNode, *ast.MappingValueNode: // This is a single entry without its dash.
-		if isMeantAsList(n) {
-			d.failWithEdit(n, replaceBracketsEdit("[]"), "replace { and } with [ and ]", "%s must be a list, not a mapping", subject)
-			return nil
-		}
-		return []ast.Node{n}
+	switch {
+	case isList(n):
+		return n.Content
+	case isMeantAsList(n):
+		d.fail(n, "replace { and } with [ and ]", "%s must be a list, not a mapping", subject)
+		return nil
+	case isMapping(n): // This is a single entry without its dash.
+		return []*yaml.Node{n}
 	}
 	if !d.omitError() {
 		d.fail(n, "write "+example, "%s must be a list, not %s", subject, describeValue(n))
@@ -235,16 +208,13 @@ func (d *document) readText(f field, subject, example string) (string, bool) {
 // readBool reads true or false. Words such as "on" and "yes" are strings in YAML 1.2, so they are rejected with
 // a correction.
 func (d *document) readBool(f field, subject string) bool {
-	if b, ok := f.val.(*ast.BoolNode); ok {
-		return b.Value
-	}
 	s, _ := scalarText(f.val)
 	switch word := strings.ToLower(s); {
-	case word == "true" || word == "false": // The word is quoted or capitalized.
+	case word == "true" || word == "false":
 		return word == "true"
 	case slices.Contains(wordsForOn, word), slices.Contains(wordsForOff, word):
 		intended := strconv.FormatBool(slices.Contains(wordsForOn, word))
-		d.failWithCorrection(f.val, correction{"value", s, []string{intended}, "write %s"}, "%s must be true or false", subject)
+		d.fail(f.val, "write "+intended, "%s must be true or false", subject)
 	default:
 		d.fail(f.valueOrKey(), "write true or false", "%s must be true or false", subject)
 	}
@@ -268,14 +238,14 @@ func (d *document) readDuration(f field, subject string, def, lo, hi time.Durati
 	v, err := time.ParseDuration(s)
 	if err != nil {
 		advice, readings := guessDurations(s)
-		c := correction{wordKind: "value", word: s, adviceFormat: advice}
+		var inRange []string
 		for _, r := range readings {
 			if v, _ = time.ParseDuration(r); v >= lo && v <= hi {
-				c.candidates = append(c.candidates, r)
+				inRange = append(inRange, r)
 			}
 		}
-		if len(c.candidates) > 0 {
-			d.failWithCorrection(f.val, c, "%s: '%s' is not a duration", subject, clip(s))
+		if len(inRange) > 0 {
+			d.fail(f.val, fmt.Sprintf(advice, joinWithOr(inRange)), "%s: '%s' is not a duration", subject, clip(s))
 			return def
 		}
 		if len(readings) != 1 {
@@ -356,50 +326,16 @@ func (d *document) readInt(f field, subject string, lo, hi int) int {
 	return v
 }
 
-// scalarText returns the text of a scalar exactly as written, regardless of its YAML type. It reports whether n
-// is a single-line scalar.
-func scalarText(n ast.Node) (string, bool) {
-	switch v := n.(type) {
-	case *ast.StringNode:
-		return v.Value, !strings.ContainsAny(v.Value, "\n\r\x00")
-	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode, *ast.NullNode:
-		return v.GetToken().Value, true
-	case *ast.MappingKeyNode:
-		return scalarText(v.Value)
-	}
-	return "", false
-}
-
-// describeValue describes n for a message, either by its type, such as "a list", or by its redacted text.
-func describeValue(n ast.Node) string {
-	switch n.(type) {
-	case *ast.MappingNode, *ast.MappingValueNode:
-		return "a mapping"
-	case *ast.SequenceNode:
-		return "a list"
-	case *ast.LiteralNode:
-		return "a text block"
-	case *ast.NullNode:
-		return "nothing"
-	}
-	if s, ok := scalarText(n); ok && len(s) > maxLineLength {
-		return "a long text"
-	} else if ok {
-		return "'" + clip(redactLine(s, "")) + "'"
-	}
-	return "this value"
-}
-
 // listedName is one name or address from a list, with the syntax node that contains it.
 type listedName struct {
 	text string
-	at   ast.Node
+	at   *yaml.Node
 }
 
 // readNames reads a list of names or addresses. These contain no spaces or commas, so the forms [a, b], "a, b"
 // and a single name are all accepted. each describes one element in messages.
-func (d *document) readNames(n ast.Node, subject, example, each string) []listedName {
-	items := []ast.Node{n}
+func (d *document) readNames(n *yaml.Node, subject, example, each string) []listedName {
+	items := []*yaml.Node{n}
 	if _, ok := scalarText(n); !ok || isNull(n) {
 		items = d.readList(n, subject, example)
 	}
@@ -407,7 +343,7 @@ func (d *document) readNames(n ast.Node, subject, example, each string) []listed
 	for _, it := range items {
 		s, ok := scalarText(it)
 		if own := strings.Join(mappingKeys(it), ", "); it == n && own != "" && redactAndClip(own) == own &&
-			!slices.ContainsFunc(mappingPairs(it), func(p *ast.MappingValueNode) bool { return !isNull(p.Value) }) {
+			!slices.ContainsFunc(mappingPairs(it), func(p pair) bool { return !isNull(p.Value) }) {
 			d.fail(it, "write ["+own+"] instead", "%s must be a list, not a mapping", subject)
 			continue
 		}
@@ -433,7 +369,7 @@ func (d *document) readNames(n ast.Node, subject, example, each string) []listed
 
 // checkName reports whether s is a valid name for a node, group or cluster. If it is not, checkName records an
 // error that starts with prefix and proposes the name that was probably intended.
-func (d *document) checkName(n ast.Node, prefix, subject, s string) bool {
+func (d *document) checkName(n *yaml.Node, prefix, subject, s string) bool {
 	err := ids.CheckName(subject, s)
 	if err == nil {
 		return true
@@ -446,7 +382,7 @@ func (d *document) checkName(n ast.Node, prefix, subject, s string) bool {
 		advice += " if that is the name that picket status shows"
 	}
 	if intended := closestValidName(subject, s); intended != "" {
-		d.failWithCorrection(n, correction{"name", s, []string{intended}, advice}, "%s%s", prefix, err)
+		d.fail(n, fmt.Sprintf(advice, intended), "%s%s", prefix, err)
 	} else {
 		d.fail(n, "", "%s%s", prefix, err)
 	}

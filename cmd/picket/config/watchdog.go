@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml/ast"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -14,7 +14,7 @@ import (
 const watchdogExample = "'- watchdog: {}', or '- watchdog: {timeout: 10s}'"
 
 // readWatchdogEntry reports whether n is the watchdog entry of a fence list and, if so, returns its settings.
-func (r *clusterReader) readWatchdogEntry(node ids.Node, n ast.Node) (w *state.WatchdogConfig, isWatchdog bool) {
+func (r *clusterReader) readWatchdogEntry(node ids.Node, n *yaml.Node) (w *state.WatchdogConfig, isWatchdog bool) {
 	if s, ok := scalarText(n); ok && s == "watchdog" {
 		r.fail(n, "write "+watchdogExample, "the watchdog entry of %s needs a colon", node)
 		return &state.WatchdogConfig{}, true
@@ -52,7 +52,7 @@ var watchdogExamples = map[string]time.Duration{"timeout": 10 * time.Second, "pr
 // readWatchdogOptions reads the value of the key "watchdog" into w. An empty value is equivalent to {}.
 func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.WatchdogConfig) {
 	subject := "watchdog of " + string(node)
-	r.astNodes["watchdog/"+string(node)] = f.key
+	r.nodeAt["watchdog/"+string(node)] = f.key
 	if s, _ := scalarText(f.val); slices.Contains(wordsForOff, strings.ToLower(s)) {
 		r.fail(f.val, "remove it; a node without this entry uses no watchdog", "the %s cannot be set to '%s'", subject, clip(s))
 		return
@@ -68,7 +68,7 @@ func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.Wat
 			continue
 		}
 		v := r.readWatchdogSeconds(k, subject+": "+k.name, watchdogExamples[k.name])
-		if r.astNodes["watchdog/"+string(node)+"/"+k.name] = k.valueOrKey(); k.name == "timeout" {
+		if r.nodeAt["watchdog/"+string(node)+"/"+k.name] = k.valueOrKey(); k.name == "timeout" {
 			w.Timeout = v
 		} else {
 			w.Pretimeout = v
@@ -86,8 +86,7 @@ func (r *clusterReader) readWatchdogSeconds(f field, subject string, def time.Du
 	}
 	if v%time.Second != 0 {
 		up := v.Truncate(time.Second) + time.Second
-		written, _ := scalarText(f.val)
-		r.failWithCorrection(f.val, correction{"value", written, []string{formatDuration(up)}, "write %s"}, "%s is %s, but must be a whole number of seconds", subject, formatDuration(v))
+		r.fail(f.val, "write "+formatDuration(up), "%s is %s, but must be a whole number of seconds", subject, formatDuration(v))
 		return def
 	}
 	return v
@@ -115,14 +114,14 @@ func (r *clusterReader) checkWatchdogs() {
 		if n.Watchdog == nil {
 			continue
 		}
-		at := r.astNodes["watchdog/"+string(n.Name)]
+		at := r.nodeAt["watchdog/"+string(n.Name)]
 		tw := r.cfg.WatchdogTimeout(n.Name)
-		if own := r.astNodes["watchdog/"+string(n.Name)+"/timeout"]; own != nil {
+		if own := r.nodeAt["watchdog/"+string(n.Name)+"/timeout"]; own != nil {
 			at = own
-		} else if r.timingASTNodes["watchdog"] != nil {
-			at = r.timingASTNodes["watchdog"]
-		} else if r.timingASTNodes["lease"] != nil {
-			at = r.timingASTNodes["lease"]
+		} else if r.timingNodeAt["watchdog"] != nil {
+			at = r.timingNodeAt["watchdog"]
+		} else if r.timingNodeAt["lease"] != nil {
+			at = r.timingNodeAt["lease"]
 		}
 		if err := state.CheckWatchdogTiming(r.cfg.Timing, n.Name, tw); err != nil {
 			r.fail(at,
@@ -131,14 +130,14 @@ func (r *clusterReader) checkWatchdogs() {
 			continue
 		}
 		if p := n.Watchdog.Pretimeout; p >= tw {
-			r.fail(r.astNodes["watchdog/"+string(n.Name)+"/pretimeout"], "",
+			r.fail(r.nodeAt["watchdog/"+string(n.Name)+"/pretimeout"], "",
 				"the pretimeout of %s is %s, but must be less than the timeout of %s", n.Name, formatDuration(p), formatDuration(tw))
 		}
 		if len(n.Fence) > 0 {
 			continue
 		}
 		w := r.cfg.WatchdogBound(n.Name, false)
-		r.warn(r.astNodes["watchdog/"+string(n.Name)],
+		r.warn(r.nodeAt["watchdog/"+string(n.Name)],
 			"for faster failover, also give the node a fence device: "+ipmiExample(n.Name),
 			"%s can be fenced only by its watchdog, so failover takes up to %s; if the watchdog is not usable (run picket doctor on %s), failover requires manual confirmation",
 			n.Name, formatDuration(w.Round(100*time.Millisecond)), n.Name)

@@ -83,16 +83,14 @@ func (e Errors) Error() string {
 // IsTooCostly reports whether the input was refused only because of the cost of converting it.
 func (e Errors) IsTooCostly() bool { return len(e) == 1 && e[0].Grade == Lost }
 
-// Log collects the findings and errors of an import. Its methods translate the line numbers of a [Text] into
-// those of the user's file. The zero value is ready to use.
+// Log collects the findings and errors of an import. The zero value is ready to use.
 type Log struct {
 	// Files lists the file names in the order in which their findings are reported.
 	Files       []string
 	Findings    []Finding
 	Unserved    []string // collected for Result.Unserved
 	errs        Errors
-	isOversized bool             // errs holds the error of FailOversized
-	sourceLines map[string][]int // for each file, the original number of each line that Read returned
+	isOversized bool // errs holds the error of FailOversized
 	// secretFiles maps an owner and a secret value to the path of its file, and secretFileNames holds the names in use.
 	secretFiles     map[[2]string]string
 	secretFileNames map[string]bool
@@ -101,7 +99,7 @@ type Log struct {
 // Fail records an error at a location that cannot be parsed. Only the first maxErrors errors are kept.
 func (l *Log) Fail(file string, line int, fix, format string, args ...any) {
 	if len(l.errs) < maxErrors && !l.isOversized {
-		l.errs = append(l.errs, Finding{File: file, Line: l.SourceLine(file, line), Text: fmt.Sprintf(format, args...), Fix: fix})
+		l.errs = append(l.errs, Finding{File: file, Line: line, Text: fmt.Sprintf(format, args...), Fix: fix})
 	}
 }
 
@@ -167,7 +165,7 @@ func (l *Log) NoteDropped(file string, line int, fix, format string, args ...any
 // addFinding records a finding unless an identical one exists. Once the limit is reached, it records a single
 // notice that the report is incomplete instead.
 func (l *Log) addFinding(g Grade, file string, line int, fix, text string) {
-	f := Finding{Grade: g, File: file, Line: l.SourceLine(file, line), Text: text, Fix: fix}
+	f := Finding{Grade: g, File: file, Line: line, Text: text, Fix: fix}
 	limit := maxFindings
 	if g == Lost { // less important findings must not crowd out a loss
 		limit *= 2

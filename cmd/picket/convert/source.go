@@ -1,101 +1,64 @@
 package convert
 
 import (
-	"errors"
 	"strings"
 
-	"github.com/picket-ha/picket/cmd/picket/convert/captured"
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // maxLines limits the lines of one file, each of which costs about 100 bytes however short it is.
 const maxLines = 500_000
 
-// Text is a decoded configuration file.
-type Text struct {
-	// Lines holds the lines of the file. Quotes, spaces and hyphens that a word processor or a web page
-	// replaced are converted back to ASCII.
-	Lines []string
-	// Exact holds the same lines without that conversion, for syntaxes in which such characters may be
-	// intended.
-	Exact string
-}
-
-// ExtractConfigText decodes data and extracts the configuration from it, however it was saved or captured (see the packages
-// plaintext and captured). Comments in a legacy code page are harmless. file is the label used in findings, and
-// name is the file's name on the nodes, or "" if that is unknown.
-//
-// Importers number the returned Lines from 1, and the Log translates those numbers into lines of the user's
-// file. If the data cannot be read, Read records an error and returns false.
-func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
-	s, err := plaintext.Decode(data)
-	delete(l.sourceLines, file)
-	if line := findExcessLine(s); line > 0 {
-		l.FailTooCostly(file, line, "import only the configuration", "the input has more than %d lines", maxLines)
-		return Text{}, false
+// ReadConfig returns the lines of a configuration file, without their [plaintext.LiteralComment], because not every
+// format has comments. If the file cannot be read as it is, ReadConfig records an error and returns false. file is
+// the label used in findings.
+func (l *Log) ReadConfig(file string, data []byte, syntax Syntax) ([]string, bool) {
+	text := plaintext.Decode(data)
+	if strings.Count(text, "\n") > maxLines {
+		l.FailTooCostly(file, maxLines+1, "import only the configuration", "the input has more than %d lines", maxLines)
+		return nil, false
 	}
-	var bad *plaintext.Error
-	var found captured.Text
-	if !errors.As(err, &bad) || s != "" {
-		found, bad = captured.ExtractConfig(s, name)
-	}
-	if bad != nil {
-		l.FailUnreadable(file, bad)
-		return Text{}, false
-	}
-	if n := len(found.Around); n > 0 {
-		l.NoteDropped(file, found.Around[0], "check that these lines are not part of the configuration",
-			"the text around the configuration was ignored (%d lines between this line and line %d)", n, found.Around[n-1])
-	}
-	if found.Gap > 0 {
-		l.NoteLost(file, found.Gap, "import the complete file, unless the missing lines are blank or comments",
-			"the line numbers show that lines are missing before this one, which may hold a resource or a constraint")
-	}
-	lines, numbers := make([]string, len(found.Lines)), make([]int, len(found.Lines))
-	for i, line := range found.Lines {
-		lines[i], numbers[i] = line.Text, line.Number
-	}
-	if l.sourceLines == nil {
-		l.sourceLines = map[string][]int{}
-	}
-	l.sourceLines[file] = numbers
-	exact := s
-	if !consistsOf(s, lines) {
-		exact = strings.Join(lines, "\n")
-	}
-	if plain := plaintext.ReplaceTypography(exact); plain != exact || exact != s || len(lines) == 0 {
-		lines = strings.Split(plain, "\n")
-	}
-	return Text{Lines: lines, Exact: exact}, true
-}
-
-// findExcessLine returns the number of the line at which text exceeds maxLines, or 0. It includes the escaped line
-// breaks of an Ansible log.
-func findExcessLine(text string) int {
-	number, escaped := 0, 0
-	for line := range strings.Lines(text) {
-		if number, escaped = number+1, escaped+strings.Count(line, `\n`); number+escaped > maxLines {
-			return number
+	lines := strings.Split(text, "\n")
+	for _, find := range []func([]string) *plaintext.Error{
+		syntax.findUnreadable, plaintext.FindConflictMarker, syntax.findTemplate, syntax.findTypographic,
+	} {
+		if bad := find(lines); bad != nil {
+			l.FailUnreadable(file, bad)
+			return nil, false
 		}
 	}
-	return 0
+	for i := range lines {
+		lines[i], _ = plaintext.CutLiteralComment(lines[i])
+	}
+	return lines, true
 }
 
-// consistsOf reports whether joining lines would only make a copy of text.
-func consistsOf(text string, lines []string) bool {
-	for line := range strings.SplitSeq(text, "\n") {
-		if len(lines) == 0 || lines[0] != line {
-			return false
+func (s Syntax) findUnreadable(lines []string) *plaintext.Error {
+	return plaintext.FindUnreadable(lines, s.StripComment)
+}
+
+// quotedOrNonASCII matches text in ASCII quotes, or captures a character outside ASCII together with what precedes it.
+var quotedOrNonASCII = lazyregexp.New(`"[^"]*"|([\s=]?)([^\x00-\x7f])`)
+
+// findTypographic returns an error for the first typographic character that would change how a line is split into
+// words or options. Within a word or within quotes, such a character is text, as it is for the old cluster manager.
+func (s Syntax) findTypographic(lines []string) *plaintext.Error {
+	for i, line := range lines {
+		code := s.StripComment(line)
+		if _, isLiteral := plaintext.CutLiteralComment(line); isLiteral || !strings.ContainsFunc(code, plaintext.IsTypographic) {
+			continue
 		}
-		lines = lines[1:]
+		for _, m := range quotedOrNonASCII.FindAllStringSubmatchIndex(code, -1) {
+			if m[4] < 0 {
+				continue
+			}
+			char := code[m[4]:m[5]]
+			startsWord := m[4] == 0 || m[3] > m[2]
+			if strings.ContainsFunc(char, plaintext.IsInvisible) || startsWord && strings.ContainsFunc(char, plaintext.IsTypographic) {
+				return plaintext.RefuseTypographic(lines, i, strings.Index(line, char))
+			}
+		}
 	}
-	return len(lines) == 0
-}
-
-// SourceLine translates a 1-based line number of a [Text] into the line number in the user's file.
-func (l *Log) SourceLine(file string, line int) int {
-	if numbers := l.sourceLines[file]; line > 0 && len(numbers) > 0 {
-		return numbers[min(line, len(numbers))-1]
-	}
-	return line
+	return nil
 }

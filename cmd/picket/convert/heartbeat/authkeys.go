@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
 // minKeyLength is the length in bytes below which a shared key is considered guessable. A 16-byte password has
@@ -29,14 +29,7 @@ func (im *importer) auditAuthkeys() {
 		length int
 	}
 	found, activeKey := map[int]key{}, 0
-	var keyLog convert.Log // A separate log keeps an unreadable authkeys from failing the import, which needs no keys.
-	file, ok := keyLog.ExtractConfigText("authkeys", "authkeys", im.files.Authkeys)
-	if !ok {
-		bad := keyLog.Errors()[0]
-		im.NoteUnsafe("authkeys", bad.Line, "", "%s, so Heartbeat does not start with this file", bad.Text)
-		return
-	}
-	for i, raw := range file.Lines {
+	for i, raw := range strings.Split(plaintext.Decode(im.files.Authkeys), "\n") {
 		words := strings.Fields(withoutComment(raw))
 		if len(words) == 0 {
 			continue
@@ -47,12 +40,12 @@ func (im *importer) auditAuthkeys() {
 		}
 		n, err := strconv.Atoi(words[0])
 		if err != nil || n < 1 || n > 15 || len(words) < 2 {
-			im.NoteDropped("authkeys", keyLog.SourceLine("authkeys", i+1), "",
+			im.NoteDropped("authkeys", i+1, "",
 				"this line was ignored, because it is neither 'auth NUMBER' nor 'NUMBER METHOD KEY' "+
 					"with a number from 1 to 15")
 			continue
 		}
-		k := key{line: keyLog.SourceLine("authkeys", i+1), method: strings.ToLower(words[1])}
+		k := key{line: i + 1, method: strings.ToLower(words[1])}
 		if len(words) > 2 {
 			k.length = len(words[2])
 		}

@@ -31,8 +31,6 @@ func TestFileEncodings(t *testing.T) {
 		"UTF-16":             encodeUTF16,
 		"UTF-16 and Windows": func(s string) string { return encodeUTF16(strings.ReplaceAll(s, "\n", "\r\n")) },
 		"a code page":        func(s string) string { return strings.ReplaceAll(s, "ü", "\xfc") },
-		"no-break blanks":    func(s string) string { return strings.ReplaceAll(s, " ", "\u00a0") },
-		"an old Mac":         func(s string) string { return strings.ReplaceAll(s, "\n", "\r") },
 	} {
 		f := Files{HACF: []byte(as(cf)), Resources: []byte(as(res)), Authkeys: []byte(as(keys))}
 		r, err := Import(f, Options{})
@@ -53,10 +51,12 @@ func TestRejectsBinaryFiles(t *testing.T) {
 		f    Files
 		want string
 	}{
-		{Files{HACF: []byte("PK\x03\x04..."), Resources: []byte("a x\n")}, "ha.cf: the file is not plain text"},
-		{Files{HACF: good, Resources: []byte("a x\x00\n")}, "haresources:1: the file contains a NUL byte"},
-		{Files{HACF: []byte("\x01node a b"), Resources: []byte("a x\n")}, "ha.cf:1: the first word of the line"},
-		{Files{HACF: good, Resources: []byte("\xff\xfea\x00 \x00x")}, "haresources: the file mixes UTF-16"},
+		{Files{HACF: []byte("PK\x03\x04..."), Resources: []byte("a x\n")}, "ha.cf:1: the line contains the control"},
+		{Files{HACF: good, Resources: []byte("a x\x00\n")}, "haresources:1: the line contains a NUL byte"},
+		{Files{HACF: []byte("\x01node a b"), Resources: []byte("a x\n")}, "ha.cf:1: the line contains the control"},
+		{Files{HACF: good, Resources: []byte("\xff\xfea\x00 \x00x")}, "haresources:1: the line contains bytes"},
+		{Files{HACF: []byte("node a b\nauto_failback \u201coff\u201d\n"), Resources: []byte("a x\n")}, "ha.cf:2: the line contains the typographic"},
+		{Files{HACF: []byte("node a\u00a0b\n"), Resources: []byte("a x\n")}, "ha.cf:1: the line contains the invisible"},
 	} {
 		_, err := Import(x.f, Options{})
 		if err == nil || !strings.Contains(err.Error(), x.want) || strings.Contains(err.Error(), "is not a node") {

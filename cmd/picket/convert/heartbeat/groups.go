@@ -22,13 +22,13 @@ func (im *importer) buildGroupsFromLines() {
 		im.dropDuplicatesAndColocate(g)
 		if nested := im.groupWithNestedMount(g); nested != nil {
 			im.NoteMapped("haresources", g.line, "",
-				"a mount point on this line is nested with one on line %d, so both lines become one group", im.haresourcesSourceLine(nested.line))
+				"a mount point on this line is nested with one on line %d, so both lines become one group", nested.line)
 			for _, o := range im.groups {
 				if start, _ := o.timeouts(); o.line > nested.line && o.preferredNode == g.preferredNode && start != "" {
 					im.NoteLost("haresources", g.line, "if the order matters, put the resources of these lines into one "+
 						"group in their original order",
 						"this line started after line %d, but now starts before it, together with line %d",
-						im.haresourcesSourceLine(o.line), im.haresourcesSourceLine(nested.line))
+						o.line, nested.line)
 				}
 			}
 			nested.sourceLines = append(nested.sourceLines, g.sourceLines...)
@@ -76,7 +76,7 @@ func (im *importer) dropDuplicatesAndColocate(g *group) {
 		}
 		if r.Conf.Script != nil && slices.Contains(notificationScripts, strings.TrimPrefix(r.Conf.Script.Path, resourceDir)) {
 			im.NoteDropped("haresources", g.line, "if this group needs it too, add it with different arguments",
-				"%s also appears on line %d, and is imported only there", printable(r.spec), im.haresourcesSourceLine(o.line))
+				"%s also appears on line %d, and is imported only there", printable(r.spec), o.line)
 			continue
 		}
 		g.colocateWith(o)
@@ -87,7 +87,7 @@ func (im *importer) dropDuplicatesAndColocate(g *group) {
 		}
 		note("haresources", g.line, sharedResourceAdvice(r),
 			"%s also appears on line %d and is imported only there, because a resource belongs to one group; both "+
-				"lines now always run on the same node", printable(r.spec), im.haresourcesSourceLine(o.line))
+				"lines now always run on the same node", printable(r.spec), o.line)
 	}
 	for _, r := range kept {
 		im.Findings = append(im.Findings, r.findings...)
@@ -101,7 +101,7 @@ func (im *importer) reportSharedResourceLoss(g *group, r resource, before []reso
 	same := func(x resource) bool { return x.Conf.ID == r.Conf.ID && state.SameParameters(x.Conf, r.Conf) }
 	if r.Conf.IP == nil && !slices.ContainsFunc(o.resources, same) {
 		im.NoteLost("haresources", g.line, "give each line its own device and mount point",
-			"%s was not imported, because it conflicts with a different resource on line %d", printable(r.spec), im.haresourcesSourceLine(o.line))
+			"%s was not imported, because it conflicts with a different resource on line %d", printable(r.spec), o.line)
 		return
 	}
 	// If both lines belong to the same node, nothing is lost: Heartbeat also started the resource with the
@@ -110,7 +110,7 @@ func (im *importer) reportSharedResourceLoss(g *group, r resource, before []reso
 		g.preferredNode != o.preferredNode {
 		im.NoteLost("haresources", g.line, "move the earlier resource into the other line's group, ahead of the shared one",
 			"%s started after %s, but now starts with line %d and does not wait for it",
-			printable(r.spec), printable(before[i].spec), im.haresourcesSourceLine(o.line))
+			printable(r.spec), printable(before[i].spec), o.line)
 	}
 }
 
@@ -206,7 +206,7 @@ func (im *importer) colocateNodeLines() {
 		im.NoteMapped("haresources", g.line, "remove both keys if the groups are independent",
 			"line %d also belongs to %s: Heartbeat ran all lines of a node together and started them in order, which "+
 				"'with' and 'after' preserve",
-			im.haresourcesSourceLine(o.line), printable(g.preferredNode.host))
+			o.line, printable(g.preferredNode.host))
 	}
 	im.orderGroups()
 }

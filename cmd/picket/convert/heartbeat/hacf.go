@@ -96,12 +96,12 @@ func splitDirective(w string) (key, value string) {
 // parseHAConfig parses ha.cf. As in Heartbeat, each line holds one directive, and '#' begins a comment
 // anywhere.
 func (im *importer) parseHAConfig() {
-	file, ok := im.ReadConfig("ha.cf", "ha.cf", im.files.HACF, fileSyntax)
+	lines, ok := im.ReadConfig("ha.cf", im.files.HACF, fileSyntax)
 	if !ok {
 		return
 	}
 	wordCount := 0
-	for i, raw := range file.Lines {
+	for i, raw := range lines {
 		code := withoutComment(raw)
 		fields := strings.Fields(code)
 		if wordCount += len(fields) + strings.Count(code, ","); wordCount > maxConfigWords {

@@ -37,11 +37,11 @@ type resource struct {
 // parseHAResources parses haresources. Each logical line, which may be continued with backslashes, names a node
 // followed by its resources.
 func (im *importer) parseHAResources() {
-	file, ok := im.ReadConfig("haresources", "haresources", im.files.Resources, fileSyntax)
+	lines, ok := im.ReadConfig("haresources", im.files.Resources, fileSyntax)
 	if !ok {
 		return
 	}
-	all, listed, unparsed := file.Lines, 0, 0
+	all, listed, unparsed := lines, 0, 0
 	for i := 0; i < len(all); i++ {
 		first := i + 1
 		var text strings.Builder
@@ -82,10 +82,6 @@ func (im *importer) parseHAResources() {
 	}
 }
 
-// haresourcesSourceLine translates a line number of haresources into the number in the user's file, for use in the
-// text of a message.
-func (im *importer) haresourcesSourceLine(line int) int { return im.SourceLine("haresources", line) }
-
 // maskSpec returns a resource of haresources without the arguments that contain a secret.
 func maskSpec(w string) string {
 	return strings.Join(convert.MaskArguments(strings.Split(w, "::")), "::")
@@ -97,7 +93,7 @@ func (im *importer) parseResourceLine(line int, words []string) {
 	for i, w := range words {
 		shown[i] = maskSpec(w)
 	}
-	text := fmt.Sprintf("haresources:%d: %s", im.haresourcesSourceLine(line), convert.PrintableN(strings.Join(shown, " "), 200))
+	text := fmt.Sprintf("haresources:%d: %s", line, convert.PrintableN(strings.Join(shown, " "), 200))
 	g := &group{line: line, sourceLines: []string{text}, preferredNode: im.findNode(words[0])}
 	if c := firstInvalidRune(strings.Join(words, "")); c != "" {
 		im.Fail("haresources", line, "use only ASCII characters", "the line contains the invalid character %s", c)
@@ -143,7 +139,7 @@ func (im *importer) failUnknownNode(line int, words []string) {
 	script, args := im.splitResourceSpec(w)
 	resource := len(words) == 1 || len(args) > 0 || im.inResourceDir(script, false)
 	if n := len(im.groups); resource && n > 0 {
-		im.Fail("haresources", line, fmt.Sprintf(`end line %d with a backslash if this line continues it`, im.haresourcesSourceLine(line-1)),
+		im.Fail("haresources", line, fmt.Sprintf(`end line %d with a backslash if this line continues it`, line-1),
 			"the line begins with %s, which is not a node in ha.cf", printable(w))
 		return
 	}

@@ -106,7 +106,7 @@ func Import(f Files, o Options) (convert.Result, error) {
 	if f.HACF == nil {
 		im.Fail("ha.cf", 0, dirRemedy, "the file does not exist")
 	} else if im.parseHAConfig(); im.cf.crmLine > 0 {
-		return convert.Result{}, PacemakerError{im.SourceLine("ha.cf", im.cf.crmLine)}
+		return convert.Result{}, PacemakerError{im.cf.crmLine}
 	}
 	if f.Resources == nil {
 		im.Fail("haresources", 0, dirRemedy+"; if Pacemaker manages the resources, "+importCIBRemedy, "the file does not exist")

@@ -99,7 +99,7 @@ func (im *importer) filterPingAddrs(p pingNode, pinged map[netip.Addr]string) pi
 			im.NoteUnsafe("ha.cf", p.line, "ping a host outside the cluster, such as the clients' gateway",
 				"ping node %s was not imported, because it is also a virtual IP (haresources line %d) and is always "+
 					"reachable from the node that holds it",
-				a, im.haresourcesSourceLine(g.line))
+				a, g.line)
 		case pinged[a] != "":
 			im.NoteMapped("ha.cf", p.line, "", "%s is pinged only once, as part of ping node %s", a, pinged[a])
 		case len(im.cf.pings) >= state.MaxPingTargets || len(addrs) >= state.MaxPingAddrs:

@@ -48,7 +48,7 @@ func (im *importer) recordLastWinsDirective(line int, key string, values []strin
 		key = "auto_failback"
 	}
 	if earlier, ok := im.cf.lastSettings[key]; ok && earlier.text != s.text {
-		im.NoteDropped("ha.cf", earlier.line, "", "%s is overridden by line %d", printable(earlier.text), im.SourceLine("ha.cf", line))
+		im.NoteDropped("ha.cf", earlier.line, "", "%s is overridden by line %d", printable(earlier.text), line)
 	}
 	im.cf.lastSettings[key] = s
 }

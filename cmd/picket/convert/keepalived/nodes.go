@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
@@ -80,8 +81,8 @@ func (n *node) readIncludes(at position, pattern string) iter.Seq[configFile] {
 		for _, name := range names {
 			if _, ok := n.included[name]; !ok && !n.parsed.isStopped {
 				base := path.Base(name)
-				file, _ := n.log.ReadConfig(printable(base), base, n.source.Beside[name], n.syntax)
-				n.included[name] = configFile{printable(base), file.Lines}
+				lines, _ := n.log.ReadConfig(printable(base), n.source.Beside[name], n.syntax)
+				n.included[name] = configFile{printable(base), lines}
 			}
 			if !yield(n.included[name]) {
 				return
@@ -155,8 +156,7 @@ func findInLines(re *lazyregexp.Regexp, text, hint string) (out [][]string) {
 // ReferencedFiles returns the files that a configuration or script includes or calls, as glob patterns relative
 // to the directory of keepalived.conf.
 func ReferencedFiles(b []byte) []string {
-	file, _ := new(convert.Log).ExtractConfigText("", confName, b)
-	s := strings.Join(file.Lines, "\n")
+	s := plaintext.Decode(b)
 	var out []string
 	for _, m := range findInLines(includeDirective, s, "include") {
 		out = append(out, relativePath(m[1]))

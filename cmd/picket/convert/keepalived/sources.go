@@ -30,12 +30,12 @@ func (im *importer) loadSources(sources []Source) {
 			return
 		}
 		syntax := s.syntax()
-		file, ok := im.ReadConfig(label, confName, s.Text, syntax)
+		lines, ok := im.ReadConfig(label, s.Text, syntax)
 		if !ok {
 			continue
 		}
 		s.analyzed = map[string]bool{}
-		n := &node{host: names[i], source: s, file: configFile{label, file.Lines}, syntax: syntax, log: &im.Log, nic: im.opts.Interface}
+		n := &node{host: names[i], source: s, file: configFile{label, lines}, syntax: syntax, log: &im.Log, nic: im.opts.Interface}
 		n.included = map[string]configFile{}
 		if n.parse(n.host); im.IsOversized() {
 			return

@@ -22,7 +22,7 @@ func (s Source) syntax() convert.Syntax {
 	defined := map[string]bool{}
 	mayLackDefinitions := false
 	for _, data := range append(slices.Collect(maps.Values(s.Beside)), s.Text) {
-		text, _ := plaintext.Decode(data)
+		text := plaintext.Decode(data)
 		for _, declaration := range slices.Concat(findInLines(parameterDeclaration, text, "$"), findInLines(parameterDeclaration, text, "~")) {
 			for _, name := range parameterName.FindAllString(declaration[0], -1) {
 				defined[name] = true

@@ -295,7 +295,7 @@ func (im *importer) readResource(e *elem, parent *resource) *resource {
 			return nil // pcs 0.11.5 shows a cloned fence device twice: inside its clone and on its own
 		}
 		im.noteLost(e.line, "remove one of the definitions", "%s is also defined on line %d, and only the first definition is used",
-			printable(r.id), im.SourceLine("", old.line))
+			printable(r.id), old.line)
 		return nil
 	}
 	im.byID[r.id] = r

@@ -6,25 +6,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
-
-// crmPrompt matches the shell prompt, crm prompt or 'crm configure' prefix of a line that was typed or copied
-// from a terminal.
-var crmPrompt = lazyregexp.New(
-	`^\s*(\S*[#$]\s+)?(sudo\s+)?(crm\s*\(live[^)]*\)\s*\S*[#>]\s*)?(crm\s+(-F\s+)?configure\s+)?(configure\s+)?`,
-)
-
-// findCRMPrompt returns the start of line that crmPrompt matches.
-func findCRMPrompt(line string) string {
-	if !containsAny(line, "#", "$", "sudo", "crm", "configure") {
-		return line[:len(line)-len(strings.TrimLeft(line, " \t\n\f\r"))]
-	}
-	return crmPrompt.FindString(line)
-}
-
-// rootPromptCommand matches a crm command after root's '#' prompt, which would otherwise look like a comment.
-var rootPromptCommand = lazyregexp.New(`^\s*#\s+crm\s+configure\s`)
 
 // crmKeywords lists the words that can begin a statement in the output of 'crm configure show'.
 var crmKeywords = []string{

@@ -25,7 +25,7 @@ func splitStatements(text string) (out [][]string) {
 	return out
 }
 
-// joinStatement returns the statement that begins at lines[firstResources], without comments, and the index of its last
+// joinStatement returns the statement that begins at lines[first], without comments, and the index of its last
 // line. broken is true if a line ends inside quotes without a backslash, because it is then unknown whether the
 // value had a space at that point.
 func joinStatement(lines []string, first int) (text string, last int, broken bool) {
@@ -33,17 +33,11 @@ func joinStatement(lines []string, first int) (text string, last int, broken boo
 	open := false
 	for last = first; last < len(lines); last++ {
 		l := lines[last]
-		if isComment(strings.TrimSpace(l)) && !rootPromptCommand.MatchString(l) {
+		if isComment(strings.TrimSpace(l)) {
 			if len(parts) == 0 {
 				break
 			}
 			continue
-		}
-		if cut := findCRMPrompt(l); len(parts) == 0 && cut != l {
-			l = l[len(cut):]
-		}
-		if len(parts) > 0 { // remove the continuation prompt
-			l = strings.TrimPrefix(strings.TrimSpace(l), "> ")
 		}
 		l, more := strings.CutSuffix(strings.TrimSpace(stripComment(l)), `\`)
 		parts = append(parts, l)
@@ -54,14 +48,14 @@ func joinStatement(lines []string, first int) (text string, last int, broken boo
 		}
 		gap := slices.IndexFunc(lines[last+1:], func(s string) bool {
 			s = strings.TrimSpace(s)
-			return s != "" && !(more && isComment(s) && !rootPromptCommand.MatchString(s))
+			return s != "" && !(more && isComment(s))
 		})
 		if gap < 0 {
 			break
 		}
 		next := lines[last+1+gap]
 		own := startsStatement(next, lines[first]) ||
-			gap > 0 && (slices.Contains(crmKeywords, strings.Fields(next)[0]) || findCRMPrompt(strings.TrimSpace(next)) != "")
+			gap > 0 && slices.Contains(crmKeywords, strings.Fields(next)[0])
 		if own || !more && !isContinuation(next) && !(open && hasOddQuotes(next)) {
 			break
 		}

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
-	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Limits on the input, which docs/reference/limits.md lists. Each is checked before the stage whose cost it bounds.
@@ -29,6 +28,8 @@ const (
 	// maxWords and maxLineLength apply to the output of pcs and crm.
 	maxWords      = 500_000
 	maxLineLength = 1 << 20
+	// maxAttributes limits the equals signs in XML, because the decoder holds all attributes of an element at once.
+	maxAttributes = 1_000_000
 	// maxRelations limits the size of the graph, because sets and tags multiply the number of relations.
 	maxRelations = 50_000
 )
@@ -56,11 +57,10 @@ func (im *importer) withinHardLimit(n, limit, line int, fix, what string) bool {
 
 const toolOutputRemedy = "import the unchanged output of 'cibadmin -Q'"
 
-// census counts the elements of an input. It continues past a limit on cost, because a hard limit takes precedence.
+// census counts the elements of an input.
 type census struct {
 	*importer
 	elems, definitions, nodeEntries, constraints int
-	members                                      int // the nodes that are not remote
 }
 
 // count adds an element, and reports whether the input is still within the hard limits.
@@ -77,17 +77,8 @@ func (c *census) count(name string, line int) bool {
 	const fix = convert.SplitClusterRemedy
 	c.checkElemCount(c.elems, line)
 	c.within(c.definitions, maxDefinitions, line, fix, "the input defines more than %d resources")
-	c.within(max(c.nodeEntries, c.members), maxNodeEntries, line, fix, "the input has more than %d node entries")
-	// The count of members may include duplicates, so it matters only if determineClusterNodes will not run.
-	return (!c.IsOversized() || c.withinHardLimit(c.members, state.MaxNodes, 0, fix, "the configuration has more than the %d nodes that picket supports")) &&
-		c.withinHardLimit(c.constraints, maxRelations, line, fix, "the input has more than %d constraints")
-}
-
-// countMember counts an element if it is a node and its text does not make it a remote one.
-func (c *census) countMember(name, text string) {
-	if name == "node" && !strings.Contains(text, "remote") {
-		c.members++
-	}
+	c.within(c.nodeEntries, maxNodeEntries, line, fix, "the input has more than %d node entries")
+	return c.withinHardLimit(c.constraints, maxRelations, line, fix, "the input has more than %d constraints")
 }
 
 const (
@@ -107,108 +98,20 @@ func (im *importer) checkSettingCount(n, line int) bool {
 	return im.within(n, maxSettings, line, "remove the settings that are not needed", "one object has more than %d settings")
 }
 
-// countXML counts the tags of text, which starts on the given line, and reports whether they are within the limits.
-// It allocates no memory, and leaves syntax errors to the parser.
-func (c *census) countXML(text string, line int) bool {
-	depth, statusDepth, siblings := 0, 0, 0
-	skipPast := func(end string) {
-		before, after, _ := strings.Cut(text, end)
-		line, text = line+strings.Count(before, "\n"), after
-	}
-	for skipPast("<"); text != ""; skipPast("<") {
-		switch {
-		case strings.HasPrefix(text, "!--"):
-			skipPast("-->")
-		case strings.HasPrefix(text, "![CDATA["):
-			skipPast("]]>")
-		case text[0] == '?':
-			skipPast("?>")
-		case text[0] == '!':
-		case text[0] == '/':
-			depth--
-		default:
-			name, attrs, isEmpty := scanStartTag(text)
-			if depth++; name == "status" && statusDepth == 0 {
-				statusDepth = depth
-			}
-			if siblings++; name != "nvpair" && name != "op" || statusDepth > 0 {
-				siblings = 0
-			}
-			c.checkSettingCount(max(attrs, siblings), line)
-			tag, _, _ := strings.Cut(text, "<")
-			c.countMember(name, tag)
-			if !c.withinHardLimit(depth, maxTreeDepth, line, toolOutputRemedy, tooDeep) || statusDepth == 0 &&
-				!(c.count(name, line) && c.withinHardLimit(c.elems, maxElems, line, convert.SplitClusterRemedy, tooManyElems)) {
-				return false
-			}
-			if isEmpty {
-				depth--
-			}
-		}
-		if depth < statusDepth {
-			statusDepth = 0
-		}
-	}
-	return !c.IsOversized()
-}
-
-// scanStartTag describes the start tag whose '<' precedes s. isEmpty is true if the tag also ends its element.
-func scanStartTag(s string) (name string, attrs int, isEmpty bool) {
-	s, _, _ = strings.Cut(s, "<")
-	name = s[:max(strings.IndexAny(s, " \t\r\n/>"), 0)]
-	var quote byte
-	for i := len(name); i < len(s); i++ {
-		switch c := s[i]; {
-		case c == quote:
-			quote = 0
-		case quote != 0:
-		case c == '"' || c == '\'':
-			quote = c
-		case c == '=':
-			attrs++
-		case c == '>':
-			return name, attrs, i > 0 && s[i-1] == '/'
-		}
-	}
-	return name, attrs, true
-}
-
-// checkTextSize measures the output of pcs or crm before it is parsed. It counts only the statements that are
-// obvious from the start of a line; checkTree counts the rest.
+// checkTextSize limits the output of pcs or crm before it is parsed. checkTree counts what it defines.
 func (im *importer) checkTextSize(lines []string) bool {
-	c, words, settings := census{importer: im}, 0, 0
+	words := 0
 	for i, l := range lines {
-		if l = strings.TrimSpace(l); l == "" || l[0] == '#' {
-			continue
+		for range strings.FieldsSeq(l) {
+			words++
 		}
-		for w := range strings.FieldsSeq(l) {
-			if words++; strings.Contains(w, "=") {
-				settings++
-			} else if w != `\` {
-				settings = 0
-			}
-		}
-		name, _, _ := strings.Cut(l, " ")
-		switch {
-		case name == "xml" && !c.countXML(l, i+1):
-			return false
-		case name == "Resource:" && strings.Contains(l, "(class="):
-			name = "primitive"
-		case name == "location", name == "colocation", name == "order":
-			name = "rsc_" + name
-		case im.IsOversized() && containsAny(l, " then ", " with "): // an estimate for pcs, as checkTree will not run
-			name = "rsc_order"
-		case i > 0 && strings.TrimSpace(lines[i-1]) == "Pacemaker Nodes:":
-			c.members = strings.Count(l, " ") + 1
-		}
-		im.within(len(l), maxLineLength, i+1, toolOutputRemedy, "the line is longer than %d bytes")
-		im.checkSettingCount(settings, i+1)
-		im.within(words, maxWords, i+1, convert.SplitClusterRemedy, "the input has more than %d words")
-		if c.countMember(name, l); !c.count(name, i+1) {
+		words += strings.Count(l, "<") // Inline XML needs no spaces.
+		if !im.within(len(l), maxLineLength, i+1, toolOutputRemedy, "the line is longer than %d bytes") ||
+			!im.within(words, maxWords, i+1, convert.SplitClusterRemedy, "the input has more than %d words") {
 			return false
 		}
 	}
-	return !im.IsOversized()
+	return true
 }
 
 // checkOutlineDepth reports whether the rows below r, which is at the given depth, are within maxTreeDepth.

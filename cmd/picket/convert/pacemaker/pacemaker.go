@@ -88,11 +88,11 @@ func Import(text []byte, o Options) (convert.Result, error) {
 		im.FailOversized("", 0, "import only the 'configuration' element", "the input is larger than %d bytes", MaxFile)
 		return convert.Result{}, im.Errors()
 	}
-	file, ok := im.ReadConfig("", "", text, newSyntax())
+	lines, ok := im.ReadConfig("", text, newSyntax())
 	if !ok {
 		return convert.Result{}, im.Errors()
 	}
-	root, unknown := im.parse(file)
+	root, unknown := im.parse(lines)
 	if root == nil || !im.checkTree(root) {
 		return convert.Result{}, im.Errors()
 	}
@@ -104,7 +104,7 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	if im.readElement(root); !im.checkInheritedSettings() {
 		return convert.Result{}, im.Errors()
 	}
-	im.reportUnknownLines(file.Lines, unknown)
+	im.reportUnknownLines(lines, unknown)
 	im.inheritSettings()
 	if im.determineClusterNodes(); im.Failed() {
 		return convert.Result{}, im.Errors()

@@ -126,7 +126,7 @@ func TestRejectsOtherInput(t *testing.T) {
 		"hello\n":           "not a Pacemaker configuration",
 		"totem {\n}\n":      "corosync.conf",
 		"node a\x00\n":      "NUL byte",
-		"PK\x03\x04...":     "word processor",
+		"PK\x03\x04...":     "control character",
 		"<cib><resources>":  "not valid XML",
 		"<cib></cib>":       "does not list any nodes",
 		"primitive x Dummy": "--nodes",

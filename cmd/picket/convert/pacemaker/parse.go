@@ -4,28 +4,26 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 )
 
 // parse detects the format of the input and parses it into an element tree. unknown lists the numbers of the
 // lines that were not recognized. If parsing fails, it records an error and returns a nil root.
-func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
-	lines := file.Lines
+func (im *importer) parse(lines []string) (root *elem, unknown []int) {
 	all := func() string { return strings.Join(lines, "\n") }
 	var bad *plaintext.Error
 	form := detectFormat(lines)
-	if form == "xml" && !(&census{importer: im}).countXML(file.Exact, 1) || form != "xml" && !im.checkTextSize(lines) {
+	if form != "xml" && !im.checkTextSize(lines) {
 		return nil, nil
 	}
 	switch form {
 	case "xml":
-		if root, bad = parseXML(file.Exact); bad != nil && plaintext.ReplaceTypography(file.Exact) != file.Exact {
-			if plainRoot, plainErr := parseXML(all()); plainErr == nil { // a word processor may have replaced the quotes
-				root, bad = plainRoot, nil
-			}
+		text := all()
+		if !im.within(strings.Count(text, "="), maxAttributes, 0, toolOutputRemedy, "the XML has more than %d attributes") {
+			return nil, nil
 		}
+		root, bad = parseXML(text)
 	case "pcs":
 		if root, unknown = im.parsePCS(lines); root == nil {
 			return nil, nil
@@ -58,10 +56,6 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 // syntax.
 var haCFDirective = lazyregexp.New(`^\s*((crm|pacemaker)\s+(on|yes|true|respawn)\b|([bum]cast|deadtime|auto_failback)\s)`)
 
-// showCommand matches a command that prints the configuration, including its prompt.
-var showCommand = lazyregexp.New(
-	`^([^=]*[#$>])?\s*(sudo )?(pcs|crm|cd|configure)( +(config|configure|resource|constraint|stonith|property|show|--\w+))*\s*$`)
-
 // looksLikeConfig reports whether a line contains a setting, an agent, or the name of a resource or node, or
 // begins like a crm statement.
 func (im *importer) looksLikeConfig(line string) bool {
@@ -83,12 +77,10 @@ const unknownLineRemedy = "if it is part of the configuration, correct it or imp
 func (im *importer) reportUnknownLines(lines []string, unknown []int) {
 	var others []int
 	for _, l := range unknown {
-		switch {
-		case containsAny(lines[l-1], "pcs", "crm", "cd", "configure") && showCommand.MatchString(lines[l-1]):
-		case im.looksLikeConfig(lines[l-1]):
+		if im.looksLikeConfig(lines[l-1]) {
 			im.noteLost(l, unknownLineRemedy,
 				"this line was not recognized, so a node, resource, setting or constraint may be missing")
-		default:
+		} else {
 			others = append(others, l)
 		}
 	}
@@ -122,9 +114,6 @@ func detectFormat(lines []string) string {
 		}
 		if crm > 0 {
 			continue
-		}
-		if cut := findCRMPrompt(t); cut != t {
-			t = t[len(cut):]
 		}
 		if w := strings.Fields(t); len(w) > 1 && slices.Contains(crmKeywords, strings.ToLower(w[0])) {
 			crm++

@@ -3,6 +3,7 @@ package pacemaker
 import (
 	"encoding/xml"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -97,7 +98,7 @@ func parseXML(text string) (*elem, *plaintext.Error) {
 	d := xml.NewDecoder(strings.NewReader(text))
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // the text is UTF-8 already
 	root := &elem{}
-	stack, n := []*elem{root}, 0
+	stack, n, statusDepth := []*elem{root}, 0, 0
 	for {
 		line, _ := d.InputPos()
 		t, err := d.Token()
@@ -114,15 +115,18 @@ func parseXML(text string) (*elem, *plaintext.Error) {
 		}
 		switch t := t.(type) {
 		case xml.StartElement:
-			if t.Name.Local == "status" {
-				if err := d.Skip(); err != nil {
-					return nil, &plaintext.Error{Line: line, Text: "the file ends inside the 'status' element",
-						Fix: "import the complete file"}
-				}
-				continue
+			isStatus := statusDepth > 0 || t.Name.Local == "status"
+			if isStatus {
+				statusDepth++
+			} else {
+				n++
 			}
-			if n++; n > maxElems || len(stack) > maxTreeDepth {
-				return nil, &plaintext.Error{Line: line, Text: "the XML has too many elements or is nested too deeply"}
+			if n > maxElems || len(stack)+statusDepth > maxTreeDepth {
+				return nil, &plaintext.Error{Line: line, Fix: whole + " (docs/reference/limits.md)",
+					Text: fmt.Sprintf("the XML has more than %d elements, or is nested more than %d levels deep", maxElems, maxTreeDepth)}
+			}
+			if isStatus {
+				continue
 			}
 			e := stack[len(stack)-1].addChild(line, t.Name.Local)
 			for _, a := range t.Attr {
@@ -130,7 +134,11 @@ func parseXML(text string) (*elem, *plaintext.Error) {
 			}
 			stack = append(stack, e)
 		case xml.EndElement:
-			stack = stack[:len(stack)-1]
+			if statusDepth > 0 {
+				statusDepth--
+			} else {
+				stack = stack[:len(stack)-1]
+			}
 		}
 	}
 }

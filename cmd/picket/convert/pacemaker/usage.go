@@ -263,7 +263,7 @@ func (im *importer) ownerName(e *elem) string {
 		return fmt.Sprintf("%s (%s)", im.ownerName(e.parent), printable(e.get("name")))
 	case "rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket":
 		if e.get("id") == "" { // pcs prints ids only on request
-			return fmt.Sprintf("the %s constraint on line %d", strings.TrimPrefix(e.name, "rsc_"), im.SourceLine("", e.line))
+			return fmt.Sprintf("the %s constraint on line %d", strings.TrimPrefix(e.name, "rsc_"), e.line)
 		}
 		return printable(e.get("id"))
 	case "primitive", "group", "clone", "master", "bundle", "template", "alert", "tag":

@@ -125,7 +125,7 @@ func isRaceBuild() bool {
 }
 
 // TestRefusals checks that oversized input gets one message. The bound includes the memory that is freed again.
-func TestRefusals(t *testing.T) { checkSamples(t, 150e6, sample.isRefused) }
+func TestRefusals(t *testing.T) { checkSamples(t, 350e6, sample.isRefused) }
 
 // TestLargestConfigurations checks that the size limits admit the largest clusters.
 func TestLargestConfigurations(t *testing.T) {

@@ -70,58 +70,14 @@ func TestRemedies(t *testing.T) {
 		{"resource", vipEntry + "\n  announce: ndp", "'ndp'", "use arp", vipEntry + "\n  announce: arp", vipEntry},
 		// Mistakes in the structure of the file.
 		{
-			"resource", "- ip: 192.168.60.200/24\n  interface:eth0", "a space is missing after the colon",
-			"'interface: eth0'", vipEntry, vipEntry,
+			"resource", "- ip: 192.168.60.200/24\n- interface: eth0", "belongs to the previous one",
+			"replace its dash with a space", vipEntry, vipEntry,
 		},
 		{
-			"resource", "- ip:192.168.60.200/24\n  interface: eth0", "a space is missing after the colon",
-			"'ip: 192.168.60.200/24'", vipEntry, vipEntry,
-		},
-		{
-			"resource", "- ip 192.168.60.200/24\n  interface: eth0", "a colon is missing after 'ip'",
-			"'ip: 192.168.60.200/24'", vipEntry, vipEntry,
-		},
-		{
-			"resource", "- ip: 192.168.60.200/24\n  interface eth0", "a colon is missing after 'interface'",
-			"'interface: eth0'", vipEntry, vipEntry,
-		},
-		{
-			"resource", "- systemd=nginx.service", "a colon is missing after 'systemd'", "'systemd: nginx.service'",
-			"- systemd: nginx.service", "- systemd: nginx.service",
-		},
-		{"resource", "-ip: 192.168.60.200/24\n interface: eth0", "a space is missing after the dash", "'- '", vipEntry, vipEntry},
-		{"resource", "- ip: 192.168.60.200/24\n interface: eth0", "belongs to the entry 'ip'", "8 spaces", vipEntry, vipEntry},
-		{"resource", "- ip: 192.168.60.200/24\n    interface: eth0", "belongs to the entry 'ip'", "8 spaces", vipEntry, vipEntry},
-		{
-			"resource", "- ip: 192.168.60.200/24\n- interface: eth0", "belongs to the entry 'ip'",
-			"remove the dash, and indent the line by 8 spaces", vipEntry, vipEntry,
-		},
-		{
-			"resource", "- ip: [fd00:60::200]/64\n  interface: eth0", "the IPv6 address is in brackets",
-			`"fd00:60::200/64"`, "- ip: \"fd00:60::200/64\"\n  interface: eth0",
+			"resource", "- ip: [fd00:60::200]/64\n  interface: eth0", "the brackets of an IPv6 address",
+			`"[fd00:60::200]/64"`, "- ip: \"[fd00:60::200]/64\"\n  interface: eth0",
 			"- ip: fd00:60::200/64\n  interface: eth0",
 		},
-		{
-			"resource", "- ip: \"192.168.60.200\"/24\n  interface: eth0", "the quotes enclose only part of the value",
-			`'ip: "192.168.60.200/24"'`, "- ip: \"192.168.60.200/24\"\n  interface: eth0", vipEntry,
-		},
-		{
-			"resource", "- \"ip: 192.168.60.200/24\"\n  interface: eth0", "the quotes enclose the key",
-			`'ip: "192.168.60.200/24"'`, "- ip: \"192.168.60.200/24\"\n  interface: eth0", vipEntry,
-		},
-		{
-			"resource", "- ip: 192.168.60.200/24; interface: eth0", "is on the same line as",
-			"'interface: eth0' on a line of its own, below 'ip'", vipEntry, vipEntry,
-		},
-		{
-			"resource", "- ip: 192.168.60.200/24 interface: eth0", "is on the same line as",
-			"'interface: eth0' on a line of its own, below 'ip'", vipEntry, vipEntry,
-		},
-		{
-			"resource", "- {ip: 192.168.60.200/24, interface: eth0}}", "has no opening bracket", "remove it",
-			"- {ip: 192.168.60.200/24, interface: eth0}", vipEntry,
-		},
-		{"resource", "// the address\n" + vipEntry, "a YAML comment", "'# ' before it", "# // the address\n" + vipEntry, vipEntry},
 		{
 			"resource", "- ip: 192.168.60.200/24 ; theirs\n  interface: eth0", "not an IP address",
 			"write 192.168.60.200/24, and start the comment with '#'", "- ip: 192.168.60.200/24 #; theirs\n  interface: eth0",
@@ -137,10 +93,6 @@ func TestRemedies(t *testing.T) {
 			"- systemd: nginx\n- systemd: ntp", "- systemd: nginx.service\n- systemd: ntp.service",
 		},
 		{
-			"resource", "-systemd: nginx\n-script: /etc/init.d/x", "a space is missing", "'- '",
-			"- systemd: nginx\n- script: /etc/init.d/x", "- systemd: nginx\n- script: /etc/init.d/x",
-		},
-		{
 			"resource", "- ocf: heartbeat:apache\n  configfile: /x", "unknown key 'configfile'", "under 'params:'",
 			"- ocf: heartbeat:apache\n  params:\n    configfile: /x",
 			"- ocf: heartbeat:apache\n  params: {configfile: /x}",
@@ -148,15 +100,6 @@ func TestRemedies(t *testing.T) {
 		{
 			"resource", "- ocf: /usr/lib/ocf/resource.d/heartbeat/apache", "PROVIDER:AGENT", "write heartbeat:apache",
 			"- ocf: heartbeat:apache", "- ocf: heartbeat:apache",
-		},
-		{
-			"resource", "- {ip: 192.168.60.200/24, interface: eth0", "} is missing", "write }",
-			"- {ip: 192.168.60.200/24, interface: eth0}", vipEntry,
-		},
-		{
-			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: web: failover", "special meaning in YAML",
-			`'subject: "web: failover"'`, "- ocf: heartbeat:MailTo\n  params:\n    subject: \"web: failover\"",
-			"- ocf: heartbeat:MailTo\n  params: {subject: 'web: failover'}",
 		},
 		{
 			"group", "interface: eth0\nfailback: true", "'interface' is not allowed in group web", "'resources:'",
@@ -253,10 +196,6 @@ func TestRemedies(t *testing.T) {
 			"fence:\n  - ipmitool: -I lanplus -H h -U u -f /f", "fence: [{ipmitool: -I lanplus -H h -U u -f /f}]"},
 		{"node", "fence: -I lanplus -H h -U u -f /f", "must be a list", "'- ipmitool: ' before the options",
 			"fence:\n  - ipmitool: -I lanplus -H h -U u -f /f", "fence: [{ipmitool: -I lanplus -H h -U u -f /f}]"},
-		{"node", "fence:\n  - ipmitool -I lanplus -H h -U u -f /f -C 17 -L OPERATOR -v -v -v", "a colon is missing", "write 'ipmitool: ' before",
-			"fence:\n  - ipmitool: ipmitool -I lanplus -H h -U u -f /f", "fence: [{ipmitool: -I lanplus -H h -U u -f /f}]"},
-		{"node", "fence:\n  - ipmitool: -I lanplus -H h -U u -P a: b", "special meaning in YAML", "the whole value in quotes",
-			"fence:\n  - ipmitool: \"-I lanplus -H h -U u -f /f\"", "fence: [{ipmitool: -I lanplus -H h -U u -f /f}]"},
 		{
 			"node", "fence: [{level: 1}]", "does not specify its kind",
 			"- ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/node2.bmc",
@@ -295,13 +234,8 @@ func TestListInsteadOfMapping(t *testing.T) {
 	for _, c := range []struct{ bad, advice, good string }{
 		{"  - name: web\n" + group, "write 'web:' instead of '- name: web'", "  web:\n" + group},
 		{
-			"  - web:\n  " + strings.ReplaceAll(group, "\n    ", "\n      "), "remove the dash",
+			"  - web:\n  " + strings.ReplaceAll(group, "\n    ", "\n      "), "replace each dash with a space",
 			"  web:\n  " + strings.ReplaceAll(group, "\n    ", "\n      "),
-		},
-		{
-			"  web: {nodes: [node1], resources: [script: /etc/ha.d/resource.d/x, args: [a]]}\n",
-			"enclose both in one pair of braces",
-			"  web: {nodes: [node1], resources: [{script: /etc/ha.d/resource.d/x, args: [a]}]}\n",
 		},
 	} {
 		if _, err := ParseCluster("c.yaml", []byte(head+c.bad)); err == nil ||

@@ -1,2 +1,0 @@
-cluster: prod
-nodes: - - - - - - - - - - - x

@@ -1,3 +1,0 @@
-cluster: prod
-nodes:
-	node1: {}

@@ -8,9 +8,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Op is a power operation. All operations are idempotent: a BMC that receives a command twice, because a
@@ -101,11 +102,11 @@ type Report struct {
 func (r Report) Check() error {
 	switch {
 	case r.Op != OpOff && r.Op != OpOn:
-		return fmt.Errorf("fence report: unknown operation %q: want off or on", clipForError(string(r.Op)))
+		return fmt.Errorf("fence report: unknown operation %q: want off or on", display.Truncate(string(r.Op), 40))
 	case !r.Outcome.isKnown():
-		return fmt.Errorf("fence report: unknown outcome %q", clipForError(string(r.Outcome)))
+		return fmt.Errorf("fence report: unknown outcome %q", display.Truncate(string(r.Outcome), 40))
 	case !r.Identity.isKnown():
-		return fmt.Errorf("fence report: unknown identity %q", clipForError(string(r.Identity)))
+		return fmt.Errorf("fence report: unknown identity %q", display.Truncate(string(r.Identity), 40))
 	case len(r.Detail) > MaxDetail:
 		return fmt.Errorf("fence report: detail is %d bytes long, but the limit is %d", len(r.Detail), MaxDetail)
 	case !utf8.ValidString(r.Detail):
@@ -119,7 +120,7 @@ func (r Report) Check() error {
 	}
 	if r.GUID != "" {
 		if c, err := CanonicalUUID(r.GUID); err != nil || c != r.GUID {
-			return fmt.Errorf("fence report: guid %q is not in canonical form", clipForError(r.GUID))
+			return fmt.Errorf("fence report: guid %q is not in canonical form", display.Truncate(r.GUID, 40))
 		}
 	}
 	return r.checkConsistency()
@@ -186,27 +187,4 @@ type Device interface {
 }
 
 // ClipDetail converts s to a valid Report.Detail: a single line of valid UTF-8 with at most MaxDetail bytes.
-func ClipDetail(s string) string {
-	s = strings.ToValidUTF8(s, "?")
-	s = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f {
-			return ' '
-		}
-		return r
-	}, s)
-	if len(s) <= MaxDetail {
-		return s
-	}
-	cut := MaxDetail - len("...")
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut] + "..."
-}
-
-func clipForError(s string) string {
-	if len(s) > 40 {
-		return s[:40] + "..."
-	}
-	return s
-}
+func ClipDetail(s string) string { return display.Fit(display.Line(s), MaxDetail) }

@@ -4,6 +4,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strings"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // CanonicalUUID returns the UUID s as 8-4-4-4-12 lowercase hex (RFC 9562 section 4). It accepts either case,
@@ -60,7 +62,7 @@ func parseUUID(s string) (b [16]byte, err error) {
 	}
 	h := strings.ReplaceAll(strings.TrimSpace(s), "-", "")
 	if n, err := hex.Decode(b[:], []byte(clipTo32Bytes(h))); len(h) != 32 || n != 16 || err != nil {
-		return [16]byte{}, fmt.Errorf("uuid %q is not 32 hexadecimal digits such as 8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b", clipForError(s))
+		return [16]byte{}, fmt.Errorf("uuid %q is not 32 hexadecimal digits such as 8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b", display.Truncate(s, 40))
 	}
 	return b, nil
 }

@@ -69,7 +69,7 @@ func SuggestPrefixFix(s string) string {
 	a, length, _ := strings.Cut(s, "/")
 	if ip, err := netip.ParseAddr(a); err == nil {
 		return fmt.Sprintf("write %s/N, where N is the prefix length from 1 to %d, instead of /%s", ip,
-			ip.BitLen(), TruncateAndSanitize(length))
+			ip.BitLen(), Clip(length))
 	}
 	return "write ADDRESS/LENGTH, such as 192.168.60.200/24 or \"fd00:60::200/64\""
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // ProbeService is an action that asks for one probe of a group's service address, limited to Check.Timeout. One
@@ -96,14 +97,14 @@ func (p *serviceProbe) record(e ServiceProbed, now time.Duration) {
 			p.outcome, p.why = plan.ProbeReachable, ""
 		}
 	case p.sentAt < p.graceUntil:
-		p.why = truncateError(e.Err)
+		p.why = display.Truncate(e.Err, maxErrorLen)
 	case e.Local:
-		p.successes, p.failures, p.outcome, p.why = 0, 0, plan.ProbeUnavailable, truncateError(e.Err)
+		p.successes, p.failures, p.outcome, p.why = 0, 0, plan.ProbeUnavailable, display.Truncate(e.Err, maxErrorLen)
 	default:
 		if p.failures == 0 {
 			p.failingSince = p.sentAt
 		}
-		p.successes, p.failures, p.why = 0, p.failures+1, truncateError(e.Err)
+		p.successes, p.failures, p.why = 0, p.failures+1, display.Truncate(e.Err, maxErrorLen)
 		if p.failures == 1 || p.outcome != plan.ProbeUnreachable { // The leader's count of the outcome's age begins now.
 			p.detection = now - p.failingSince
 		}

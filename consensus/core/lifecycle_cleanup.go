@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // A node that starts without a record stops the resources that an init script or an operator may have started
@@ -39,7 +40,7 @@ func (n *lifecycle) reportBlockedCleanup() {
 		if n.leader != "" && (n.blockedSentAt == 0 || n.elapsedOrWake(n.blockedSentAt, n.timing.Retry)) {
 			n.blockedSentAt = n.now
 			n.wakeAt(n.now + n.timing.Retry)
-			n.emit(Send{n.leader, Message{Cleanup: &plan.BlockedCleanup{Group: l.name, Resource: problem.ID, Why: truncateError(problem.Err)}}})
+			n.emit(Send{n.leader, Message{Cleanup: &plan.BlockedCleanup{Group: l.name, Resource: problem.ID, Why: display.Truncate(problem.Err, maxErrorLen)}}})
 		}
 		return
 	}

@@ -1,12 +1,12 @@
 package core
 
 import (
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -66,7 +66,7 @@ func (o *owner) activities() []plan.GroupActivity {
 			}
 		}
 		if len(out) < maxErrorTexts {
-			d.Why = truncateError(x.Err)
+			d.Why = display.Truncate(x.Err, maxErrorLen)
 		}
 		out = append(out, d)
 	}
@@ -111,12 +111,4 @@ func (o *owner) unmanagedOutage(l *localGroup) []plan.GroupActivity {
 		return nil
 	}
 	return []plan.GroupActivity{x}
-}
-
-// truncateError shortens an error text to maxErrorLen bytes plus an ellipsis.
-func truncateError(why string) string {
-	if len(why) > maxErrorLen {
-		return strings.ToValidUTF8(why[:maxErrorLen], "") + "..."
-	}
-	return why
 }

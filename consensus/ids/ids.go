@@ -5,6 +5,8 @@ package ids
 import (
 	"fmt"
 	"strings"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Length limits for identifiers. CheckName and CheckBoot also allow only a small set of characters, because
@@ -81,13 +83,13 @@ func CheckName(label, name string) error {
 	case len(name) > MaxName:
 		return fmt.Errorf("%s is %d bytes long: at most %d are allowed", label, len(name), MaxName)
 	case name[0] < 'a' || name[0] > 'z':
-		return fmt.Errorf("%s %q must begin with a letter a-z", label, truncate(name))
+		return fmt.Errorf("%s %q must begin with a letter a-z", label, display.Truncate(name, 40))
 	case strings.HasSuffix(name, "-"):
-		return fmt.Errorf("%s %q must not end with '-'", label, truncate(name))
+		return fmt.Errorf("%s %q must not end with '-'", label, display.Truncate(name, 40))
 	}
 	for _, c := range name {
 		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
-			return fmt.Errorf("%s %q contains %q: only a-z, 0-9 and '-' are allowed", label, truncate(name), c)
+			return fmt.Errorf("%s %q contains %q: only a-z, 0-9 and '-' are allowed", label, display.Truncate(name, 40), c)
 		}
 	}
 	return nil
@@ -104,12 +106,4 @@ func CheckBoot(b Boot) error {
 		}
 	}
 	return nil
-}
-
-// truncate shortens s for use in an error message.
-func truncate(s string) string {
-	if len(s) > 40 {
-		return s[:40] + "..."
-	}
-	return s
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // Names of systemd units, without the type suffix.
@@ -108,10 +109,8 @@ func (c *Client) dial(ctx context.Context) (*net.UnixConn, error) {
 		if time.Since(began) >= restartGrace {
 			c.requestSpareLauncher()
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval) {
 			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
-		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // maxFiles is the maximum number of descriptors that can be passed to a program.
@@ -28,10 +30,8 @@ func Serve(ctx context.Context, socket string) error {
 	go func() {
 		defer l.Close()
 		for {
-			select {
-			case <-ctx.Done():
+			if !bounded.Sleep(ctx, time.Second) {
 				return
-			case <-time.After(time.Second):
 			}
 			if current, err := os.Stat(socket); err != nil || !os.SameFile(current, socketInfo) {
 				return

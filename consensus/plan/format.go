@@ -1,11 +1,11 @@
 package plan
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // maxListedGroups is the number of group names after which FormatGroups abbreviates a list.
@@ -14,14 +14,7 @@ const maxListedGroups = 5
 // FormatGroups formats group names for a sentence, as in "a, b and c". It abbreviates a long list to its first
 // names and a count of the rest.
 func FormatGroups(list []ids.Group) string {
-	names := strings.Split(joinGroups(list), ",")
-	if more := len(names) - maxListedGroups; more > 1 {
-		names = append(names[:maxListedGroups:maxListedGroups], fmt.Sprintf("%d more", more))
-	}
-	if last := len(names) - 1; last > 0 {
-		return strings.Join(names[:last], ", ") + " and " + names[last]
-	}
-	return names[0]
+	return display.AndMore(strings.Split(joinGroups(list), ","), maxListedGroups)
 }
 
 func joinGroups(g []ids.Group) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/fencing/agent/known"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // metadataTimeout is the time limit for an agent to print its metadata.
@@ -61,7 +62,7 @@ func (o *Options) describeTarget() string {
 		if target != "" {
 			target += ", "
 		}
-		target += "port " + toPrintableLine(o.Port)
+		target += "port " + display.ShortLine(o.Port, 120)
 	}
 	if target == "" {
 		target = "its device"

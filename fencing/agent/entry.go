@@ -39,7 +39,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device
 					f.Val,
 					"write 'identity: trusted', or remove the line",
 					"invalid identity '%s': the only valid value is trusted",
-					clusterfile.TruncateAndSanitize(s),
+					clusterfile.Clip(s),
 				)
 			}
 		}
@@ -97,7 +97,7 @@ func (r *entryReader) readAgentName(f clusterfile.Field) {
 	}
 	if !agentNamePattern.MatchString(s) {
 		r.e.Fail(f.Val, "write a name such as fence_apc; 'ls /usr/sbin/fence_*' lists the installed agents",
-			"'%s' is not the name of a fence agent", clusterfile.TruncateAndSanitize(s))
+			"'%s' is not the name of a fence agent", clusterfile.Clip(s))
 		return
 	}
 	r.o.Agent = s
@@ -107,7 +107,7 @@ func (r *entryReader) readAgentName(f clusterfile.Field) {
 func (r *entryReader) checkPlainText(f clusterfile.Field, v string) bool {
 	if strings.IndexFunc(v, func(c rune) bool { return c < ' ' || c == 0x7f }) >= 0 || len(v) > 1024 {
 		r.e.Fail(f.Pos(), "", "the value of '%s' is longer than 1024 bytes or contains control characters",
-			clusterfile.TruncateAndSanitize(f.Name))
+			clusterfile.Clip(f.Name))
 		return false
 	}
 	return true
@@ -128,7 +128,7 @@ func (r *entryReader) readParams(f clusterfile.Field) {
 			r.pacemakerFields = append(r.pacemakerFields, p)
 			continue
 		}
-		v, ok := r.e.Text(p, "the parameter '"+clusterfile.TruncateAndSanitize(p.Name)+"'", "its value")
+		v, ok := r.e.Text(p, "the parameter '"+clusterfile.Clip(p.Name)+"'", "its value")
 		if !ok || !r.checkPlainText(p, v) {
 			continue
 		}
@@ -151,7 +151,7 @@ func (r *entryReader) addParam(p clusterfile.Field, v string) {
 	first, twice := r.paramFields[name]
 	switch why, fix, _ := strings.Cut(known.Refused[name], ": "); {
 	case !paramNamePattern.MatchString(name):
-		r.e.Fail(p.Key, "", "'%s' is not a valid parameter name", clusterfile.TruncateAndSanitize(p.Name))
+		r.e.Fail(p.Key, "", "'%s' is not a valid parameter name", clusterfile.Clip(p.Name))
 	case twice:
 		r.e.Fail(p.Key, "keep only one of them", "'%s' and '%s' are the same parameter", first.Name, p.Name)
 	case why != "" && name != "action" && normalizeBool(v) == "0":
@@ -159,7 +159,7 @@ func (r *entryReader) addParam(p clusterfile.Field, v string) {
 	case why != "":
 		r.e.Fail(p.Key, fix, "the parameter '%s' is not allowed: %s", p.Name, why)
 	case name == "method" && v != "onoff":
-		r.e.Fail(p.Pos(), "remove it", "the method '%s' is not supported: %s", clusterfile.TruncateAndSanitize(v), known.Dropped[name])
+		r.e.Fail(p.Pos(), "remove it", "the method '%s' is not supported: %s", clusterfile.Clip(v), known.Dropped[name])
 	case known.Dropped[name] != "":
 		r.e.Warn(p.Key, "remove it", "the parameter '%s' is ignored: %s", p.Name, known.Dropped[name])
 	case name == "plug":
@@ -223,8 +223,8 @@ func suggestIPMIEntry(o *Options, node ids.Node) string {
 	if c := o.get("cipher"); c == "3" {
 		more += " -C 3"
 	}
-	return fmt.Sprintf("'- ipmitool: -I lanplus -H %s -U %s -f %s%s'", clusterfile.TruncateAndSanitize(host), clusterfile.TruncateAndSanitize(user),
-		clusterfile.TruncateAndSanitize(file), clusterfile.TruncateAndSanitize(more))
+	return fmt.Sprintf("'- ipmitool: -I lanplus -H %s -U %s -f %s%s'", clusterfile.Clip(host), clusterfile.Clip(user),
+		clusterfile.Clip(file), clusterfile.Clip(more))
 }
 
 // extendTimeoutForAgent makes the timeout at least as long as the agent's own timeouts, up to maxTimeout. An agent that is
@@ -333,7 +333,7 @@ func (r *entryReader) checkParam(m *metadata, name string, f clusterfile.Field) 
 	}
 	if v := r.o.get(name); v != "" {
 		if expected := param.validValuesIfInvalid(v); expected != "" {
-			r.e.Fail(f.Pos(), "write "+expected, "the parameter '%s' of %s has the invalid value '%s'", f.Name, r.o.Agent, clusterfile.TruncateAndSanitize(v))
+			r.e.Fail(f.Pos(), "write "+expected, "the parameter '%s' of %s has the invalid value '%s'", f.Name, r.o.Agent, clusterfile.Clip(v))
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/fencing/agent/known"
-	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/secretfile"
 )
 
 // Options is the configuration of one agent entry. It is the same on every node, whether or not the agent is
@@ -104,7 +104,7 @@ func (o *Options) buildInput(m *metadata) (in agentInput, err error) {
 				return in, fmt.Errorf("does not support the parameter '%s' in the version that this node has", p.Name)
 			}
 			param = m.lookupParam(base)
-			if v, err = call.ReadSecret(p.Value); err != nil {
+			if v, err = secretfile.ReadLine(p.Value); err != nil {
 				return in, err
 			}
 			in.secrets = append(in.secrets, v)

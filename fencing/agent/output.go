@@ -6,12 +6,12 @@ import (
 	"html"
 	"net/url"
 	"strings"
-	"unicode"
 
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/agent/known"
 	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 var (
@@ -106,7 +106,7 @@ func findMachine(list []listedMachine, port, declared string) (found listedMachi
 	case n == 1 || port != "" && n == 0:
 		return found, nil
 	case port != "":
-		return listedMachine{}, fmt.Errorf("lists %d machines named %s", n, toPrintableLine(port))
+		return listedMachine{}, fmt.Errorf("lists %d machines named %s", n, display.ShortLine(port, 120))
 	case n == 0:
 		return listedMachine{}, fmt.Errorf(
 			"lists %d machines, but none has the node's UUID %s: check that the machine is there, or set 'port:'",
@@ -127,7 +127,7 @@ func errorLine(got runResult, secrets []string) string {
 			if !logged {
 				after = l
 			}
-			if after = toPrintableLine(after); after != "" && !strings.HasPrefix(after, "Please use") {
+			if after = display.ShortLine(after, 120); after != "" && !strings.HasPrefix(after, "Please use") {
 				best = after
 			}
 		}
@@ -151,7 +151,7 @@ func containsSecret(text string, secrets []string) bool {
 	for _, secret := range secrets {
 		forms := []string{
 			secret,
-			toPrintableLine(secret),
+			display.ShortLine(secret, 120),
 			url.QueryEscape(secret),
 			url.PathEscape(secret),
 			html.EscapeString(secret),
@@ -175,21 +175,4 @@ func containsSecret(text string, secrets []string) bool {
 		}
 	}
 	return false
-}
-
-// toPrintableLine converts untrusted text to a single short line of printable characters.
-func toPrintableLine(s string) string {
-	s = strings.TrimSpace(strings.Map(func(r rune) rune {
-		switch {
-		case unicode.IsSpace(r):
-			return ' '
-		case !unicode.IsPrint(r):
-			return -1
-		}
-		return r
-	}, s))
-	if len(s) > 120 {
-		s = strings.ToValidUTF8(s[:120], "") + "..."
-	}
-	return s
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/fencing/agent/known"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // readPacemakerAttributes takes the node's port from the pcmk_* attributes and checks that they apply to the
@@ -26,7 +27,7 @@ func (r *entryReader) readPacemakerAttributes() {
 				r.e.Fail(f.Pos(), "write 'port: ...'", "pcmk_host_map has no port for %s", r.node)
 			default:
 				r.o.Port = port
-				r.e.Warn(f.Key, "write 'port: "+clusterfile.TruncateAndSanitize(port)+"' instead", "%s was used to find the port of %s", f.Name, r.node)
+				r.e.Warn(f.Key, "write 'port: "+clusterfile.Clip(port)+"' instead", "%s was used to find the port of %s", f.Name, r.node)
 			}
 		case "pcmk_host_list":
 			if hosts := strings.FieldsFunc(v, isSeparator); !slices.Contains(hosts, string(r.node)) {
@@ -37,14 +38,14 @@ func (r *entryReader) readPacemakerAttributes() {
 		case "pcmk_host_argument":
 			if known.Renamed[v] != "plug" && v != "plug" && v != "none" {
 				r.e.Fail(f.Pos(), "set the named parameter to its value for "+string(r.node)+", and remove pcmk_host_argument",
-					"pcmk_host_argument '%s' is not supported", clusterfile.TruncateAndSanitize(v))
+					"pcmk_host_argument '%s' is not supported", clusterfile.Clip(v))
 			}
 		default:
 			fix := "remove it"
 			if strings.HasSuffix(f.Name, "_timeout") {
 				fix = "set 'timeout: ...' next to 'agent' if a power operation takes longer than the agent's own timeouts allow"
 			}
-			r.e.Warn(f.Key, fix, "%s is ignored, because it is specific to Pacemaker", clusterfile.TruncateAndSanitize(f.Name))
+			r.e.Warn(f.Key, fix, "%s is ignored, because it is specific to Pacemaker", clusterfile.Clip(f.Name))
 		}
 	}
 }
@@ -72,5 +73,5 @@ func suggestAgentEntry(words []string, node ids.Node) string {
 			params = append(params, k+": "+v)
 		}
 	}
-	return "write {agent: " + name + ", params: {" + clusterfile.ReplaceUnprintable(strings.Join(params, ", ")) + "}}"
+	return "write {agent: " + name + ", params: {" + display.Printable(strings.Join(params, ", ")) + "}}"
 }

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // Dir is the directory in which fence agents are installed. Tests override it.
@@ -55,7 +55,7 @@ func runAgent(ctx context.Context, j invocation) (runResult, error) {
 	if ctx.Err() != nil {
 		return runResult{}, errTimedOut
 	}
-	stdout, stderr := &headBuffer{limit: maxStdout}, &tailBuffer{limit: maxStderr}
+	stdout, stderr := &bounded.Head{Limit: maxStdout}, &bounded.Tail{Limit: maxStderr}
 	done := make(chan error, 1)
 	var code int
 	go func() {
@@ -78,7 +78,7 @@ func runAgent(ctx context.Context, j invocation) (runResult, error) {
 		}
 	}
 	if ctx.Err() != nil {
-		return runResult{stderr: stderr.text()}, errTimedOut
+		return runResult{stderr: lastLines(stderr)}, errTimedOut
 	}
 	if errors.Is(err, launcher.ErrLost) {
 		return runResult{}, fmt.Errorf("was interrupted: %w", err)
@@ -86,54 +86,22 @@ func runAgent(ctx context.Context, j invocation) (runResult, error) {
 	if err != nil {
 		return runResult{}, fmt.Errorf("cannot be run: %w", err)
 	}
-	return runResult{code: code, stdout: stdout.text(), stderr: stderr.text()}, nil
+	return runResult{code: code, stdout: firstLines(stdout), stderr: lastLines(stderr)}, nil
 }
 
-// headBuffer is an io.Writer that keeps the first limit bytes of a stream.
-type headBuffer struct {
-	limit     int
-	buf       bytes.Buffer
-	truncated bool
-}
-
-func (h *headBuffer) Write(b []byte) (int, error) {
-	n := min(len(b), h.limit-h.buf.Len())
-	h.truncated = h.truncated || n < len(b)
-	h.buf.Write(b[:n])
-	return len(b), nil
-}
-
-// text returns the kept output as valid UTF-8. If the output was truncated, it omits the incomplete last line.
-func (h *headBuffer) text() string {
-	s := h.buf.String()
-	if h.truncated {
+// firstLines returns the kept output as valid UTF-8. If the output was truncated, it omits the incomplete last line.
+func firstLines(h *bounded.Head) string {
+	s := h.String()
+	if h.Truncated {
 		s = s[:strings.LastIndexByte(s, '\n')+1]
 	}
 	return strings.ToValidUTF8(s, "?")
 }
 
-// tailBuffer is an io.Writer that keeps the last limit bytes of a stream.
-type tailBuffer struct {
-	limit     int
-	buf       []byte
-	truncated bool
-}
-
-func (t *tailBuffer) Write(b []byte) (int, error) {
-	n := len(b)
-	if len(b) > t.limit {
-		b, t.truncated = b[len(b)-t.limit:], true
-	}
-	if over := len(t.buf) + len(b) - t.limit; over > 0 {
-		t.buf, t.truncated = t.buf[:copy(t.buf, t.buf[over:])], true
-	}
-	t.buf = append(t.buf, b...)
-	return n, nil
-}
-
-func (t *tailBuffer) text() string {
-	s := string(t.buf)
-	if t.truncated {
+// lastLines is like firstLines for the end of the output.
+func lastLines(t *bounded.Tail) string {
+	s := t.String()
+	if t.Truncated {
 		_, s, _ = strings.Cut(s, "\n")
 	}
 	return strings.ToValidUTF8(s, "?")

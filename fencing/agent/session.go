@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/agent/known"
 	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // session holds the agent's path and parameters for one call. It implements [call.Session].
@@ -171,7 +172,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if s.offRequested && !on {
-		if delay := s.offSemantics.StillOnFor; delay > 0 && !call.Sleep(ctx, delay-startOrReadOffTimer(s.historyKey(), s.d.callParams.Boot)) {
+		if delay := s.offSemantics.StillOnFor; delay > 0 && !bounded.Sleep(ctx, delay-startOrReadOffTimer(s.historyKey(), s.d.callParams.Boot)) {
 			return false, s.d.server.Errorf(call.FaultTimeout, ctx.Err(), "reports %s as off, but the machine may still be running", s.d.opts.Node)
 		}
 		err = s.checkOffIsProven(ctx)

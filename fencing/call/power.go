@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // readPower reads the power status once and records the reading in the attempt.
@@ -45,7 +46,7 @@ func (d *Device) readInitialPower(ctx context.Context, a *attempt, s Session) (o
 			a.stage = device.AwaitingStatus + ": it reports off, but may not know yet that the machine is booting, " +
 				"until it has been up for " + device.AwakeFor.String()
 		})
-		if !Sleep(ctx, d.PollMax) {
+		if !bounded.Sleep(ctx, d.PollMax) {
 			break
 		}
 	}
@@ -161,7 +162,7 @@ func (d *Device) awaitReliableStatus(ctx context.Context, a *attempt, s Session)
 		if a.accepted > 0 && !time.Now().Before(end) {
 			break
 		}
-		if !Sleep(ctx, d.PollMax) {
+		if !bounded.Sleep(ctx, d.PollMax) {
 			return false
 		}
 		_, _ = d.readPower(ctx, a, s) // ignore a failed reading; the next one may succeed
@@ -184,7 +185,7 @@ func (d *Device) isInRequestedState(ctx context.Context, a *attempt, s Session) 
 		if want {
 			break
 		}
-		if !Sleep(ctx, d.ConfirmGap) {
+		if !bounded.Sleep(ctx, d.ConfirmGap) {
 			return false, d.server.Errorf(FaultTimeout, ctx.Err(), "reported off once, but the timeout expired before a second reading")
 		}
 		if on, err = d.readPower(ctx, a, s); err != nil || on {
@@ -206,22 +207,10 @@ func (d *Device) pollUntilState(ctx context.Context, a *attempt, s Session, wait
 		if reached || FaultOf(err) == FaultIdentity || err == nil && time.Now().After(end) {
 			return reached, err
 		}
-		if !Sleep(ctx, gap) {
+		if !bounded.Sleep(ctx, gap) {
 			break
 		}
 		gap = min(gap*3/2, d.PollMax)
 	}
 	return false, nil
-}
-
-// Sleep sleeps for d and returns true, or returns false as soon as ctx is done.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
 }

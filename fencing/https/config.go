@@ -109,8 +109,8 @@ func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) str
 		return ""
 	}
 	if !filepath.IsAbs(s) {
-		e.Fail(f.Pos(), "write the full path, such as /etc/picket/"+filepath.Base(clusterfile.TruncateAndSanitize(s)),
-			"%s is '%s', which is not an absolute path", f.Name, clusterfile.TruncateAndSanitize(s))
+		e.Fail(f.Pos(), "write the full path, such as /etc/picket/"+filepath.Base(clusterfile.Clip(s)),
+			"%s is '%s', which is not an absolute path", f.Name, clusterfile.Clip(s))
 		return ""
 	}
 	return filepath.Clean(s)
@@ -121,7 +121,7 @@ func ReadIdentityTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	s, _ := e.Text(f, "identity", "trusted")
 	if s != "trusted" && s != "" {
 		e.Fail(f.Pos(), "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
-			"invalid identity '%s': the only valid value is trusted", clusterfile.TruncateAndSanitize(s))
+			"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
 	}
 	return s == "trusted"
 }

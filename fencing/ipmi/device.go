@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // Device controls one machine through its BMC.
@@ -102,7 +103,7 @@ func (d *Device) IsReachable(ctx context.Context) bool {
 				return true
 			}
 		}
-		if !call.Sleep(ctx, time.Until(next)) {
+		if !bounded.Sleep(ctx, time.Until(next)) {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Kind is the kind of fence device that controls a BMC through IPMI.
@@ -36,7 +37,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in de
 			s, _ := e.Text(f, "identity", "trusted")
 			if trusted = s == "trusted"; !trusted && s != "" {
 				e.Fail(f.Val, "write 'identity: trusted', or remove the line to verify the identity by the BMC's GUID",
-					"invalid identity '%s': the only valid value is trusted", clusterfile.TruncateAndSanitize(s))
+					"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
 			}
 		}
 	}
@@ -57,7 +58,7 @@ func readOptions(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*sta
 	}
 	p, err := Parse(s)
 	if err != nil {
-		e.Fail(f.Val, "", "fence device of %s: %s", node, clusterfile.ReplaceUnprintable(err.Error()))
+		e.Fail(f.Val, "", "fence device of %s: %s", node, display.Printable(err.Error()))
 		return nil, device.InlineSecret{}
 	}
 	for _, w := range p.Warnings {

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/secretfile"
 )
 
 // readPassword reads the password from its file or from the environment. It is called on every use, so that a
@@ -16,7 +17,7 @@ func (d *Device) readPassword() (string, error) {
 	var err error
 	switch {
 	case o.PasswordFile != "":
-		pass, err = call.ReadSecret(o.PasswordFile)
+		pass, err = secretfile.ReadLine(o.PasswordFile)
 	case o.PasswordEnv:
 		pass = os.Getenv("IPMITOOL_PASSWORD")
 		if pass == "" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -56,7 +57,7 @@ func (d *Device) login(ctx context.Context, register func(*guardedConn) bool) (*
 		}
 		retry := errors.Is(err, errHandshakeRepeated)
 		if call.FaultOf(err) == call.FaultBusy {
-			retry = call.Sleep(ctx, loginPause)
+			retry = bounded.Sleep(ctx, loginPause)
 		}
 		if !retry {
 			return nil, err

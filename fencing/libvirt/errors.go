@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-var clip = clusterfile.TruncateAndSanitize
+var clip = clusterfile.Clip
 
 // classifyError returns the fault and the message for a libvirt error code (see virterror.h). sasl indicates
 // that the server requires SASL authentication.

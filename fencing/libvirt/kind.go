@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Options is the configuration of a libvirt device, as stored in the Raft log.
@@ -144,7 +145,7 @@ func readURI(e *clusterfile.Entry, f clusterfile.Field) string {
 		inputErr = &inputError{"the URI is too long", "write " + uriExample}
 	}
 	if inputErr != nil {
-		e.Fail(f.Val, clusterfile.ReplaceUnprintable(inputErr.fix), "%s: libvirt: %s", e.What, clusterfile.ReplaceUnprintable(inputErr.text))
+		e.Fail(f.Val, display.Printable(inputErr.fix), "%s: libvirt: %s", e.What, display.Printable(inputErr.text))
 		return ""
 	}
 	for _, w := range warnings {

@@ -93,7 +93,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 			o.VM, _ = e.Text(f, "port", "the number of the virtual machine, such as 101")
 			if o.VM != "" && !vmidPattern.MatchString(o.VM) {
 				e.Fail(f.Pos(), "write the number of the virtual machine, such as 101", "port is '%s', but must be the virtual machine's VMID",
-					clusterfile.TruncateAndSanitize(o.VM))
+					clusterfile.Clip(o.VM))
 			}
 		case "identity":
 			trusted = https.ReadIdentityTrusted(e, f)

@@ -14,6 +14,8 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/https"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/secretfile"
 )
 
 const (
@@ -49,7 +51,7 @@ type session struct {
 // readTokenSecret reads the token's secret from its file. It is called on every use. It also accepts the
 // complete form that Proxmox displays, USER@REALM!NAME=SECRET.
 func readTokenSecret(o Options) (string, error) {
-	s, err := call.ReadSecret(o.TokenFile)
+	s, err := secretfile.ReadLine(o.TokenFile)
 	if err != nil {
 		return "", err
 	}
@@ -321,7 +323,7 @@ func (s *session) waitForTask(ctx context.Context, op fencing.Op, task string) e
 			}
 			return s.server.Errorf(fault, nil, "did not change the power state of VM %s: %s", s.vmid, why)
 		}
-		if !call.Sleep(ctx, gap) {
+		if !bounded.Sleep(ctx, gap) {
 			return s.server.Errorf(call.FaultTimeout, ctx.Err(), "has not yet changed the power state of VM %s", s.vmid)
 		}
 	}

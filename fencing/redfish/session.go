@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/https"
+	"github.com/picket-ha/picket/internal/secretfile"
 )
 
 const (
@@ -53,7 +54,7 @@ type session struct {
 
 // readPassword reads the password from its file. It is called on every use.
 func readPassword(o Options) (string, error) {
-	p, err := call.ReadSecret(o.PasswordFile)
+	p, err := secretfile.ReadLine(o.PasswordFile)
 	if err == nil && p == "" {
 		err = fmt.Errorf("password file %s is empty", o.PasswordFile)
 	}

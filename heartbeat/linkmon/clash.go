@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -76,10 +77,7 @@ func WatchAddrConflicts(ctx context.Context, o ClashOptions) error {
 		if err != nil {
 			o.Logger.Debug("ARP monitoring is temporarily unavailable", "interface", o.Interface, "error", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryInterval):
-		}
+		bounded.Sleep(ctx, retryInterval)
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // Limits of a monitor.
@@ -130,10 +131,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		o.Logger.Warn("the subscription to link events was interrupted; subscribing again",
 			"code", reason.NetworkWatchFailed, "error", err, "after", backoff)
-		select {
-		case <-ctx.Done():
-		case <-time.After(backoff):
-		}
+		bounded.Sleep(ctx, backoff)
 		backoff = min(2*backoff, maxBackoff)
 	}
 	return nil

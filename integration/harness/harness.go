@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // exitUnsupported is the exit code that tells make that this host cannot run the test.
@@ -112,12 +113,6 @@ func (b *Testbed) StopAndSaveEvidence(ctx context.Context, dir, title string, fa
 
 // Sleep waits for d. If ctx is done first, it returns ctx.Err().
 func Sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
+	bounded.Sleep(ctx, d)
+	return ctx.Err()
 }

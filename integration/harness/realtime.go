@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // DaemonPIDs returns the pids of the lab's picket daemons, which are descendants of this process.
@@ -59,10 +61,8 @@ func KeepDaemonsRealtime(ctx context.Context) {
 		if all, realtime := CountRealtimeThreads(); realtime < all {
 			_ = MakeDaemonsRealtime() // A container may forbid it even to root.
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 500*time.Millisecond) {
 			return
-		case <-time.After(500 * time.Millisecond):
 		}
 	}
 }

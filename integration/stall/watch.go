@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // minStall is how long the processors or the disk must be unresponsive in order to be reported, and the
@@ -173,10 +175,7 @@ func (w *Watcher) sampleSteal(ctx context.Context) {
 			}
 			w.mu.Unlock()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		bounded.Sleep(ctx, time.Second)
 	}
 }
 
@@ -234,10 +233,7 @@ func (w *Watcher) probeDisk(ctx context.Context, f *os.File) {
 			return // A full disk makes the tests themselves fail.
 		}
 		w.recordStall("disk", t, w.now())
-		select {
-		case <-ctx.Done():
-		case <-time.After(diskProbeInterval):
-		}
+		bounded.Sleep(ctx, diskProbeInterval)
 	}
 }
 

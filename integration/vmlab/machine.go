@@ -18,6 +18,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/vmlab/proto"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // A Machine is one virtual machine of the lab. It has a QEMU process while it is powered on. Its disks, its BMC
@@ -348,10 +349,8 @@ func (m *Machine) AwaitBoot(ctx context.Context, old string) (string, error) {
 		if b := m.BootID(); b != "" && b != old {
 			return b, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 50*time.Millisecond) {
 			return "", fmt.Errorf("%s did not boot: %w (its console: %s)", m.Name, ctx.Err(), filepath.Join(m.dir, "console"))
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // Snapshot saves the machine's memory to path and its private disk to path+".disk". The machine then resumes.
@@ -30,10 +32,8 @@ func (m *Machine) Snapshot(ctx context.Context, path string) error {
 		if status = now.Status; status == "failed" {
 			return fmt.Errorf("QEMU could not keep the memory of %s: %s", m.Name, b)
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 50*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	if err := copySparse(ctx, filepath.Join(m.dir, "disk"), path+".disk"); err != nil {

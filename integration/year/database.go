@@ -17,6 +17,7 @@ import (
 	"github.com/picket-ha/picket/integration/harness/pgtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // This file sets up the replicated PostgreSQL group, runs its writers and reads its rows.
@@ -118,13 +119,13 @@ func (lc *labCluster) startWritersAndSyncSampler(ctx context.Context) {
 	wg.Go(func() { lc.observer.recordFailure(ctx, startWriter(netlab.Client, pgGroup.address)) })
 	for _, n := range lc.members {
 		wg.Go(func() {
-			for sleep(ctx, localPause) {
+			for bounded.Sleep(ctx, localPause) {
 				_ = startWriter(n, loopback) // The writer exits whenever the node loses power.
 			}
 		})
 	}
 	wg.Go(func() {
-		for i := 0; sleep(ctx, syncSampleInterval); i++ {
+		for i := 0; bounded.Sleep(ctx, syncSampleInterval); i++ {
 			_, _ = lc.queryDatabaseStatus(ctx, lc.Nodes[i%len(lc.Nodes)]) // The node may be down.
 		}
 	})
@@ -191,7 +192,7 @@ func (wr *weekRunner) inspectDatabase(ctx context.Context) *databaseFacts {
 		deadline := time.Now().Add(replayTimeout)
 		for i := range d.replicas {
 			r := &d.replicas[i]
-			for r.countMissing(primary) > 0 && time.Now().Before(deadline) && sleep(ctx, timeStep) {
+			for r.countMissing(primary) > 0 && time.Now().Before(deadline) && bounded.Sleep(ctx, timeStep) {
 				*r = wr.readReplica(ctx, r.node)
 			}
 		}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // An impact is a set of the effects that a fault may have while it lasts. The checkers excuse these effects and
@@ -114,7 +116,7 @@ type eventTask struct {
 }
 
 // sleepForEventDuration sleeps for the duration of the event.
-func (t *eventTask) sleepForEventDuration() { sleep(t.ctx, t.duration) }
+func (t *eventTask) sleepForEventDuration() { bounded.Sleep(t.ctx, t.duration) }
 
 // pickVariant returns the element of variants that the event selects.
 func pickVariant[T any](t *eventTask, variants ...T) T { return variants[t.variant%len(variants)] }
@@ -138,7 +140,7 @@ func (t *eventTask) runPicket(line string) error {
 // a change. It records a final failure in t.undoErr.
 func (t *eventTask) retryUntilDone(do func() error) {
 	err := do()
-	for err != nil && sleep(t.ctx, 500*time.Millisecond) {
+	for err != nil && bounded.Sleep(t.ctx, 500*time.Millisecond) {
 		if last := do(); t.ctx.Err() == nil {
 			err = last
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/harness/pgtest"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const kindStandbyEmptied = "standby-emptied"
@@ -96,12 +97,12 @@ func losePrimaryWithUnreplicatedRows(t *eventTask) error {
 			resumes = append(resumes, resume)
 		}
 	}
-	sleep(t.ctx, divergeTime)
+	bounded.Sleep(t.ctx, divergeTime)
 	err := t.Lab.SetPower(t.ctx, t.node, false)
 	for _, resume := range resumes {
 		resume()
 	}
-	for i, end := t.variant, time.Now().Add(t.duration); time.Now().Before(end) && sleep(t.ctx, time.Second); i++ {
+	for i, end := t.variant, time.Now().Add(t.duration); time.Now().Before(end) && bounded.Sleep(t.ctx, time.Second); i++ {
 		node := others[i%len(others)]
 		s, err := t.queryDatabaseStatus(t.ctx, node)
 		if err != nil {

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // fenceTriggers are the kinds that make a node unreachable, so that a fence device is needed.
@@ -108,7 +110,7 @@ func onEachNodeInTurn(inject func(*eventTask) error) func(*eventTask) error {
 		t.duration /= time.Duration(len(t.Nodes))
 		for range t.Nodes {
 			err, t.node = errors.Join(err, inject(t)), nextNode(t.Nodes, t.node)
-			sleep(t.ctx, pickVariant(t, 0, time.Second, 3*time.Second))
+			bounded.Sleep(t.ctx, pickVariant(t, 0, time.Second, 3*time.Second))
 		}
 		return err
 	}
@@ -151,7 +153,7 @@ var powerKinds = []eventKind{
 		err := t.Lab.UnplugPower(t.ctx, t.node)
 		t.sleepForEventDuration()
 		_ = t.runPicket("fence confirm NODE --confirm NODE --reason seen") // The command is refused if the node had no groups.
-		sleep(t.ctx, shortDuration)
+		bounded.Sleep(t.ctx, shortDuration)
 		return errors.Join(err, t.Lab.PlugPower(t.ctx, t.node))
 	}},
 	{name: "blackout", impact: nodeUnreachable | nodeUnfenceable | allNodes, maxDuration: longDuration, uses: "daemon", inject: onAllNodesStaggered(cutPower(true))},
@@ -166,7 +168,7 @@ func pauseDaemon(t *eventTask) error {
 
 func killDaemon(t *eventTask) error {
 	err := t.Lab.Kill(t.ctx, t.node)
-	sleep(t.ctx, time.Second) // Wait for the daemon to restart.
+	bounded.Sleep(t.ctx, time.Second) // Wait for the daemon to restart.
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/bmcsim"
 	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -42,7 +43,7 @@ var (
 // with the spanning tree protocol.
 func delaySwitchPortForwarding(t *eventTask) error {
 	err := t.Lab.CutCarrier(t.ctx, t.node, publicLink)
-	sleep(t.ctx, time.Second)
+	bounded.Sleep(t.ctx, time.Second)
 	return errors.Join(err, impairLinks(packetDrop, publicLink)(t))
 }
 
@@ -53,7 +54,7 @@ func flapLink(link string) func(*eventTask) error {
 		t.duration = pickVariant(t, 100*time.Millisecond, 600*time.Millisecond)
 		for range times {
 			err = errors.Join(err, impairLinks(carrierLoss, link)(t))
-			sleep(t.ctx, time.Second-t.duration)
+			bounded.Sleep(t.ctx, time.Second-t.duration)
 		}
 		return err
 	}

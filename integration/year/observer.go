@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/check"
 	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // statusInterval is how often the status of each node is sampled.
@@ -41,7 +42,7 @@ func (lc *labCluster) startObserver(ctx context.Context) (stop func()) {
 			for _, g := range scriptGroups {
 				subjects = append(subjects, g.name)
 			}
-			for round, pause := 2*i, statusInterval*time.Duration(i)/time.Duration(len(lc.Nodes)); sleep(ctx, pause); round, pause = round+1, statusInterval {
+			for round, pause := 2*i, statusInterval*time.Duration(i)/time.Duration(len(lc.Nodes)); bounded.Sleep(ctx, pause); round, pause = round+1, statusInterval {
 				if sample, ok := lc.sampleStatus(ctx, n, subjects[round%len(subjects)]); ok {
 					o.mu.Lock()
 					o.statusSamples = append(o.statusSamples, sample)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // Names of the entries in the directory that the nodes share with the test.
@@ -108,7 +109,7 @@ func followServiceLog(ctx context.Context, shared string, handle func(logEntry))
 	}
 	defer f.Close()
 	r, line, loggedExit := bufio.NewReader(f), []byte{}, map[string]bool{}
-	for sleep(ctx, 100*time.Millisecond) {
+	for bounded.Sleep(ctx, 100*time.Millisecond) {
 		// List the dead instances before reading the log, so that all of their entries are already in the file.
 		_, dead := listInstances(shared)
 		for {
@@ -136,14 +137,4 @@ func followServiceLog(ctx context.Context, shared string, handle func(logEntry))
 		}
 	}
 	return nil
-}
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

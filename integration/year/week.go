@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -60,14 +61,14 @@ func (lc *labCluster) runWeek(ctx context.Context, events week) (*weekFacts, err
 		if e.group == pgGroupName && lc.db == nil { // The upgrade has not been finalized.
 			continue
 		}
-		sleep(ctx, e.at-wr.elapsed())
+		bounded.Sleep(ctx, e.at-wr.elapsed())
 		node, lastEnd = wr.resolveTarget(e, node), max(lastEnd, e.at+e.duration)
 		t := &eventTask{labCluster: lc, event: e, ctx: taskCtx, node: node, groupSpec: findGroup(e.group)}
 		if flt := wr.tryBeginFault(t); flt != nil {
 			wg.Go(func() { wr.injectFault(t, flt) })
 		}
 	}
-	sleep(ctx, lastEnd-wr.elapsed())
+	bounded.Sleep(ctx, lastEnd-wr.elapsed())
 	f.finalProblem = wr.recoverCluster(ctx)
 	cancel()
 	wg.Wait()
@@ -168,7 +169,7 @@ func (wr *weekRunner) recoverCluster(ctx context.Context) string {
 			return ""
 		case problem == "":
 			healthySince = min(healthySince, wr.elapsed())
-			sleep(ctx, stableTime)
+			bounded.Sleep(ctx, stableTime)
 			continue
 		case wr.elapsed()-began > recoveryTimeout:
 			return problem
@@ -197,7 +198,7 @@ func (wr *weekRunner) recoverCluster(ctx context.Context) string {
 				wr.runDataDiscardingRemedies(ctx, node)
 			}
 		}
-		sleep(ctx, adviceInterval)
+		bounded.Sleep(ctx, adviceInterval)
 	}
 	return ctx.Err().Error()
 }

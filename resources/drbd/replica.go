@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/drbdtool"
 	"github.com/picket-ha/picket/resources/kind"
@@ -298,7 +299,7 @@ func (r *replica) emptyActivityLog(ctx context.Context, s snapshot) error {
 	if slices.Contains(s.conf.options["al-extents"], size) {
 		size = "102"
 	}
-	for begin := time.Now(); ; sleep(ctx, 50*time.Millisecond) { // Retry, because udev reads from a new primary.
+	for begin := time.Now(); ; bounded.Sleep(ctx, 50*time.Millisecond) { // Retry, because udev reads from a new primary.
 		var err error
 		for _, minor := range s.minors {
 			_, refused := r.run(ctx, "drbdsetup", "disk-options", minor, "--al-extents="+size)
@@ -314,7 +315,7 @@ func (r *replica) emptyActivityLog(ctx context.Context, s snapshot) error {
 
 // promote makes the resource the primary. It retries while DRBD may not yet have noticed that a peer is dead.
 func (r *replica) promote(ctx context.Context) error {
-	for begin := time.Now(); ; sleep(ctx, 200*time.Millisecond) {
+	for begin := time.Now(); ; bounded.Sleep(ctx, 200*time.Millisecond) {
 		s, err := r.readStatusSnapshot(ctx, r.cluster.View())
 		switch {
 		case err != nil:

@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"strings"
-	"time"
 
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/internal/drbdtool"
 )
 
@@ -101,14 +101,6 @@ func (r *replica) watchEvents(ctx context.Context) {
 			// Tend encounters the same error and reports it.
 			_ = drbdtool.Stream(ctx, wakeWriter(r.cluster.Wake), "drbdsetup", "events2", r.name)
 		}
-		sleep(ctx, retryDelay)
-	}
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		bounded.Sleep(ctx, retryDelay)
 	}
 }

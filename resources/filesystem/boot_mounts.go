@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 
 // bootMount is a mount, or a swap device, that the machine sets up independently of picket.
@@ -46,7 +48,7 @@ func parseFstab(text string) (out []bootMount) {
 		if len(w) < 2 || strings.HasPrefix(w[0], "#") {
 			continue
 		}
-		m := bootMount{origin: "/etc/fstab", source: unescape(w[0]), point: path.Clean(unescape(w[1])), automatic: true,
+		m := bootMount{origin: "/etc/fstab", source: mounttable.Unescape(w[0]), point: path.Clean(mounttable.Unescape(w[1])), automatic: true,
 			fix: "remove that line, or add the option noauto"}
 		var options []string
 		if len(w) > 3 {

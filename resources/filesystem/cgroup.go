@@ -1,7 +1,6 @@
 package filesystem
 
 import (
-	"bufio"
 	"errors"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 
 // parseUnifiedCgroupPath returns the path in the unified hierarchy, which follows "0::", from the contents of
@@ -69,14 +69,13 @@ func (*kernel) KillHolderCgroup(pid int, points []string, devs []devno) (string,
 
 // cgroupRoot returns the mount point of the unified cgroup hierarchy, which is not always /sys/fs/cgroup.
 func cgroupRoot() (string, error) {
-	text, err := os.Open("/proc/self/mountinfo")
+	table, err := mounttable.Read("")
 	if err != nil {
 		return "", err
 	}
-	defer text.Close()
-	for sc := bufio.NewScanner(text); sc.Scan(); {
-		if table, err := parseMounts(sc.Text() + "\n"); err == nil && len(table) == 1 && table[0].fsType == "cgroup2" && table[0].root == "/" {
-			return table[0].point, nil
+	for _, m := range table {
+		if m.Type == "cgroup2" && m.Root == "/" {
+			return m.Point, nil
 		}
 	}
 	return "", errors.New("the unified cgroup hierarchy is not mounted")

@@ -1,14 +1,12 @@
 package filesystem
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -16,6 +14,8 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // These are the values of Options.Fsck.
@@ -98,29 +98,8 @@ func (*kernel) Fsck(ctx context.Context, fsType, node string) (int, string, erro
 	if err != nil {
 		return 0, "", err
 	}
-	output := &tailBuffer{}
+	output := &bounded.Tail{Limit: maxFsckOutput}
 	p := launcher.Program{Path: path, Args: []string{path, "-p", node}, Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}}
 	code, err := launcher.Run(ctx, p, "", output, output)
-	return code, output.String(), err
-}
-
-// tailBuffer is an io.Writer that keeps the last maxFsckOutput bytes.
-type tailBuffer struct{ buf []byte }
-
-func (t *tailBuffer) Write(p []byte) (int, error) {
-	t.buf = append(t.buf, p...)
-	if over := len(t.buf) - maxFsckOutput; over > 0 {
-		t.buf = slices.Clone(t.buf[over:])
-	}
-	return len(p), nil
-}
-
-// String returns the contents as a single line of printable ASCII.
-func (t *tailBuffer) String() string {
-	return strings.Join(strings.Fields(strings.Map(func(r rune) rune {
-		if r < ' ' || r > '~' {
-			return ' '
-		}
-		return r
-	}, string(bytes.ToValidUTF8(t.buf, nil)))), " ")
+	return code, display.Line(output.String()), err
 }

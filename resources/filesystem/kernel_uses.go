@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 
 // kernelUse is something other than a process that keeps a file system busy: a swap file on it, a loop device
@@ -38,7 +40,7 @@ func parseSwapFiles(text string, points []string) []kernelUse {
 		if len(w) < 2 || w[1] != "file" {
 			continue
 		}
-		if path := unescape(w[0]); isWithinAny(points, path) {
+		if path := mounttable.Unescape(w[0]); isWithinAny(points, path) {
 			out = append(out, kernelUse{kind: "swap", name: path})
 		}
 	}
@@ -54,7 +56,7 @@ func parseExports(text string, points []string) []kernelUse {
 		if len(w) < 2 || strings.HasPrefix(w[0], "#") {
 			continue
 		}
-		if path := unescape(w[0]); isWithinAny(points, path) && !slices.ContainsFunc(out, func(p kernelUse) bool { return p.name == path }) {
+		if path := mounttable.Unescape(w[0]); isWithinAny(points, path) && !slices.ContainsFunc(out, func(p kernelUse) bool { return p.name == path }) {
 			out = append(out, kernelUse{kind: "export", name: path})
 		}
 	}

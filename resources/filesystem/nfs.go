@@ -7,13 +7,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // An NFS file system allows fewer checks than one on a disk. There is no device to open exclusively, and no
@@ -196,10 +196,8 @@ func (f *Filesystem) waitUnmountedInOtherNamespaces(ctx context.Context, dev dev
 		if who == "" {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, unmountRetryInterval) {
 			return fmt.Errorf("%s was unmounted here but is still %s: unmount it there", f.opt.Device, who)
-		case <-time.After(unmountRetryInterval):
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 
 // DescribeStackedUse implements system. It looks for a device built on dev, for swap space, and for partitions of dev that
@@ -43,7 +45,7 @@ func swapDevices() []devno {
 	var out []devno
 	for line := range strings.Lines(string(text)) {
 		if w := strings.Fields(line); len(w) > 1 && w[1] == "partition" {
-			if n, err := blockDeviceNumber(unescape(w[0])); err == nil {
+			if n, err := blockDeviceNumber(mounttable.Unescape(w[0])); err == nil {
 				out = append(out, n)
 			}
 		}

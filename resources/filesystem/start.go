@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/internal/blockdev"
 )
 
@@ -78,10 +79,7 @@ func pollDevice(ctx context.Context, wait time.Duration, attempt func() (done bo
 		wait = min(wait, time.Until(end)/2)
 	}
 	for until := time.Now().Add(wait); !attempt() && time.Now().Before(until); {
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(devicePollInterval, max(time.Until(until), time.Millisecond))):
-		}
+		bounded.Sleep(ctx, min(devicePollInterval, max(time.Until(until), time.Millisecond)))
 		if ctx.Err() != nil {
 			return
 		}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -382,8 +383,7 @@ func (s *stopState) waitUntilDeviceUnused(ctx context.Context, dev devno, node s
 			}
 			who = s.describeUsers()
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, unmountRetryInterval) {
 			shown := s.detached
 			if !s.detached {
 				who, shown = findUser()
@@ -398,7 +398,6 @@ func (s *stopState) waitUntilDeviceUnused(ctx context.Context, dev devno, node s
 				return writebackError{err}
 			}
 			return err
-		case <-time.After(unmountRetryInterval):
 		}
 	}
 }

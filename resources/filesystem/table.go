@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 
 // devno is a device number, which mountinfo writes as MAJOR:MINOR, for example 8:21.
@@ -28,36 +30,16 @@ type mount struct {
 	sourceDev devno
 }
 
-// parseMounts parses a mount table in mountinfo format. A malformed line is an error and is not skipped,
-// because it might be the line that matters.
-func parseMounts(text string) ([]mount, error) {
-	var out []mount
-	for line := range strings.Lines(text) {
-		line = strings.TrimSuffix(line, "\n")
-		before, after, ok := strings.Cut(line, " - ")
-		f, g := strings.Split(before, " "), strings.Split(after, " ")
-		if !ok || len(f) < 6 || len(g) < 3 {
-			return nil, fmt.Errorf("cannot parse a line of the mount table: %.200q", line)
-		}
-		id, err := strconv.Atoi(f[0])
-		parent, err2 := strconv.Atoi(f[1])
-		dev, ok := parseDevno(f[2], 10)
-		if err != nil || err2 != nil || !ok {
-			return nil, fmt.Errorf("cannot parse a line of the mount table: %.200q", line)
-		}
-		out = append(out, mount{
-			id:        id,
-			parent:    parent,
-			dev:       dev,
-			root:      unescape(f[3]),
-			point:     unescape(f[4]),
-			opts:      strings.Split(f[5], ","),
-			fsType:    g[0],
-			source:    unescape(g[1]),
-			superOpts: strings.Split(g[2], ","),
+// parseMounts parses a mount table in mountinfo format.
+func parseMounts(text string) (table []mount, err error) {
+	entries, err := mounttable.Parse(text)
+	for _, e := range entries {
+		table = append(table, mount{
+			id: e.ID, parent: e.Parent, dev: devno{e.Major, e.Minor}, root: e.Root, point: e.Point,
+			opts: e.Options, fsType: e.Type, source: e.Source, superOpts: e.SuperOptions,
 		})
 	}
-	return out, nil
+	return table, err
 }
 
 // parseDevno parses MAJOR:MINOR in the given base.
@@ -66,25 +48,6 @@ func parseDevno(s string, base int) (devno, bool) {
 	major, err1 := strconv.ParseUint(a, base, 32)
 	minor, err2 := strconv.ParseUint(b, base, 32)
 	return devno{uint32(major), uint32(minor)}, ok && err1 == nil && err2 == nil
-}
-
-// unescape decodes the octal escapes that mountinfo uses for white space, backslashes and '#'.
-func unescape(s string) string {
-	if !strings.ContainsRune(s, '\\') {
-		return s
-	}
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+3 < len(s) {
-			if n, err := strconv.ParseUint(s[i+1:i+4], 8, 8); err == nil {
-				b.WriteByte(byte(n))
-				i += 3
-				continue
-			}
-		}
-		b.WriteByte(s[i])
-	}
-	return b.String()
 }
 
 // topMount returns the mount that is visible at point, which is the last one if several are stacked there. It

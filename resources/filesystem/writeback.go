@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 	"github.com/picket-ha/picket/resources/meter"
 )
 
@@ -84,7 +85,7 @@ func parseNFSBytesSent(stats, point string) uint64 {
 		switch {
 		case len(w) > 4 && w[0] == "device":
 			i := slices.Index(w, "on")
-			inMount = i > 0 && i+1 < len(w) && unescape(w[i+1]) == point
+			inMount = i > 0 && i+1 < len(w) && mounttable.Unescape(w[i+1]) == point
 		case inMount && len(w) > 6 && w[0] == "bytes:":
 			n, _ := strconv.ParseUint(w[6], 10, 64)
 			return n

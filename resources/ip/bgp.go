@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/ip/internal/routing"
 )
@@ -107,10 +108,8 @@ func (a *Address) awaitRoute(ctx context.Context) error {
 		if !retry || waited >= limit {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, min(max(waited/4, minRoutePollInterval), maxRoutePollInterval)) {
 			return a.routingQueryError(ctx, ctx.Err())
-		case <-time.After(min(max(waited/4, minRoutePollInterval), maxRoutePollInterval)):
 		}
 	}
 }

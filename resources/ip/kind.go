@@ -98,7 +98,7 @@ func parseAnnounce(e *clusterfile.Entry, f clusterfile.Field) string {
 	case s == "ndp":
 		e.Fail(f.Val, "use arp, which also selects neighbor discovery for an IPv6 address", "invalid announcement method 'ndp'")
 	default:
-		e.Fail(f.Val, "use arp, bgp or none", "invalid announcement method '%s'", clusterfile.TruncateAndSanitize(s))
+		e.Fail(f.Val, "use arp, bgp or none", "invalid announcement method '%s'", clusterfile.Clip(s))
 	}
 	return ""
 }
@@ -112,7 +112,7 @@ func parseSocketPath(e *clusterfile.Entry, f clusterfile.Field) string {
 	s, ok := e.Text(f, "bgp_socket", example)
 	if ok && (!strings.HasPrefix(s, "/") || len(s) > maxSocketPath) {
 		e.Fail(f.Val, "use a path such as "+example, "bgp_socket is '%s', but must be an absolute path of at most %d bytes",
-			clusterfile.TruncateAndSanitize(s), maxSocketPath)
+			clusterfile.Clip(s), maxSocketPath)
 	}
 	return s
 }
@@ -151,7 +151,7 @@ func parseDAD(e *clusterfile.Entry, f clusterfile.Field) string {
 			"because the kernel announces such an address without the override flag (RFC 4429) and neighbors keep sending to the "+
 			"previous node")
 	default:
-		e.Fail(f.Val, "use probe, kernel or off", "invalid dad policy '%s'", clusterfile.TruncateAndSanitize(s))
+		e.Fail(f.Val, "use probe, kernel or off", "invalid dad policy '%s'", clusterfile.Clip(s))
 	}
 	return ""
 }
@@ -191,7 +191,7 @@ func parsePrefix(e *clusterfile.Entry, f clusterfile.Field, single bool) netip.P
 	}
 	p, err := netip.ParsePrefix(s)
 	if err != nil {
-		return bad(clusterfile.SuggestPrefixFix(s), "'%s' is not an IP address with a prefix length", clusterfile.TruncateAndSanitize(s))
+		return bad(clusterfile.SuggestPrefixFix(s), "'%s' is not an IP address with a prefix length", clusterfile.Clip(s))
 	}
 	a := p.Addr()
 	if host := netip.PrefixFrom(a, a.BitLen()); single && p != host {

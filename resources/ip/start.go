@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // After adding an IPv6 address, picket polls for its local route for at most localRouteTimeout, at intervals that grow from
@@ -169,10 +170,8 @@ func (a *Address) waitForLocalRoute(ctx context.Context, l link) {
 	}
 	end := time.Now().Add(localRouteTimeout)
 	for poll := minLocalRoutePoll; !a.ns.hasLocalRoute(l, addr) && time.Now().Before(end); poll = min(4*poll, maxLocalRoutePoll) {
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, poll) {
 			return
-		case <-time.After(poll):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/secretfile"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -117,7 +118,7 @@ func (a *Agent) paramEnv(requireSecrets bool) (env, secrets []string, err error)
 	for _, p := range a.opt.Params {
 		v := p.Value
 		if p.File != "" {
-			if v, err = process.ReadSecret(p.File); err != nil {
+			if v, err = secretfile.ReadValue(p.File); err != nil {
 				if requireSecrets {
 					return nil, nil, fmt.Errorf("parameter '%s' of %s: %w", p.Name, a.name(), err)
 				}

@@ -80,11 +80,11 @@ func parseAgentName(e *clusterfile.Entry, f clusterfile.Field) (provider, agent 
 		switch w := strings.Split(s, "/"); {
 		case CheckName(w[len(w)-1]) != nil:
 		case len(w) == 1:
-			fix = "write heartbeat:" + clusterfile.TruncateAndSanitize(s) + " if the agent is from the resource-agents package"
+			fix = "write heartbeat:" + clusterfile.Clip(s) + " if the agent is from the resource-agents package"
 		case CheckName(w[len(w)-2]) == nil: // The value is the path of the agent's file.
-			fix = "write " + clusterfile.TruncateAndSanitize(strings.Join(w[len(w)-2:], ":"))
+			fix = "write " + clusterfile.Clip(strings.Join(w[len(w)-2:], ":"))
 		}
-		e.Fail(f.Val, fix, "'%s' is not in the form PROVIDER:AGENT", clusterfile.TruncateAndSanitize(s))
+		e.Fail(f.Val, fix, "'%s' is not in the form PROVIDER:AGENT", clusterfile.Clip(s))
 		return "", ""
 	}
 	for _, part := range []string{provider, agent} {
@@ -101,7 +101,7 @@ func parseParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 	var out []state.Param
 	for _, p := range e.Fields(f, "params of "+e.What,
 		"one key per parameter, such as {configfile: /etc/foo.conf, password: {file: /etc/picket/foo}}") {
-		param, name := state.Param{Name: p.Name}, clusterfile.TruncateAndSanitize(p.Name)
+		param, name := state.Param{Name: p.Name}, clusterfile.Clip(p.Name)
 		if e.IsMapping(p) {
 			param.File = parseParamFilePath(e, p)
 		} else if s, ok := e.Text(p, "the parameter '"+name+"'", "its value, or {file: /etc/picket/...} for a secret"); ok {
@@ -123,7 +123,7 @@ func parseParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 
 // parseParamFilePath parses the form {file: PATH} of a parameter and returns the path.
 func parseParamFilePath(e *clusterfile.Entry, p clusterfile.Field) string {
-	path, name := "", clusterfile.TruncateAndSanitize(p.Name)
+	path, name := "", clusterfile.Clip(p.Name)
 	for _, k := range e.Fields(p, "the parameter '"+name+"'", "{file: /etc/picket/...}") {
 		if e.Known(k, "the parameter '"+name+"'", "file") {
 			path, _ = e.Text(k, "file", "a path such as /etc/picket/foo")

@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -225,10 +226,8 @@ func (a *Agent) waitRunning(ctx context.Context) error {
 		if _, gone := w.Poll(time.Now()); gone || isCannotOperateCode(out.Code) {
 			return notRunningErr
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, wait) {
 			return notRunningErr
-		case <-time.After(wait):
 		}
 	}
 }

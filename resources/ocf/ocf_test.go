@@ -153,7 +153,7 @@ func TestSecret(t *testing.T) {
 	if err := os.Chmod(file, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "accessible to other users: run 'chmod 0600")
+	checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "other users can access it: run 'chmod 600")
 	checkError(t, "a stop goes without", a.Stop(wait.Context(s.t, time.Minute)), "")
 }
 

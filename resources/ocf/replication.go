@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -70,10 +71,8 @@ func (r *replica) awaitLink(ctx context.Context, primary ids.Node, settled func(
 		if try == maxStatusAttempts || settled(l) {
 			return l, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, statusRetryDelay) {
 			return l, ctx.Err()
-		case <-time.After(statusRetryDelay):
 		}
 	}
 }

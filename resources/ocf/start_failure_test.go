@@ -56,7 +56,7 @@ func TestExamine(t *testing.T) {
 		"all well":        {"", 0o755, []state.Param{portParam}, "", false, false},
 		"no run bit":      {"", 0o644, []state.Param{portParam}, "is not executable", true, false},
 		"a parameter":     {"", 0o755, nil, "requires the parameter 'port'", true, false},
-		"a secret":        {"", 0o755, []state.Param{portParam, secret}, "parameter 'password' of ocf:test:Fake: cannot read the secret", true, true},
+		"a secret":        {"", 0o755, []state.Param{portParam, secret}, "parameter 'password' of ocf:test:Fake: password file cannot be opened", true, true},
 		"its own opinion": {"validate-all) exit 5 ;;", 0o755, []state.Param{portParam}, "validate-all exited with code 5", false, true},
 	} {
 		s := newFixture(t)

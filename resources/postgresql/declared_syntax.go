@@ -28,7 +28,7 @@ func readDirectory(e *clusterfile.Entry, f clusterfile.Field) string {
 	s, ok := e.Text(f, f.Name, example)
 	if ok && !directoryPath.MatchString(filepath.Clean(s)) {
 		e.Fail(f.Pos(), "write "+example+", with only letters, digits and the characters _.+@-", "%s is '%s', which is not a usable directory",
-			f.Name, clusterfile.TruncateAndSanitize(s))
+			f.Name, clusterfile.Clip(s))
 	}
 	return filepath.Clean(s)
 }
@@ -40,7 +40,7 @@ func readParameters(e *clusterfile.Entry, f clusterfile.Field, maxLoss int64) se
 	}
 	for _, p := range fields {
 		name := strings.ToLower(p.Name)
-		value, ok := e.RawText(p, "parameter "+clusterfile.TruncateAndSanitize(p.Name), "a value as in postgresql.conf, or '' for an empty one")
+		value, ok := e.RawText(p, "parameter "+clusterfile.Clip(p.Name), "a value as in postgresql.conf, or '' for an empty one")
 		if _, twice := s[name]; twice {
 			e.Fail(p.Key, "remove one of the two; case does not matter in parameter names", "parameter %s is set twice", name)
 		} else if ok {
@@ -77,7 +77,7 @@ func checkParameter(name, value string, maxLoss int64) error {
 	_, isLimit := assumedLimits[name]
 	switch {
 	case !parameterName.MatchString(name):
-		return invalid("spell it as postgresql.conf does, with only letters, digits, underscores and dots", "'%s' is not the name of a parameter", clusterfile.TruncateAndSanitize(name))
+		return invalid("spell it as postgresql.conf does, with only letters, digits, underscores and dots", "'%s' is not the name of a parameter", clusterfile.Clip(name))
 	case strings.ContainsAny(value, "\n\r\x00"):
 		return invalid("write it on one line, or fold it with '>-'", "the value of %s has several lines", name)
 	case name == "unix_socket_directories" && value == "":
@@ -87,7 +87,7 @@ func checkParameter(name, value string, maxLoss int64) error {
 	case name != "restore_command" && required.contradicts(name, value): // picket runs that command itself.
 		return invalid("remove the parameter", "replication requires %s = '%s'", name, required[name])
 	case isLimit && (err != nil || n < minimumLimit(name)):
-		return invalid("write a whole number of at least "+strconv.FormatInt(minimumLimit(name), 10), "%s is '%s'", name, clusterfile.TruncateAndSanitize(value))
+		return invalid("write a whole number of at least "+strconv.FormatInt(minimumLimit(name), 10), "%s is '%s'", name, clusterfile.Clip(value))
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func parseHBARule(text string) (fields []string, problem string) {
 			}
 			method = 5
 		} else if _, err := netip.ParsePrefix(fields[3]); err != nil && strings.Contains(fields[3], "/") {
-			return nil, "has the invalid address " + clusterfile.TruncateAndSanitize(fields[3])
+			return nil, "has the invalid address " + clusterfile.Clip(fields[3])
 		}
 	}
 	switch {

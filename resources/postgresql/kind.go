@@ -71,7 +71,7 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 			s, ok := e.Text(f, "max_loss", "0, or a size such as 16MB")
 			if o.MaxLoss = parseBytes(s); ok && o.MaxLoss < 0 {
 				e.Fail(f.Pos(), "write 0, or a size such as 512kB, 16MB or 1GB", "max_loss is '%s', which is not a valid size",
-					clusterfile.TruncateAndSanitize(s))
+					clusterfile.Clip(s))
 			}
 		case "min_standbys":
 			minStandbys = f
@@ -109,7 +109,7 @@ func readMinStandbys(e *clusterfile.Entry, f clusterfile.Field, maxLoss int64) i
 	switch {
 	case !ok:
 	case err != nil || n < 0 || n >= state.MaxNodes:
-		e.Fail(f.Pos(), "write a number such as 1", "min_standbys is '%s', which is not a possible number of standbys", clusterfile.TruncateAndSanitize(s))
+		e.Fail(f.Pos(), "write a number such as 1", "min_standbys is '%s', which is not a possible number of standbys", clusterfile.Clip(s))
 	case n > 0 && maxLoss > 0:
 		e.Fail(f.Key, "remove max_loss or min_standbys", "min_standbys requires synchronous replication")
 	default:
@@ -137,7 +137,7 @@ func readClusterName(e *clusterfile.Entry, f clusterfile.Field, o *options) ids.
 	m := clusterName.FindStringSubmatch(s)
 	if m == nil {
 		if ok {
-			e.Fail(f.Pos(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.TruncateAndSanitize(s))
+			e.Fail(f.Pos(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.Clip(s))
 		}
 		return ""
 	}

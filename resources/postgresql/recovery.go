@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
 )
@@ -230,10 +231,8 @@ func (s *diskState) pollReplay(ctx context.Context, progress func(string), done 
 			return s.notRunningError()
 		}
 		progress("WAL replayed up to " + formatLSN(max(s.control.minRecoveryEnd, s.control.checkpoint)))
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, replayWatchInterval) {
 			return ctx.Err()
-		case <-time.After(replayWatchInterval):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -144,10 +145,7 @@ func (m *resyncJob) awaitFreeConnection(ctx context.Context) (freed bool) {
 	for sqlState(m.primary.tryConnection(ctx, m.primary.host, "dbname=postgres")) == "53300" { // too_many_connections
 		freed = true
 		m.progress.Store(new("pg_rewind is waiting for a free connection on " + string(m.view.Owner)))
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		bounded.Sleep(ctx, time.Second)
 	}
 	return freed && ctx.Err() == nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -35,10 +36,8 @@ const (
 // pollUntil calls done repeatedly until it returns true or ctx ends. It reports whether done returned true.
 func pollUntil(ctx context.Context, done func() bool) bool {
 	for !done() {
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval) {
 			return false
-		case <-time.After(pollInterval):
 		}
 	}
 	return true

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -140,10 +141,8 @@ func (d *Database) checkStopPosition(ctx context.Context, v resources.View) erro
 		if st.paused {
 			_, _ = d.query(ctx, "select pg_wal_replay_resume()") // The next round tries again.
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, replayPollDelay) {
 			return fmt.Errorf("the replay has not reached %s, which every in-sync replica had: %w", formatLSN(v.Stop.Offset), errRecoveryTimeout)
-		case <-time.After(replayPollDelay):
 		}
 		if err := d.refreshControlData(ctx); err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sys/unix"
 
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/internal/trap"
 )
 
@@ -29,10 +30,7 @@ func (h *commitHolder) watchWaits(ctx context.Context, disk diskState) {
 			h.pollWaits(ctx, c)
 			_ = c.Conn().Close()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		bounded.Sleep(ctx, time.Second)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/secretfile"
 )
 
 // optionValuePattern captures the value in an argument such as --password=VALUE or -pVALUE.
@@ -14,7 +15,7 @@ var optionValuePattern = lazyregexp.New(`^(?:-*[\w.-]+=|-[A-Za-z])(.{4,})$`)
 // ReadArguments replaces the paths at the indexes fileArgs of args with the contents of those files. It also returns
 // the secrets to hide in the program's output.
 func ReadArguments(args []string, fileArgs []int) (values, secrets []string, err error) {
-	return readArguments(args, fileArgs, ReadSecret)
+	return readArguments(args, fileArgs, secretfile.ReadValue)
 }
 
 func readArguments(args []string, fileArgs []int, read func(path string) (string, error)) (values, secrets []string, err error) {
@@ -45,7 +46,7 @@ func (sv *Supervisor) withFileArgs(j Job) (Job, error) {
 		return j, nil
 	}
 	args, secrets, err := readArguments(j.Args, j.FileArgs, func(path string) (string, error) {
-		value, err := ReadSecret(path)
+		value, err := secretfile.ReadValue(path)
 		if err == nil {
 			sv.lastArguments.Store(path, value)
 		} else if last, ok := sv.lastArguments.Load(path); ok && j.Action != "start" {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 
 // baseCgroupFile is the file in Options.Dir that records the base cgroup, so that the next daemon process finds
@@ -49,9 +50,9 @@ func setUpBaseCgroup(opt Options) (string, error) {
 
 // CgroupDirOf returns the directory of a process's cgroup v2.
 func CgroupDirOf(pid int) (string, error) {
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := mounttable.Read("")
 	if err != nil {
-		return "", fmt.Errorf("cannot read the mount table: %w", err)
+		return "", err
 	}
 	name := strconv.Itoa(pid)
 	if pid == os.Getpid() { // /proc may belong to another PID namespace.
@@ -61,7 +62,7 @@ func CgroupDirOf(pid int) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot read the cgroup of process %d: %w", pid, err)
 	}
-	return ownCgroupDir(string(mounts), string(own))
+	return ownCgroupDir(mounts, string(own))
 }
 
 // chooseBaseCgroup returns the path of the base cgroup. It is below the services' own systemd unit if a
@@ -90,9 +91,9 @@ func createCgroup(base string) error {
 	return nil
 }
 
-// ownCgroupDir returns the directory of the calling process's cgroup v2, given the contents of
-// /proc/self/mountinfo and /proc/self/cgroup (see cgroups(7) and proc(5)).
-func ownCgroupDir(mountinfo, own string) (string, error) {
+// ownCgroupDir returns the directory of the calling process's cgroup v2, given its mounts and the
+// contents of /proc/self/cgroup (see cgroups(7) and proc(5)).
+func ownCgroupDir(mounts []mounttable.Entry, own string) (string, error) {
 	path := ""
 	for l := range strings.Lines(own) {
 		if p, ok := strings.CutPrefix(strings.TrimRight(l, "\n"), "0::"); ok {
@@ -102,28 +103,14 @@ func ownCgroupDir(mountinfo, own string) (string, error) {
 	if path == "" || strings.HasPrefix(path, "/..") {
 		return "", errors.New("the daemon is not in a visible cgroup v2")
 	}
-	for l := range strings.Lines(mountinfo) {
-		head, rest, ok := strings.Cut(l, " - ")
-		f := strings.Fields(head)
-		if !ok || len(f) < 6 || !strings.HasPrefix(rest, "cgroup2 ") {
+	for _, m := range mounts {
+		inside, ok := strings.CutPrefix(path, strings.TrimSuffix(m.Root, "/"))
+		if m.Type != "cgroup2" || !ok || inside != "" && inside[0] != '/' {
 			continue
 		}
-		root, point := unescapeMountField(f[3]), unescapeMountField(f[4])
-		inside, ok := strings.CutPrefix(path, strings.TrimSuffix(root, "/"))
-		if !ok || inside != "" && inside[0] != '/' {
-			continue
-		}
-		return filepath.Join(point, inside), nil
+		return filepath.Join(m.Point, inside), nil
 	}
 	return "", errors.New("cgroup v2 is not mounted")
-}
-
-// unescapeMountField decodes the octal escapes in a field of the mount table (see proc(5)).
-func unescapeMountField(s string) string {
-	for _, e := range [][2]string{{`\040`, " "}, {`\011`, "\t"}, {`\012`, "\n"}, {`\134`, `\`}} {
-		s = strings.ReplaceAll(s, e[0], e[1])
-	}
-	return s
 }
 
 // escapeFileName encodes s as a file name, such that different strings get different names. A long string is

@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // gateScript is a shell script that waits for a line on descriptor 3 and then executes the program. The line is
@@ -299,11 +300,9 @@ func (sv *Supervisor) WaitForEarlierAction(ctx context.Context, r ids.Resource) 
 		case now.After(termAt):
 			_ = unix.Kill(-rec.PID, unix.SIGTERM)
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("the earlier %s action of %s is still running (process %d)",
 				rec.Action, r, rec.PID)
-		case <-time.After(pollInterval):
 		}
 	}
 	// The process is our child if a reload replaced the daemon in place.

@@ -20,6 +20,8 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/integration/tempdir"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
@@ -218,9 +220,9 @@ func TestSecretsAreRedacted(t *testing.T) {
 			t.Errorf("%+v %v", out, err)
 		}
 	})
-	var s tailBuffer
+	s := bounded.Tail{Limit: MaxTail}
 	fmt.Fprint(&s, strings.Repeat("x", 10), "canary-of-many-letters", strings.Repeat("y", MaxTail-10))
-	if got := s.redactedText([]string{"canary-of-many-letters"}); strings.Contains(got, "letters") {
+	if got := redactedText(&s, []string{"canary-of-many-letters"}); strings.Contains(got, "letters") {
 		t.Errorf("the end of a truncated secret was not redacted: %.40s", got)
 	}
 }
@@ -284,7 +286,7 @@ func TestOwnCgroupDir(t *testing.T) {
 		{"30 23 0:26 /a /mnt rw - cgroup2 cgroup2 rw\n", "0::/ab\n", ""},
 		{v2, "0::/../x\n", ""}, {v2, "1:cpu:/\n", ""}, {"", "0::/\n", ""},
 	} {
-		got, err := ownCgroupDir(c.mounts, c.own)
+		got, err := ownCgroupDir(parsedMounts(c.mounts), c.own)
 		if got != c.want || (err == nil) != (c.want != "") {
 			t.Errorf("%q %q: %q %v", c.mounts, c.own, got, err)
 		}
@@ -323,18 +325,18 @@ func FuzzStat(f *testing.F) {
 func FuzzOwnGroup(f *testing.F) {
 	f.Add("30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n", "0::/system.slice/picket.service\n")
 	f.Fuzz(func(t *testing.T, mounts, own string) {
-		if dir, err := ownCgroupDir(mounts, own); err == nil && dir == "" {
+		if dir, err := ownCgroupDir(parsedMounts(mounts), own); err == nil && dir == "" {
 			t.Error("ownCgroupDir returned neither a directory nor an error")
 		}
 	})
 }
 
-// FuzzTail checks that a tailBuffer stays bounded and reveals no secret however the output is split into
+// FuzzTail checks that a tail stays bounded and reveals no secret however the output is split into
 // writes, and that Summary returns one printable line.
 func FuzzTail(f *testing.F) {
 	f.Add([]byte("a\nb\x1b[31m\n\n"), "b", 3, uint16(1))
 	f.Fuzz(func(t *testing.T, b []byte, secret string, cut int, times uint16) {
-		var s tailBuffer
+		s := bounded.Tail{Limit: MaxTail}
 		for range times%2000 + 1 {
 			at := 0
 			if len(b) > 0 {
@@ -343,9 +345,9 @@ func FuzzTail(f *testing.F) {
 			_, _ = s.Write(b[:at])
 			_, _ = s.Write(b[at:])
 		}
-		out := Outcome{Stderr: s.redactedText([]string{secret})}
-		if len(s.buf) > MaxTail {
-			t.Errorf("the buffer holds %d bytes, want at most MaxTail", len(s.buf))
+		out := Outcome{Stderr: redactedText(&s, []string{secret})}
+		if len(s.Bytes) > MaxTail {
+			t.Errorf("the buffer holds %d bytes, want at most MaxTail", len(s.Bytes))
 		}
 		for _, w := range secretVariants([]string{secret}) {
 			if !strings.Contains("***", w) && !strings.Contains(w, "*") && strings.Contains(out.Stderr, w) && !strings.Contains(w, "?") {
@@ -367,4 +369,9 @@ func FuzzRecord(f *testing.F) {
 			t.Errorf("%+v", r)
 		}
 	})
+}
+
+func parsedMounts(text string) []mounttable.Entry {
+	table, _ := mounttable.Parse(text)
+	return table
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/meter"
 )
 
@@ -200,10 +201,8 @@ func (sv *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, 
 				return errors.Join(st.stopErr, runningErr)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pause) {
 			return errors.Join(st.stopErr, cmp.Or(runningErr, ctx.Err()))
-		case <-time.After(pause):
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // maxFinalRead is the most output, in bytes, that is read after a program has exited.
@@ -21,7 +23,7 @@ type outputStream struct {
 	fd         int
 	reader     *os.File
 	childEnd   *os.File
-	tail       tailBuffer // belongs to the reader until readerDone is closed
+	tail       bounded.Tail // belongs to the reader until readerDone is closed
 	readerDone chan struct{}
 }
 
@@ -46,7 +48,7 @@ func newOutputStream(keep int) (*outputStream, error) {
 		fd:         p[0],
 		reader:     os.NewFile(uintptr(p[0]), "output"),
 		childEnd:   os.NewFile(uintptr(childEnd), "output"),
-		tail:       tailBuffer{limit: keep},
+		tail:       bounded.Tail{Limit: cmp.Or(max(keep, 0), MaxTail)},
 		readerDone: make(chan struct{}),
 	}
 	go func() {
@@ -72,5 +74,5 @@ func (s *outputStream) finish(secrets []string) string {
 	}
 	_ = s.reader.Close()
 	_ = s.childEnd.Close()
-	return strings.TrimRight(s.tail.redactedText(secrets), "\n")
+	return strings.TrimRight(redactedText(&s.tail, secrets), "\n")
 }

@@ -3,10 +3,11 @@ package process
 import (
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // MaxTail is the default number of bytes that are kept from the end of each output stream of a program. Earlier
@@ -16,34 +17,12 @@ const MaxTail = 16 << 10
 // maxLineLen is the length, in bytes, at which SanitizeLine truncates a line.
 const maxLineLen = 300
 
-// tailBuffer is an io.Writer that keeps only the end of what is written to it.
-type tailBuffer struct {
-	limit   int // in bytes; 0 means MaxTail
-	buf     []byte
-	dropped bool
-}
-
-func (t *tailBuffer) Write(b []byte) (int, error) {
-	n, limit := len(b), t.limit
-	if limit <= 0 {
-		limit = MaxTail
-	}
-	if len(b) > limit {
-		b, t.dropped = b[len(b)-limit:], true
-	}
-	if over := len(t.buf) + len(b) - limit; over > 0 {
-		t.buf, t.dropped = t.buf[:copy(t.buf, t.buf[over:])], true
-	}
-	t.buf = append(t.buf, b...)
-	return n, nil
-}
-
 // redactedText returns the kept output with secrets replaced by "***". If the beginning of the stream was
 // dropped, the first bytes may be the end of a secret, so it omits as many bytes as the longest secret has.
-func (t *tailBuffer) redactedText(secrets []string) string {
+func redactedText(t *bounded.Tail, secrets []string) string {
 	words := secretVariants(secrets)
-	s := string(t.buf)
-	if t.dropped && len(words) > 0 {
+	s := t.String()
+	if t.Truncated && len(words) > 0 {
 		s = s[min(len(s), len(words[0])):]
 	}
 	for _, w := range words {
@@ -124,20 +103,5 @@ func (o Outcome) IsInterpreterFailure() bool {
 	return o.Code == 126 || o.Code == 127 || (o.Code == 1 || o.Code == 2) && interpreterErrorPattern.MatchString(o.Stderr)
 }
 
-// SanitizeLine turns untrusted text into one printable line without control characters. Text beyond 300 bytes
-// is replaced by "...".
-func SanitizeLine(s string) string {
-	s = strings.TrimSpace(strings.Map(func(r rune) rune {
-		switch {
-		case unicode.IsSpace(r):
-			return ' '
-		case !unicode.IsPrint(r):
-			return -1
-		}
-		return r
-	}, s))
-	if len(s) > maxLineLen {
-		s = strings.ToValidUTF8(s[:maxLineLen], "") + "..."
-	}
-	return s
-}
+// SanitizeLine turns untrusted text into one printable line of limited length.
+func SanitizeLine(s string) string { return display.ShortLine(s, maxLineLen) }

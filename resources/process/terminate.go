@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // TerminateAll terminates every process of r. Processes of the service are sent SIGTERM and, shortly afterward,
@@ -51,13 +52,11 @@ func (sv *Supervisor) terminateClass(ctx context.Context, r ids.Resource, c jobC
 			mustNotify = false
 		}
 		sentTerm = sentTerm || len(list) > 0
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval) {
 			if len(list) == 0 {
 				return fmt.Errorf("the last process of %s is still exiting", r)
 			}
 			return fmt.Errorf("processes of %s are still running: %s", r, DescribeProcs(list))
-		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
@@ -388,10 +389,8 @@ func (h *Hold) runUnderLeaseGrant(ctx context.Context, f func() error) error {
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, grantPollInterval) {
 			return fmt.Errorf("this node's lease was not renewed in time: %w", ctx.Err())
-		case <-time.After(grantPollInterval):
 		}
 	}
 	return f()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -62,10 +63,8 @@ func (s *Script) waitRunning(ctx context.Context, inconclusive bool) error {
 			return nil
 		}
 		notRunningErr = fmt.Errorf("%s start succeeded, but the status action reports that the service is not running: %s", s.opt.Path, st.description)
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, wait) {
 			return notRunningErr
-		case <-time.After(wait):
 		}
 	}
 }

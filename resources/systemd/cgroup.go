@@ -1,55 +1,45 @@
 package systemd
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 
 // cgroupMountPoint returns the mount point of systemd's cgroup hierarchy, prefixed with root.
 func cgroupMountPoint(root string) (string, error) {
-	f, err := os.Open(root + "/proc/self/mountinfo")
+	table, err := mounttable.Read(root)
 	if err != nil {
 		return "", err
 	}
-	defer f.Close()
-	dir, err := parseCgroupMountPoint(f)
+	dir, err := findCgroupMountPoint(table)
 	return root + dir, err
 }
 
-// parseCgroupMountPoint finds systemd's cgroup hierarchy in a mount table in the mountinfo format of proc(5).
+// findCgroupMountPoint finds systemd's cgroup hierarchy in a mount table.
 // The hierarchy is either cgroup2 or the version 1 hierarchy named "systemd" (see cgroups(7)). A mount that
 // exposes only a subtree, as in a container, is ignored.
-func parseCgroupMountPoint(mountinfo io.Reader) (dir string, err error) {
+func findCgroupMountPoint(table []mounttable.Entry) (dir string, err error) {
 	legacyDir := ""
-	sc := bufio.NewScanner(mountinfo)
-	sc.Buffer(nil, 1<<20)
-	for sc.Scan() {
-		before, after, ok := strings.Cut(sc.Text(), " - ")
-		w, v := strings.Fields(before), strings.Fields(after)
-		if !ok || len(w) < 5 || len(v) < 3 || w[3] != "/" {
-			continue
-		}
+	for _, m := range table {
 		switch {
-		case v[0] == "cgroup" && hasOption(v[2], "name=systemd"):
-			legacyDir = w[4]
-		case v[0] == "cgroup2" && dir == "":
-			dir = w[4]
+		case m.Root != "/":
+		case m.Type == "cgroup" && slices.Contains(m.SuperOptions, "name=systemd"):
+			legacyDir = m.Point
+		case m.Type == "cgroup2" && dir == "":
+			dir = m.Point
 		}
-	}
-	if err := sc.Err(); err != nil {
-		return "", err
 	}
 	if legacyDir != "" { // In hybrid mode, processes are in both hierarchies, and systemd tracks them in this one.
 		dir = legacyDir
@@ -58,15 +48,6 @@ func parseCgroupMountPoint(mountinfo io.Reader) (dir string, err error) {
 		return "", errors.New("systemd's cgroup hierarchy is not mounted")
 	}
 	return dir, nil
-}
-
-func hasOption(list, want string) bool {
-	for o := range strings.SplitSeq(list, ",") {
-		if o == want {
-			return true
-		}
-	}
-	return false
 }
 
 // maxListedProcesses bounds the number of PIDs that cgroupProcesses returns.

@@ -3,6 +3,8 @@ package systemd
 import (
 	"strings"
 	"testing"
+
+	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 
 const (
@@ -21,7 +23,7 @@ func TestParseCgroupMountPoint(t *testing.T) {
 		{"30 29 0:27 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n", ""},
 		{"", ""},
 	} {
-		got, err := parseCgroupMountPoint(strings.NewReader(c.table))
+		got, err := parseCgroupMountPoint(c.table)
 		if got != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%q: %q, %v; want %q", c.table, got, err, c.want)
 		}
@@ -35,7 +37,7 @@ func FuzzHierarchy(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		dir, err := parseCgroupMountPoint(strings.NewReader(s))
+		dir, err := parseCgroupMountPoint(s)
 		if err == nil && dir == "" {
 			t.Errorf("parseCgroupMountPoint(%q) returned neither a mount point nor an error", s)
 		}
@@ -43,4 +45,12 @@ func FuzzHierarchy(f *testing.F) {
 			t.Errorf("mount point %q does not appear in the input", dir)
 		}
 	})
+}
+
+func parseCgroupMountPoint(text string) (string, error) {
+	table, err := mounttable.Parse(text)
+	if err != nil {
+		return "", err
+	}
+	return findCgroupMountPoint(table)
 }

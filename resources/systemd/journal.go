@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -19,10 +20,8 @@ func readJournal(ctx context.Context, c state.ResourceConfig, on kind.Node, sinc
 	if err != nil {
 		return ""
 	}
-	select {
-	case <-ctx.Done():
+	if !bounded.Sleep(ctx, journalDelay) {
 		return ""
-	case <-time.After(journalDelay):
 	}
 	// With --since, some versions apply --lines to the beginning, so the supervisor is left to keep the end.
 	out, _ := programs.Run(ctx, process.Job{

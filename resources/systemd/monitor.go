@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -86,10 +87,8 @@ func (u *Unit) waitActiveOrSettled(ctx context.Context, m Manager, name string) 
 		if p.ActiveState == "active" || p.ActiveState != "activating" && p.Job == 0 {
 			return p, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval) {
 			return p, fmt.Errorf("%s is %s and has not become active: %w", u.describeMember(name), p.ActiveState, ctx.Err())
-		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -126,10 +125,8 @@ func (u *Unit) hasLastingProcesses(ctx context.Context, r runningService) (bool,
 			_, err := writeIfChanged(u.processMarkerFile(r.name), r.cgroup+"\n")
 			return true, err
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval/4) {
 			return false, ctx.Err()
-		case <-time.After(pollInterval / 4):
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // errNoResponse means that systemd did not accept the connection, or that the connection ended during a
@@ -35,10 +37,8 @@ func (l *reconnectingManager) connect(ctx context.Context) (err error) {
 		if _, hasDeadline := ctx.Deadline(); !hasDeadline {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval/4) {
 			return err
-		case <-time.After(pollInterval / 4):
 		}
 	}
 	return nil
@@ -61,10 +61,8 @@ func retryQuery[T any](ctx context.Context, l *reconnectingManager, query func(M
 			return v, err
 		}
 		l.Close()
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval/4) {
 			return v, err
-		case <-time.After(pollInterval / 4):
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -52,10 +53,7 @@ func (u *Unit) trackLoginSessions(ctx context.Context, f unitFamily) (stop func(
 			if now.After(nextQuery) { // Query less and less often, because each query keeps PID 1 busy.
 				nextQuery, pause = now.Add(pause), min(pause*3/2, pollInterval)
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(pollInterval / 10):
-			}
+			bounded.Sleep(ctx, pollInterval/10)
 		}
 	}()
 	return func() {
@@ -197,9 +195,6 @@ func (u *Unit) waitCgroupsEmpty(ctx context.Context, groups []string, termAt, en
 				}
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollInterval / 10):
-		}
+		bounded.Sleep(ctx, pollInterval/10)
 	}
 }

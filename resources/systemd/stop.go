@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/meter"
 )
 
@@ -246,11 +247,9 @@ func (u *Unit) killLeftovers(ctx context.Context, groups ...string) error {
 		for _, g := range groups {
 			u.killCgroup(g)
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval/10) {
 			return fmt.Errorf("%s has stopped but left the processes %v behind (see KillMode= in the unit)", u.opt.Unit,
 				left)
-		case <-time.After(pollInterval / 10):
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
 )
@@ -189,10 +190,8 @@ func (u *Unit) Describe() string { return "unit " + u.opt.Unit }
 // own deadline.
 func (u *Unit) lock(ctx context.Context) error {
 	for !u.mu.TryLock() {
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pollInterval/20) {
 			return fmt.Errorf("an earlier operation on %s has not finished: %w", u.opt.Unit, ctx.Err())
-		case <-time.After(pollInterval / 20):
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // startDeliveries starts the delivery attempts that are due, at most one at a time per target, and does not
@@ -234,10 +235,8 @@ func (r *Notifier) recordOutcome(ctx context.Context, cmd state.Alerted) error {
 		if err == nil || isRefused(err) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 100*time.Millisecond) {
 			return err
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

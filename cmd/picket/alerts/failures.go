@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const (
@@ -67,7 +67,7 @@ func decodeFailures(b []byte) (list []deliveryFailure) {
 		return nil
 	}
 	for i := range list {
-		list[i].Why = compose.OneLine(list[i].Why)
+		list[i].Why = display.Line(list[i].Why)
 	}
 	return list
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const (
@@ -43,7 +44,7 @@ func (k keepalive) isDue(interval, now time.Duration) bool {
 func (k keepalive) describe(t *control.AlertTarget, interval time.Duration) {
 	t.KeepaliveMS, t.State, t.At = interval.Milliseconds(), state.DeliverySent, k.SentAt
 	if k.Why != "" || k.SentAt.IsZero() {
-		t.State, t.Text = "waits", cmp.Or(compose.OneLine(k.Why), "no leader reports having sent a keepalive")
+		t.State, t.Text = "waits", cmp.Or(display.Line(k.Why), "no leader reports having sent a keepalive")
 	}
 }
 

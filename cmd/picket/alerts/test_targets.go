@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const (
@@ -76,7 +77,7 @@ func formatTestResults(all []testResult, errs []error) (control.Answer, error) {
 	anyFailed := false
 	for i, t := range all {
 		if errs[i] != nil {
-			notes = append(notes, compose.OneLine(fmt.Sprintf("%s did not run the test: %s", t.By, errs[i])))
+			notes = append(notes, display.Line(fmt.Sprintf("%s did not run the test: %s", t.By, errs[i])))
 			continue
 		}
 		for j, target := range t.Targets {
@@ -86,7 +87,7 @@ func formatTestResults(all []testResult, errs []error) (control.Answer, error) {
 			} else if warning := t.Doubts[target]; warning != "" {
 				text += ", but " + warning
 			}
-			lines = append(lines, compose.OneLine(fmt.Sprintf("%s from %s: %s", state.RedactTargets(target), t.By, text)))
+			lines = append(lines, display.Line(fmt.Sprintf("%s from %s: %s", state.RedactTargets(target), t.By, text)))
 		}
 	}
 	slices.Sort(lines)
@@ -123,7 +124,7 @@ func (r *Notifier) sendLocalTestAlerts(ctx context.Context) testResult {
 				err = r.sendOnce(ctx, t, l)
 			}
 			if err != nil {
-				out.Errors[i] = compose.OneLine(err.Error())
+				out.Errors[i] = display.Line(err.Error())
 				return
 			}
 			r.markTargetWorking(&s, t.ID)

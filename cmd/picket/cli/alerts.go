@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // maxAlerts is the number of most recent alerts that "picket alerts" lists.
@@ -61,7 +62,7 @@ func renderAlerts(a control.Alerts) string {
 		if strings.HasPrefix(t.Target, "rcd:") {
 			description, last = "runs on each node when another node's status changes", ""
 		}
-		b.WriteString(sanitizeLine(fmt.Sprintf("%s (%s) %s", t.Target, description, last)) + "\n")
+		b.WriteString(display.Line(fmt.Sprintf("%s (%s) %s", t.Target, description, last)) + "\n")
 	}
 	list := slices.Clone(a.Messages)
 	slices.Reverse(list)
@@ -73,7 +74,7 @@ func renderAlerts(a control.Alerts) string {
 		b.WriteString("\n")
 		for _, i := range m.Items {
 			over := map[bool]string{true: "resolved: "}[i.Kind == "over"]
-			b.WriteString("  " + sanitizeLine(fmt.Sprintf("%s%s [%s]", over, i.Text, i.Code)) + "\n")
+			b.WriteString("  " + display.Line(fmt.Sprintf("%s%s [%s]", over, i.Text, i.Code)) + "\n")
 		}
 		if m.More > 0 {
 			fmt.Fprintf(&b, "  and %d more\n", m.More)
@@ -86,7 +87,7 @@ func renderAlerts(a control.Alerts) string {
 			if d.Text != "" {
 				line += ": " + d.Text
 			}
-			b.WriteString("  " + sanitizeLine(line) + "\n")
+			b.WriteString("  " + display.Line(line) + "\n")
 		}
 	}
 	return b.String()

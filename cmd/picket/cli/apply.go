@@ -20,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) applyCommand() *cobra.Command {
@@ -140,15 +141,15 @@ func (r *runner) printChanges(a control.Answer, asJSON bool) error {
 	if asJSON {
 		return r.printJSON(a)
 	}
-	r.printText(sanitize(a.Text))
+	r.printText(display.Printable(a.Text))
 	for _, c := range a.Changes {
-		r.printText("  " + sanitize(c))
+		r.printText("  " + display.Printable(c))
 	}
 	if len(a.Steps) > 0 {
 		r.printText("planned steps:\n" + renderSteps(a.Steps))
 	}
 	if p := a.PendingConfirmation; p != nil {
-		r.printText(sanitize(p.Text + "; " + p.Action))
+		r.printText(display.Printable(p.Text + "; " + p.Action))
 	}
 	return nil
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) bootstrapCommand() *cobra.Command {
@@ -120,10 +122,8 @@ func cancelOnChange(ctx context.Context, cancel func(), host, file string, origi
 	info, err := os.Stat(file)
 	isRegular := err == nil && info.Mode().IsRegular()
 	for previous, current := original, original; ; previous = current {
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, time.Second) {
 			return
-		case <-time.After(time.Second):
 		}
 		if isRegular {
 			current, _ = os.ReadFile(file) // A file that was removed also counts as changed.
@@ -236,7 +236,7 @@ func (r *runner) reportBootstrapTimeout(res config.BootstrapResult, timeout time
 			return err
 		}
 	}
-	r.printError("picket: " + sanitize(e.Text))
+	r.printError("picket: " + display.Printable(e.Text))
 	return exitCode(control.ExitTimeout)
 }
 
@@ -253,5 +253,5 @@ func renderBootstrap(res config.BootstrapResult, dryRun bool) string {
 	case !res.Changed:
 		text = "Nothing to change: " + text
 	}
-	return sanitize(text)
+	return display.Printable(text)
 }

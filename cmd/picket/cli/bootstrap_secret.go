@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) bootstrapSecretCommand() *cobra.Command {
@@ -72,7 +73,7 @@ The secret does not leave this process. The cluster stores only a public key.`,
 			if err != nil {
 				return err
 			}
-			return r.printResult(asJSON, a, sanitize(a.Text))
+			return r.printResult(asJSON, a, display.Printable(a.Text))
 		}),
 	}
 	c.Flags().StringVar(&secretFile, "secret-file", "", "read the secret from `FILE` (default: secret_file of the bootstrap configuration)")

@@ -25,6 +25,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/doctor"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Hooks implements the commands that need access to a node's internals. control.ExitCode maps the error that a
@@ -177,12 +178,12 @@ func (r *runner) execute(args []string) int {
 		if code, ok := r.interruptExitCode(cmdErr.err); ok {
 			return code
 		}
-		r.printError("picket: " + sanitize(strings.TrimSpace(cmdErr.err.Error())))
+		r.printError("picket: " + display.Printable(strings.TrimSpace(cmdErr.err.Error())))
 		return control.ExitCode(cmdErr.err)
 	}
 	message := usageMessage(cmd, args, err)
 	r.printFailureJSON(cmd, control.Usage("%s", message))
-	fmt.Fprintf(r.stderr, "picket: %s\n", sanitize(message))
+	fmt.Fprintf(r.stderr, "picket: %s\n", display.Printable(message))
 	return control.ExitUsage
 }
 

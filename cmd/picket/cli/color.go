@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 )
 
 // Marks enclose part of a text and give its meaning, such as critical or warning, and colorize converts them to
@@ -144,24 +144,15 @@ func (r *runner) selectPalette() palette {
 
 func isTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
-	if !ok {
-		return false
-	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // terminalSize returns the number of columns and rows of a terminal, or zeros if stream is not a terminal.
 func terminalSize(stream any) (columns, rows int) {
-	f, ok := stream.(*os.File)
-	if !ok {
-		return 0, 0
+	if f, ok := stream.(*os.File); ok {
+		columns, rows, _ = term.GetSize(int(f.Fd()))
 	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return 0, 0
-	}
-	return int(size.Col), int(size.Row)
+	return columns, rows
 }
 
 // outputWidth returns the width to which results are wrapped. It uses COLUMNS (POSIX, section 8.3) or else the

@@ -15,6 +15,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // completeTimeout limits how long tab completion waits for the daemon. If the daemon does not respond in time,
@@ -146,9 +147,9 @@ func (r *runner) completePlaceholders(placeholders []string, cmd *cobra.Command,
 		}
 		for _, o := range list {
 			// The shell receives one completion per line, so it would split a value that contains a line break.
-			if o.text != "" && strings.HasPrefix(o.text, last) && sanitize(o.text) == o.text &&
+			if o.text != "" && strings.HasPrefix(o.text, last) && display.Printable(o.text) == o.text &&
 				!strings.ContainsAny(o.text, "\t\n") {
-				out = append(out, cobra.CompletionWithDesc(before+o.text, sanitizeLine(o.description)))
+				out = append(out, cobra.CompletionWithDesc(before+o.text, display.Line(o.description)))
 			}
 		}
 	}
@@ -221,7 +222,7 @@ func (r *runner) completeRevisions(cmd *cobra.Command, _ []string) (out []comple
 		if c.InForce {
 			description = "current; " + description
 		}
-		out = append(out, completion{fmt.Sprint(c.Revision), control.Truncate(description, 80)})
+		out = append(out, completion{fmt.Sprint(c.Revision), display.Truncate(description, 80)})
 	}
 	return out
 }
@@ -229,7 +230,7 @@ func (r *runner) completeRevisions(cmd *cobra.Command, _ []string) (out []comple
 func (r *runner) completeDecisions(*cobra.Command, []string) (out []completion) {
 	list, _ := r.hooks.Decisions(r.paths)
 	for _, d := range list {
-		out = append(out, completion{filepath.Base(d.File), control.Truncate(strings.Join(d.Do, "; "), 80)})
+		out = append(out, completion{filepath.Base(d.File), display.Truncate(strings.Join(d.Do, "; "), 80)})
 	}
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) configCommand() *cobra.Command {
@@ -87,7 +88,7 @@ func renderHistory(list []control.ConfigRevision) string {
 		if !h.Applied.IsZero() {
 			when = h.Applied.UTC().Format(utcSeconds)
 		}
-		what := sanitizeLine(strings.Join(h.Summary, "; "))
+		what := display.Line(strings.Join(h.Summary, "; "))
 		if what == "" {
 			what = "no functional changes"
 		}
@@ -99,7 +100,7 @@ func renderHistory(list []control.ConfigRevision) string {
 	var b strings.Builder
 	writeTable(&b, []string{"revision", "applied", "by", "changes (* current revision)"}, rows)
 	if p := list[len(list)-1].PendingConfirmation; p != nil {
-		b.WriteString(sanitizeLine(p.Text+"; "+p.Action) + "\n")
+		b.WriteString(display.Line(p.Text+"; "+p.Action) + "\n")
 	}
 	if list[0].LastKnown {
 		b.WriteString(lastKnownNotice + "\n")
@@ -193,7 +194,7 @@ Exit codes: 0 whether or not there are differences, 2 invalid usage, 4 refused.`
 			}
 			r.printText(sanitizeLines(d.Diff))
 			for _, x := range d.Changes {
-				r.printText("  " + sanitize(x))
+				r.printText("  " + display.Printable(x))
 			}
 			return nil
 		}),

@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) configValidateCommand() *cobra.Command {
@@ -103,7 +104,7 @@ func fileTypeNames() (names []string) {
 
 func parseFileType(name string) (config.FileType, error) {
 	if !slices.Contains(fileTypeNames(), name) {
-		return "", control.Usage("'%s' is not a type of configuration file: use cluster, node or bootstrap", sanitizeLine(name))
+		return "", control.Usage("'%s' is not a type of configuration file: use cluster, node or bootstrap", display.Line(name))
 	}
 	return config.FileType(name), nil
 }

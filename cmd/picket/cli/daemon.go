@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) daemonCommand() *cobra.Command {
@@ -33,7 +34,7 @@ errors, and exits.`,
 				if err != nil {
 					return control.Usage("%s", err)
 				}
-				r.printText(sanitize(v))
+				r.printText(display.Printable(v))
 				return nil
 			}
 			r.isDaemon.Store(true)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/doctor"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) doctorCommand() *cobra.Command {
@@ -54,9 +55,9 @@ func renderDoctor(rep doctor.Report) string {
 				continue
 			}
 			count[l]++
-			b.WriteString(hangingLine(colorByLevel(l, fmt.Sprintf("%-9s", l)), sanitizeLine(f.Text+" ["+f.Check+"]")))
+			b.WriteString(hangingLine(colorByLevel(l, fmt.Sprintf("%-9s", l)), display.Line(f.Text+" ["+f.Check+"]")))
 			if f.Mend != "" {
-				b.WriteString(hangingLine("         fix: ", sanitizeLine(f.Mend)))
+				b.WriteString(hangingLine("         fix: ", display.Line(f.Mend)))
 			}
 		}
 	}

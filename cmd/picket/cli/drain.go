@@ -13,6 +13,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const (
@@ -67,7 +69,7 @@ because a group could not run elsewhere or somebody undrained the node.`,
 			} else if err != nil {
 				return err
 			}
-			return r.printResult(asJSON, a, sanitize(a.Text))
+			return r.printResult(asJSON, a, display.Printable(a.Text))
 		}),
 	}
 	f := c.Flags()
@@ -106,7 +108,7 @@ Do not undrain a node that is about to reboot, because another node could then g
 			if err != nil {
 				return err
 			}
-			return r.printResult(asJSON, a, sanitize(a.Text))
+			return r.printResult(asJSON, a, display.Printable(a.Text))
 		}),
 	}
 	addJSONFlag(c, &asJSON)
@@ -181,15 +183,13 @@ func (d *drainer) poll(ctx context.Context) (control.Answer, int, error) {
 		}
 		if key := string(obstacle.Class) + obstacle.Code; key != shown && elapsed >= progressDelay {
 			shown = key
-			d.notef("waiting: %s", sanitizeLine(obstacle.Error()+" "+bracketReasonCode(obstacle.Code)))
+			d.notef("waiting: %s", display.Line(obstacle.Error()+" "+bracketReasonCode(obstacle.Code)))
 		}
 		if a.Changed {
 			pause = minPollInterval
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, min(pause, d.timeout-elapsed)) {
 			return a, 0, ctx.Err()
-		case <-time.After(min(pause, d.timeout-elapsed)):
 		}
 	}
 }

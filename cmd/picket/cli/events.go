@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) eventsCommand() *cobra.Command {
@@ -116,7 +117,7 @@ func renderEvent(e control.Event) string {
 	if e.Group != "" {
 		where = strings.Trim(e.Node+"/"+e.Group, "/")
 	}
-	text := map[bool]string{true: "(shadow) "}[e.Shadow] + sanitizeLine(e.Text)
+	text := map[bool]string{true: "(shadow) "}[e.Shadow] + display.Line(e.Text)
 	if e.Code != "" {
 		text += " " + bracketReasonCode(e.Code)
 	}
@@ -175,11 +176,11 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 			}
 		}
 		if t.After(now) {
-			return t, control.Usage("'%s' is in the future: the current time is %s", control.Truncate(s, 40),
+			return t, control.Usage("'%s' is in the future: the current time is %s", display.Truncate(s, 40),
 				now.Format("2006-01-02 15:04 MST"))
 		}
 		return t, nil
 	}
 	return time.Time{}, control.Usage("invalid time '%s': use a value such as yesterday, 2h, 3d, 03:00, 2026-12-20 or \"2026-12-20 03:00\"",
-		control.Truncate(s, 40))
+		display.Truncate(s, 40))
 }

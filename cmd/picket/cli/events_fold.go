@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // combineSimilarEvents combines attempts that failed for the same cause into one event, and does the same for identical
@@ -91,7 +91,7 @@ func foldGroupEvents(list []control.Event) (out []control.Event) {
 			for _, j := range batches[i][1:] {
 				others, dropped[j] = append(others, list[j].Group), true
 			}
-			e.Text += " (also for " + headline.List(others, 3) + ")"
+			e.Text += " (also for " + display.AndMore(others, 3) + ")"
 		}
 		if !dropped[i] {
 			out = append(out, e)

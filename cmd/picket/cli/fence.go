@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) fenceCommand() *cobra.Command {
@@ -40,11 +41,11 @@ func renderDevices(nodes []control.NodeStatus) string {
 			if f.AgeMS >= 0 {
 				what += ", checked " + formatAgeMS(f.AgeMS) + " ago"
 				if f.By != "" {
-					what += " by " + sanitizeLine(f.By)
+					what += " by " + display.Line(f.By)
 				}
 			}
 			if f.Text != "" {
-				what += ": " + sanitizeLine(f.Text)
+				what += ": " + display.Line(f.Text)
 			}
 			what += lastPowerOffText(n.Name, f)
 			rows, name = append(rows, []string{name, orDash(f.Device), formatDeviceState(f), what}), ""
@@ -59,7 +60,7 @@ func renderDevices(nodes []control.NodeStatus) string {
 		if name != "" {
 			what := "no fence device or watchdog: failover from this node needs manual confirmation"
 			if n.Role == "witness" || n.IsReplicaOnly() {
-				what = "not needed: a " + sanitizeLine(n.Role) + " runs no groups"
+				what = "not needed: a " + display.Line(n.Role) + " runs no groups"
 			}
 			rows = append(rows, []string{name, "-", "-", what})
 		}
@@ -76,7 +77,7 @@ func lastPowerOffText(node string, f control.FenceStatus) string {
 	case !f.Cut.IsZero():
 		return fmt.Sprintf("; powered the node off on %s in %.1f s", f.Cut.UTC().Format("2006-01-02"), float64(f.CutMS)/1000)
 	case f.Untested:
-		return "; UNTESTED, has never powered the node off; run: picket fence drill " + sanitizeLine(node)
+		return "; UNTESTED, has never powered the node off; run: picket fence drill " + display.Line(node)
 	}
 	return ""
 }
@@ -84,12 +85,12 @@ func lastPowerOffText(node string, f control.FenceStatus) string {
 // watchdogText describes a watchdog: its device, the time after which its node counts as down, the reset time
 // that a drill measured, and any reasons why it cannot be trusted for fencing.
 func watchdogText(w control.WatchdogStatus) string {
-	s := fmt.Sprintf("%s (%s), timeout %g s", sanitizeLine(w.Device), sanitizeLine(w.Identity), w.TimeoutS)
+	s := fmt.Sprintf("%s (%s), timeout %g s", display.Line(w.Device), display.Line(w.Identity), w.TimeoutS)
 	if w.Armed {
 		s += ", armed"
 	}
 	if w.BoundS > 0 {
-		s += fmt.Sprintf("; node counts as down %.1f s after its last lease renewal, %s", w.BoundS, sanitizeLine(w.BoundSum))
+		s += fmt.Sprintf("; node counts as down %.1f s after its last lease renewal, %s", w.BoundS, display.Line(w.BoundSum))
 	}
 	if w.MeasuredS > 0 {
 		s += fmt.Sprintf("; reset took %.2f s in the drill", w.MeasuredS)
@@ -100,7 +101,7 @@ func watchdogText(w control.WatchdogStatus) string {
 		s += "; never tested in a drill"
 	}
 	for _, d := range w.Doubts {
-		s += "; " + sanitizeLine(d.Text) + " " + bracketReasonCode(d.Code)
+		s += "; " + display.Line(d.Text) + " " + bracketReasonCode(d.Code)
 	}
 	return s
 }
@@ -126,7 +127,7 @@ func renderFences(list []control.FenceRecord, now time.Time) string {
 		if i > 0 {
 			b.WriteString("\n")
 		}
-		writeLabeled(&b, "fence", fmt.Sprintf("%d of %s, %s", f.Intent, sanitizeLine(f.Node), strings.ToUpper(sanitizeLine(f.State))))
+		writeLabeled(&b, "fence", fmt.Sprintf("%d of %s, %s", f.Intent, display.Line(f.Node), strings.ToUpper(display.Line(f.State))))
 		when := formatSince(f.Opened, now) + " ago"
 		if !f.Opened.IsZero() {
 			when = f.Opened.UTC().Format(utcMillis) + " (" + when + ")"
@@ -135,31 +136,31 @@ func renderFences(list []control.FenceRecord, now time.Time) string {
 			when += ", took " + formatAge(f.Closed.Sub(f.Opened))
 		}
 		writeLabeled(&b, "when", when)
-		writeLabeled(&b, "why", sanitizeLine(f.Text)+" "+bracketReasonCode(f.Code))
+		writeLabeled(&b, "why", display.Line(f.Text)+" "+bracketReasonCode(f.Code))
 		for _, a := range f.Attempts {
-			s := fmt.Sprintf("%s level %d from %s: %s", sanitizeLine(a.Device), a.Level, sanitizeLine(a.Executor), sanitizeLine(a.Outcome))
+			s := fmt.Sprintf("%s level %d from %s: %s", display.Line(a.Device), a.Level, display.Line(a.Executor), display.Line(a.Outcome))
 			if a.TookMS > 0 {
 				s += fmt.Sprintf(" in %d ms", a.TookMS)
 			}
 			if a.Text != "" {
-				s += ": " + sanitizeLine(a.Text)
+				s += ": " + display.Line(a.Text)
 			}
 			writeLabeled(&b, "attempt", s)
 		}
 		if f.BoundS > 0 {
-			writeLabeled(&b, "watchdog", fmt.Sprintf("counts as down %.1f s after its last lease renewal (Raft log entry %d): %s", f.BoundS, f.BoundTick, sanitizeLine(f.BoundSum)))
+			writeLabeled(&b, "watchdog", fmt.Sprintf("counts as down %.1f s after its last lease renewal (Raft log entry %d): %s", f.BoundS, f.BoundTick, display.Line(f.BoundSum)))
 		}
 		if f.Evidence != "" {
-			writeLabeled(&b, "proof", strings.TrimRight(sanitizeLine(f.Evidence)+": "+sanitizeLine(f.EvidenceText), ": "))
+			writeLabeled(&b, "proof", strings.TrimRight(display.Line(f.Evidence)+": "+display.Line(f.EvidenceText), ": "))
 		}
 		if d := f.Drill; d != nil {
-			writeLabeled(&b, "drill", sanitizeLine(d.Text))
+			writeLabeled(&b, "drill", display.Line(d.Text))
 			if d.Action != "" {
-				writeLabeled(&b, "", "-> "+sanitizeLine(d.Action))
+				writeLabeled(&b, "", "-> "+display.Line(d.Action))
 			}
 		}
 		if f.Operator != "" {
-			writeLabeled(&b, "operator", strings.TrimRight(sanitizeLine(f.Operator)+": "+sanitizeLine(f.Reason), ": "))
+			writeLabeled(&b, "operator", strings.TrimRight(display.Line(f.Operator)+": "+display.Line(f.Reason), ": "))
 		}
 	}
 	return b.String()

@@ -14,6 +14,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const (
@@ -94,7 +96,7 @@ func (r *runner) runWatchdogDrill(cmd *cobra.Command, node, confirm string) erro
 	if err != nil {
 		return err
 	}
-	return r.printResult(r.jsonRequested, a, sanitize(a.Text))
+	return r.printResult(r.jsonRequested, a, display.Printable(a.Text))
 }
 
 // drillResult is an element of the output of "picket fence drill --json", which is an array.
@@ -155,7 +157,7 @@ func (r *runner) runDrills(cmd *cobra.Command, node, device, confirm string, pri
 			continue
 		}
 		if out = append(out, x); print {
-			r.printText(sanitize(x.Text))
+			r.printText(display.Printable(x.Text))
 		}
 		if x.State != control.DrillOK {
 			if x.Action != "" {
@@ -239,10 +241,8 @@ func (r *runner) watchDrill(ctx context.Context, fence uint64, node, device stri
 			stillRunning.Text += "; " + err.Error()
 			return control.Drill{}, stillRunning
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, drillPollInterval) {
 			return control.Drill{}, stillRunning
-		case <-time.After(drillPollInterval):
 		}
 	}
 }
@@ -268,10 +268,8 @@ func (r *runner) waitForRejoin(ctx context.Context, node string, before control.
 			return control.Unavailable("", node+" has restarted but has not rejoined the cluster yet",
 				"after it has rejoined, run: picket fence drill "+node)
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, drillPollInterval) {
 			return ctx.Err()
-		case <-time.After(drillPollInterval):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // From "picket init" until the first failover, each command ends with a hint about the next step. Hints are
@@ -26,7 +27,7 @@ func toleratesNodeFailure(nodes int, s control.Status) bool {
 func renderNextStep(text string, commands ...string) string {
 	out := hangingLine("", bold("Next:")+" "+text) + "\n"
 	for _, c := range commands {
-		out += "  " + sanitize(c) + "\n"
+		out += "  " + display.Printable(c) + "\n"
 	}
 	return out
 }
@@ -111,7 +112,7 @@ func (r *runner) hintAfterStatus(ctx context.Context, s control.Status) string {
 	}
 	g := s.Groups[at]
 	return "\n" + renderNextStep(fmt.Sprintf("failover has not been tested yet. At a time when %s can be interrupted, power off %s and watch from another node:",
-		sanitizeLine(g.Name), sanitizeLine(g.Owner)), "picket status --watch")
+		display.Line(g.Name), display.Line(g.Owner)), "picket status --watch")
 }
 
 // isNewlyConfigured reports whether the cluster has only one configuration revision and that revision is less

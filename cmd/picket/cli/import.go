@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) importCommand() *cobra.Command {
@@ -26,18 +27,18 @@ func (r *runner) importCommand() *cobra.Command {
 // to stderr. The exit code in the returned error says whether the result can replace the original configuration
 // unchanged.
 func (r *runner) printImportResult(res convert.Result) error {
-	fmt.Fprint(r.stderr, sanitize(renderFindings(res.Findings)))
+	fmt.Fprint(r.stderr, display.Printable(renderFindings(res.Findings)))
 	file := res.ClusterFile()
 	r.printText(file)
 	parsed, invalid := config.ParseCluster("cluster configuration", []byte(file))
 	if len(parsed.Warnings) > 0 {
-		fmt.Fprintf(r.stderr, "\nThe cluster configuration on stdout has these warnings:\n%s\n", sanitize(strings.Join(parsed.Warnings, "\n")))
+		fmt.Fprintf(r.stderr, "\nThe cluster configuration on stdout has these warnings:\n%s\n", display.Printable(strings.Join(parsed.Warnings, "\n")))
 	}
-	fmt.Fprint(r.stderr, sanitize(renderMigrationSteps(res.MigrationSteps())))
+	fmt.Fprint(r.stderr, display.Printable(renderMigrationSteps(res.MigrationSteps())))
 	err := r.printImportVerdict(res, invalid)
 	if len(res.Unserved) > 0 {
 		r.notef("%s must keep running, because the cluster configuration does not manage this replicated data: %s.",
-			res.Manager, convert.JoinAnd(res.Unserved))
+			res.Manager, display.And(res.Unserved))
 		return exitCode(control.ExitUnserved)
 	}
 	if s := res.FencingWarning(); s != "" {
@@ -51,7 +52,7 @@ func (r *runner) printImportResult(res convert.Result) error {
 func (r *runner) printImportVerdict(res convert.Result, invalid error) error {
 	if invalid != nil {
 		fmt.Fprintf(r.stderr, "\nThe cluster configuration on stdout is incomplete. Fix these errors before you apply it:\n%s\n",
-			sanitize(invalid.Error()))
+			display.Printable(invalid.Error()))
 		return exitCode(control.ExitDegraded)
 	}
 	if res.HasLosses() {
@@ -67,7 +68,7 @@ func (r *runner) printImportVerdict(res convert.Result, invalid error) error {
 // printImportError prints an importer's error, which lists the locations that it could not parse, and returns
 // the exit code for invalid usage. Input that is only too costly to convert counts as an incomplete import.
 func (r *runner) printImportError(err error) error {
-	fmt.Fprintln(r.stderr, sanitize(err.Error()))
+	fmt.Fprintln(r.stderr, display.Printable(err.Error()))
 	var errs convert.Errors
 	if errors.As(err, &errs) && errs.IsTooCostly() {
 		return exitCode(control.ExitDegraded)

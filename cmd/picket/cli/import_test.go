@@ -23,7 +23,7 @@ func TestImportWithoutFence(t *testing.T) {
 		code                      int
 		warns, expiry             bool
 	}{
-		{"heartbeat", "haresources", "a$ cat $file\na 10.0.0.1/24/eth0\na 10.0.0.2/24/eth0\n", nodes, 0, true, true},
+		{"heartbeat", "haresources", "# the addresses\na 10.0.0.1/24/eth0\na 10.0.0.2/24/eth0\n", nodes, 0, true, true},
 		{"heartbeat", "haresources", "a 10.0.0.1 nginx\n", nodes, 1, true, false},
 		{"heartbeat", "haresources", "a 10.0.0.1/24/eth0\n", nodes + "watchdog /dev/watchdog\n", 0, false, false},
 		{"pacemaker", "crm", "node a\nnode b\nprimitive web systemd:nginx\nproperty stonith-enabled=false\n", "", 0, true, false},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // tokenFlagPattern matches the --token flag of a "picket join" command line and captures the token.
@@ -39,9 +40,9 @@ var optionalJoinFlags = lazyregexp.New(` --(token|name|link) \S+`)
 // that command unchanged.
 func renderJoinInstructions(command string) string {
 	text := fmt.Sprintf("Run this command on the next node (add --name NAME to use a name other than its host name):\n\n  %s\n",
-		sanitize(optionalJoinFlags.ReplaceAllString(command, "")))
+		display.Printable(optionalJoinFlags.ReplaceAllString(command, "")))
 	if token := tokenInCommand(command); token != "" {
-		text += fmt.Sprintf("\nPaste this token when prompted:\n\n%s\n", sanitize(token))
+		text += fmt.Sprintf("\nPaste this token when prompted:\n\n%s\n", display.Printable(token))
 	}
 	return text
 }

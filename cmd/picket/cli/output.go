@@ -7,11 +7,13 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // notef prints one sanitized line to stderr.
 func (r *runner) notef(format string, args ...any) {
-	fmt.Fprintln(r.stderr, sanitize(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(r.stderr, display.Printable(fmt.Sprintf(format, args...)))
 }
 
 // prompt prints question to stderr and reads one line from stdin.

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -149,8 +150,8 @@ func renderDatabase(db database, c postgresql.Comparison) string {
 		if replica.LagBytes != nil {
 			lag = state.FormatBytes(*replica.LagBytes + replica.UnappliedBytes)
 		}
-		rows = append(rows, []string{string(s.Node), role, replica.State, inSync, orDash(lag), orDash(sanitizeLine(s.Version)),
-			orDash(sanitizeLine(strings.Join(s.PendingRestart, ", ")))})
+		rows = append(rows, []string{string(s.Node), role, replica.State, inSync, orDash(lag), orDash(display.Line(s.Version)),
+			orDash(display.Line(strings.Join(s.PendingRestart, ", ")))})
 		problems = append(problems, serverProblems(s)...)
 		if s.ReplayPaused {
 			problems = append(problems, fmt.Sprintf("%s: WAL replay is paused; to resume it, run: select pg_wal_replay_resume()", s.Node))
@@ -183,7 +184,7 @@ func writeSection(b *strings.Builder, heading string, lines []string) {
 		b.WriteString("\n" + heading + ":\n")
 	}
 	for _, line := range lines {
-		b.WriteString(hangingLine("  ", sanitizeLine(line)))
+		b.WriteString(hangingLine("  ", display.Line(line)))
 	}
 }
 

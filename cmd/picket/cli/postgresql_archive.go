@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -31,7 +32,7 @@ so take a new base backup first. See docs/how-to/postgresql-backups.md.`,
 			if gap == "" {
 				return r.printChange(false, "the archive has no known gap")
 			}
-			return r.printChange(true, "accepted that the archive lacks "+sanitizeLine(gap))
+			return r.printChange(true, "accepted that the archive lacks "+display.Line(gap))
 		}),
 	}
 	addJSONFlag(c, new(bool))

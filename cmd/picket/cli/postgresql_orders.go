@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -44,7 +46,7 @@ func (x *replicaOrder) find(ctx context.Context, args []string) (err error) {
 		return control.Usage("name the node with --node")
 	}
 	if x.db, err = x.findDatabase(ctx, args); err == nil && x.replica().Node == "" {
-		return control.Usage("%s is not a node of group %s", sanitizeLine(x.node), x.db.group.Name)
+		return control.Usage("%s is not a node of group %s", display.Line(x.node), x.db.group.Name)
 	}
 	return err
 }
@@ -88,12 +90,10 @@ func (x *replicaOrder) await(ctx context.Context, check func() (waiting string, 
 			return x.giveUp(control.ExitTimeout, fmt.Sprintf("timed out after %s: %s", formatAge(x.timeout), waiting), advice)
 		case waiting != noted && time.Since(notedAt) > orderNoteInterval:
 			noted, notedAt = waiting, time.Now()
-			x.notef("waiting: %s", sanitizeLine(waiting))
+			x.notef("waiting: %s", display.Line(waiting))
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, maxPollInterval) {
 			return ctx.Err()
-		case <-time.After(maxPollInterval):
 		}
 	}
 }
@@ -120,11 +120,11 @@ func (x *replicaOrder) awaitOrder(ctx context.Context, statusRequest, id, advice
 	case status.Error != "":
 		return "", x.giveUp(control.ExitNotAchieved, "the request has failed on "+x.node+": "+status.Error, advice)
 	}
-	return sanitizeLine(status.Result), nil
+	return display.Line(status.Result), nil
 }
 
 func (x *replicaOrder) giveUp(code int, why, advice string) error {
-	x.printedError = control.Refused("", sanitizeLine(why), advice)
+	x.printedError = control.Refused("", display.Line(why), advice)
 	x.notef("picket: %s", x.printedError)
 	return exitCode(code)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -79,7 +80,7 @@ func (x *replicaOrder) describeRecovery(plan postgresql.RecoveryPlan) string {
 	if plan.BackupTime != "" {
 		what = "The backup of " + plan.BackupTime
 	}
-	text := sanitizeLine(fmt.Sprintf("%s in %s on %s will be recovered to %s.", what, plan.DataDir, x.node, plan.Target))
+	text := display.Line(fmt.Sprintf("%s in %s on %s will be recovered to %s.", what, plan.DataDir, x.node, plan.Target))
 	if plan.FirstStart {
 		return text
 	}

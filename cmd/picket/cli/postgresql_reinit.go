@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -59,9 +60,9 @@ func (x *replicaOrder) reinitialize(ctx context.Context, o postgresql.ReinitOpti
 		return err
 	}
 	if x.dryRun {
-		return x.printChange(true, x.node+" would "+sanitizeLine(plan))
+		return x.printChange(true, x.node+" would "+display.Line(plan))
 	}
-	x.notef("%s will %s", x.node, sanitizeLine(plan))
+	x.notef("%s will %s", x.node, display.Line(plan))
 	kept, err := x.awaitOrder(ctx, postgresql.RequestReinitStatus, o.ID, "fix the problem, and run the command again")
 	if err != nil {
 		return err

@@ -14,6 +14,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -107,7 +109,7 @@ func (x *rollingRestart) warnOfPendingRestarts() {
 	for _, s := range x.servers.Servers {
 		if len(s.PendingRestart) > 0 {
 			x.notef("warning: a restart is still pending on %s for %s; to restart that server, use --node", s.Node,
-				sanitizeLine(strings.Join(s.PendingRestart, ", ")))
+				display.Line(strings.Join(s.PendingRestart, ", ")))
 		}
 	}
 }
@@ -116,7 +118,7 @@ func (x *rollingRestart) warnOfPendingRestarts() {
 func (x *rollingRestart) plan(ctx context.Context) ([]ids.Node, error) {
 	g := x.db.group
 	if x.node != "" && !slices.ContainsFunc(x.db.replicas, func(c control.CopyStatus) bool { return c.Node == x.node }) {
-		return nil, control.Usage("%s is not a node of group %s", sanitizeLine(x.node), g.Name)
+		return nil, control.Usage("%s is not a node of group %s", display.Line(x.node), g.Name)
 	}
 	if !g.Is(state.GroupRunning) {
 		return nil, control.Refused(g.Reason.Code, fmt.Sprintf("group %s is %s", g.Name, g.State), "to see why, run: picket why "+g.Name)
@@ -155,7 +157,7 @@ func (x *rollingRestart) refuseLossySwitchover(ctx context.Context, order []ids.
 	if err := x.askDatabase(ctx, x.db, string(primary), &loss, postgresql.RequestSwitchoverLoss, ""); err != nil || loss == "" {
 		return nil
 	}
-	return operate.SwitchoverRefusal(ids.Resource(x.db.resource), primary, sanitizeLine(loss))
+	return operate.SwitchoverRefusal(ids.Resource(x.db.resource), primary, display.Line(loss))
 }
 
 // involves reports whether the command depends on a node's server. An asynchronous one must be named, so that its loss
@@ -172,14 +174,14 @@ func (x *rollingRestart) refuseProblems() error {
 			continue
 		}
 		if why := x.servers.RestartHazard(s.Node); why != "" {
-			return control.Refused("", "no server is restarted with settings that have failed", sanitizeLine(why))
+			return control.Refused("", "no server is restarted with settings that have failed", display.Line(why))
 		}
 		problems = append(problems, serverProblems(s)...)
 	}
 	if len(problems) == 0 {
 		return nil
 	}
-	return control.Refused("", "the servers cannot be restarted safely: "+sanitizeLine(strings.Join(problems, "; ")),
+	return control.Refused("", "the servers cannot be restarted safely: "+display.Line(strings.Join(problems, "; ")),
 		"fix the problem first, or restart a healthy server with --node")
 }
 
@@ -262,12 +264,10 @@ func (x *rollingRestart) await(ctx context.Context, missing func() string) error
 			return x.giveUp(control.ExitTimeout, fmt.Sprintf("timed out after %s: %s", formatAge(x.timeout), why))
 		case why != shown && time.Since(began) > 5*progressDelay:
 			shown = why
-			x.notef("waiting: %s", sanitizeLine(why))
+			x.notef("waiting: %s", display.Line(why))
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, maxPollInterval) {
 			return ctx.Err()
-		case <-time.After(maxPollInterval):
 		}
 	}
 }
@@ -306,9 +306,9 @@ func (x *rollingRestart) refresh(ctx context.Context) string {
 func (x *rollingRestart) giveUp(code int, why string) error {
 	advice := "fix the problem, then run: picket postgresql restart " + x.db.group.Name + " --pending"
 	for _, s := range x.servers.Servers {
-		advice = cmp.Or(sanitizeLine(x.servers.RestartHazard(s.Node)), advice)
+		advice = cmp.Or(display.Line(x.servers.RestartHazard(s.Node)), advice)
 	}
-	x.printedError = control.Refused("", "no further server is restarted: "+sanitizeLine(why), advice)
+	x.printedError = control.Refused("", "no further server is restarted: "+display.Line(why), advice)
 	x.notef("picket: %s", x.printedError)
 	return exitCode(code)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
@@ -38,9 +39,9 @@ docs/how-to/postgresql-logical-replication.md.`,
 				return err
 			}
 			if len(names) == 0 {
-				return r.printChange(false, db.resource+" has no warning that "+sanitizeLine(cmp.Or(slot, "a slot"))+" is lost or stale")
+				return r.printChange(false, db.resource+" has no warning that "+display.Line(cmp.Or(slot, "a slot"))+" is lost or stale")
 			}
-			return r.printChange(true, "acknowledged the replication slots "+sanitizeLine(strings.Join(names, ", ")))
+			return r.printChange(true, "acknowledged the replication slots "+display.Line(strings.Join(names, ", ")))
 		}),
 	}
 	c.Flags().StringVar(&slot, "slot", "", "acknowledge only the slot with this `NAME`")
@@ -53,7 +54,7 @@ func (r *runner) warnOfForecastSlotLoss(ctx context.Context, f control.Forecast)
 	for _, c := range r.statusOrEmpty(ctx).Conditions {
 		moves := func(g control.ForecastGroup) bool { return g.Name == c.Subject && g.Owner != g.Before }
 		if (c.Code == string(reason.DatabaseSlotAtRisk) || c.Code == string(reason.DatabaseSlotNotSynced)) && slices.ContainsFunc(f.Groups, moves) {
-			r.warnOnce(sanitizeLine(c.Text) + " [" + c.Code + "]")
+			r.warnOnce(display.Line(c.Text) + " [" + c.Code + "]")
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // restoreCheckTimeout limits how long an unresponsive node can delay "picket group start".
@@ -29,7 +30,7 @@ func (r *runner) refuseStartAfterRestore(ctx context.Context, op control.Operati
 	for _, s := range servers.Servers {
 		if s.Restored != "" {
 			return control.Refused(string(reason.DatabaseRestored),
-				sanitizeLine(fmt.Sprintf("%s on %s seems to have been restored (%s), and a start would not use that data", s.DataDir, s.Node, s.Restored)),
+				display.Line(fmt.Sprintf("%s on %s seems to have been restored (%s), and a start would not use that data", s.DataDir, s.Node, s.Restored)),
 				fmt.Sprintf("to return all nodes to it, run: picket postgresql recover %s --node %s; to start without it, add --force", op.Group, s.Node))
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // restartTimeout limits the wait for the new daemon process to respond, and then separately the wait for it to
@@ -60,7 +62,7 @@ quorum, or it cannot transfer its leadership, 4 refused.`,
 			if err != nil {
 				return err
 			}
-			if err := r.printResult(asJSON, a, sanitize(a.Text)); err != nil {
+			if err := r.printResult(asJSON, a, display.Printable(a.Text)); err != nil {
 				return err
 			}
 			if !hasNewIncarnation(before, after) {
@@ -136,10 +138,8 @@ func (r *runner) waitForRestart(ctx context.Context, before control.Status) (con
 			return control.Status{}, fmt.Errorf("the daemon was replaced but has not responded within %v; check its log on this node: journalctl -u picket",
 				restartTimeout)
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 50*time.Millisecond) {
 			return control.Status{}, ctx.Err()
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // nodeFlags holds the flags that init and join share.
@@ -310,23 +311,23 @@ func renderInit(cluster, node string, shadow, terminal bool, res config.InitResu
 		b.WriteString(shadowNotice)
 	}
 	b.WriteString("\n")
-	fmt.Fprintf(&b, "cluster id      %s\nCA fingerprint  %s\n", sanitize(res.ClusterID), sanitize(res.Fingerprint))
+	fmt.Fprintf(&b, "cluster id      %s\nCA fingerprint  %s\n", display.Printable(res.ClusterID), display.Printable(res.Fingerprint))
 	if terminal { // At a terminal, the next command to type comes last.
 		writeNotes(&b, res.Notes)
 		return b.String() + "\n" + renderJoinInstructions(res.JoinCommand)
 	}
-	fmt.Fprintf(&b, "\nRun this command on the next node, with that node's name and addresses:\n\n  %s\n", sanitize(res.JoinCommand))
+	fmt.Fprintf(&b, "\nRun this command on the next node, with that node's name and addresses:\n\n  %s\n", display.Printable(res.JoinCommand))
 	writeNotes(&b, res.Notes)
 	return b.String()
 }
 
 func renderJoin(node, role string, res config.JoinResult) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s has joined cluster %s as a %s.\n", node, sanitize(res.Cluster), role)
+	fmt.Fprintf(&b, "%s has joined cluster %s as a %s.\n", node, display.Printable(res.Cluster), role)
 	if res.Shadow {
 		b.WriteString(shadowNotice)
 	}
-	fmt.Fprintf(&b, "\ncluster id      %s\n", sanitize(res.ClusterID))
+	fmt.Fprintf(&b, "\ncluster id      %s\n", display.Printable(res.ClusterID))
 	if !res.Voter && role != config.RoleReplica {
 		b.WriteString("vote            pending until the daemon is running and has caught up\n")
 	}
@@ -340,11 +341,11 @@ func renderRepeatedSetup(res setupResult) string {
 		outcome = "The remaining steps of its setup have been completed."
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "This machine is already %s of cluster %s. %s\n", sanitize(res.Node), sanitize(res.Cluster), outcome)
+	fmt.Fprintf(&b, "This machine is already %s of cluster %s. %s\n", display.Printable(res.Node), display.Printable(res.Cluster), outcome)
 	if res.Shadow {
 		b.WriteString(shadowNotice)
 	}
-	fmt.Fprintf(&b, "\ncluster id      %s\n", sanitize(res.ClusterID))
+	fmt.Fprintf(&b, "\ncluster id      %s\n", display.Printable(res.ClusterID))
 	writeNotes(&b, res.Notes)
 	return b.String() + "\nTo add another machine, run: picket token create\n"
 }
@@ -354,6 +355,6 @@ func writeNotes(b *strings.Builder, notes []string) {
 		b.WriteString("\n")
 	}
 	for _, n := range notes {
-		b.WriteString(sanitize(n) + "\n")
+		b.WriteString(display.Printable(n) + "\n")
 	}
 }

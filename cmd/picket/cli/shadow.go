@@ -17,6 +17,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // maxShadowRecords is the maximum number of records in the text output. The JSON output contains all of them.
@@ -51,7 +52,7 @@ func renderShadow(s control.Shadow, now time.Time) string {
 	if len(s.Groups) > 0 {
 		var rows [][]string
 		for _, g := range s.Groups {
-			rows = append(rows, []string{orDash(g.Group), orDash(strings.Join(g.On, ", ")), orDash(g.Picket), sanitizeLine(g.Text)})
+			rows = append(rows, []string{orDash(g.Group), orDash(strings.Join(g.On, ", ")), orDash(g.Picket), display.Line(g.Text)})
 		}
 		b.WriteString("\n")
 		writeTable(&b, []string{"group", "runs on", "picket", ""}, rows)
@@ -90,7 +91,7 @@ func shadowRow(x control.ShadowRecord) []string {
 	if x.Times > 1 {
 		text += fmt.Sprintf(" (%d times)", x.Times)
 	}
-	return []string{x.Time.UTC().Format("01-02 15:04:05"), orDash(x.Group + x.Node), same, down, own, sanitizeLine(text)}
+	return []string{x.Time.UTC().Format("01-02 15:04:05"), orDash(x.Group + x.Node), same, down, own, display.Line(text)}
 }
 
 func (r *runner) shadowEndCommand() *cobra.Command {
@@ -166,7 +167,7 @@ To let picket manage the services, follow these steps (about a minute of downtim
   1. on every node:      picket shadow end --remove
   2. on every node:      stop the other cluster manager and disable it at boot
   3. on the first node:  picket init, without --shadow; on the others: picket join
-  4. on the first node:  picket apply %s`, sanitize(path), t.Revision, sanitize(path)))
+  4. on the first node:  picket apply %s`, display.Printable(path), t.Revision, display.Printable(path)))
 }
 
 // removeLocalShadowNode removes this machine's node of a shadow cluster. It asks for confirmation unless yes is set.
@@ -184,9 +185,9 @@ func (r *runner) removeLocalShadowNode(cmd *cobra.Command, yes bool) error {
 	notes, err := r.hooks.EndShadow(cmd.Context(), r.paths)
 	switch {
 	case errors.Is(err, config.ErrNotANode):
-		return r.printChange(false, sanitize("nothing to change: "+err.Error()))
+		return r.printChange(false, display.Printable("nothing to change: "+err.Error()))
 	case err != nil:
 		return control.Refused("", err.Error(), "")
 	}
-	return r.printChange(true, sanitize(strings.Join(notes, "\n")))
+	return r.printChange(true, display.Printable(strings.Join(notes, "\n")))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) simulateCommand() *cobra.Command {
@@ -91,10 +92,10 @@ func renderDecisions(list []control.SavedDecision) string {
 	}
 	var rows [][]string
 	for _, d := range list {
-		what := sanitizeLine(strings.Join(d.Do, "; "))
+		what := display.Line(strings.Join(d.Do, "; "))
 		switch {
 		case d.Broken != "":
-			what = "UNREADABLE: " + sanitizeLine(d.Broken)
+			what = "UNREADABLE: " + display.Line(d.Broken)
 		case what == "":
 			what = "nothing to do"
 		}
@@ -105,7 +106,7 @@ func renderDecisions(list []control.SavedDecision) string {
 		if !d.Time.IsZero() {
 			when = d.Time.UTC().Format(utcMillis)
 		}
-		rows = append(rows, []string{sanitizeLine(filepath.Base(d.File)), when, fmt.Sprint(d.Index), what})
+		rows = append(rows, []string{display.Line(filepath.Base(d.File)), when, fmt.Sprint(d.Index), what})
 	}
 	var b strings.Builder
 	writeTable(&b, []string{"file", "when", "index", "decided"}, rows)
@@ -141,16 +142,16 @@ func renderReplay(p control.Replay) string {
 		writeLabeled(&b, "do", "nothing")
 	}
 	for _, d := range p.Do {
-		writeLabeled(&b, "do", sanitizeLine(d))
+		writeLabeled(&b, "do", display.Line(d))
 	}
 	rows := func(list []control.ReplayLine, head string) {
 		var rows [][]string
 		for _, l := range list {
 			name := orDash(l.Name)
 			if l.Node != "" {
-				name = "  " + sanitizeLine(l.Node)
+				name = "  " + display.Line(l.Node)
 			}
-			rows = append(rows, []string{name, orDash(l.State), strings.TrimSpace(sanitizeLine(l.Reason.Text) + " " + bracketReasonCode(l.Reason.Code))})
+			rows = append(rows, []string{name, orDash(l.State), strings.TrimSpace(display.Line(l.Reason.Text) + " " + bracketReasonCode(l.Reason.Code))})
 		}
 		if len(rows) > 0 {
 			b.WriteString("\n")
@@ -166,7 +167,7 @@ func renderReplay(p control.Replay) string {
 func renderSteps(steps []control.Step) string {
 	var b strings.Builder
 	for i, s := range steps {
-		b.WriteString(hangingLine(fmt.Sprintf("%3d. ", i+1), sanitizeLine(s.Text)+" "+bracketReasonCode(s.Code)))
+		b.WriteString(hangingLine(fmt.Sprintf("%3d. ", i+1), display.Line(s.Text)+" "+bracketReasonCode(s.Code)))
 	}
 	return b.String()
 }
@@ -184,7 +185,7 @@ func renderForecast(f control.Forecast) string {
 	case control.ProofNone:
 		proof = "none of their fence devices respond"
 	}
-	writeLabeled(&b, "if", sanitizeLine(strings.Join(f.Lose, ", "))+" failed now; "+proof)
+	writeLabeled(&b, "if", display.Line(strings.Join(f.Lose, ", "))+" failed now; "+proof)
 	writeLabeled(&b, "quorum",
 		fmt.Sprintf("%d voters, %d reachable now, %d left, %d needed: %s", f.Quorum.Voters, f.Quorum.Reachable,
 			f.Quorum.Left, f.Quorum.Needed, quorumVerdict))
@@ -194,7 +195,7 @@ func renderForecast(f control.Forecast) string {
 	case len(f.Down) == 0:
 		writeLabeled(&b, "outcome", markAsHealthy("every running group would be running again"))
 	default:
-		writeLabeled(&b, "outcome", markAsCritical("WOULD BE DOWN: "+sanitizeLine(strings.Join(f.Down, ", "))))
+		writeLabeled(&b, "outcome", markAsCritical("WOULD BE DOWN: "+display.Line(strings.Join(f.Down, ", "))))
 	}
 	writeLabeled(&b, "seen", fmt.Sprintf("by the leader %s, at index %d", orDash(f.Node), f.Index))
 	b.WriteString("\n" + renderSteps(f.Steps))
@@ -203,9 +204,9 @@ func renderForecast(f control.Forecast) string {
 	}
 	var rows [][]string
 	for _, g := range f.Groups {
-		why := sanitizeLine(g.Reason.Text) + " " + bracketReasonCode(g.Reason.Code)
+		why := display.Line(g.Reason.Text) + " " + bracketReasonCode(g.Reason.Code)
 		if g.Reason.Action != "" && !g.Is(state.GroupRunning) {
-			why += " -> " + sanitizeLine(headline.Advice(g.Reason.Remedy()))
+			why += " -> " + display.Line(headline.Advice(g.Reason.Remedy()))
 		}
 		rows = append(rows, []string{orDash(g.Name), orDash(g.Before), orDash(g.Owner), formatGroupState(state.GroupState(g.State)), why})
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // maxResources is the number of virtual IPs, and of other resources, that a row lists without --all.
@@ -35,9 +36,9 @@ func resourceLines(groups []control.GroupStatus, all bool) string {
 		if len(items) == 0 {
 			return
 		}
-		text := sanitizeLine(strings.Join(items, separator))
+		text := display.Line(strings.Join(items, separator))
 		if more := len(items) - maxResources; more > 1 && !all {
-			text = sanitizeLine(strings.Join(items[:maxResources], separator)) + fmt.Sprintf(" and %d more (picket status --all)", more)
+			text = display.Line(strings.Join(items[:maxResources], separator)) + fmt.Sprintf(" and %d more (picket status --all)", more)
 		}
 		b.WriteString(hangingLine("  "+label+strings.Repeat(" ", len("virtual IP  ")-displayWidth(label)), text))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // maxLogLag is the number of Raft log entries that a node may be behind before the table shows its lag. A few
@@ -28,7 +29,7 @@ func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 	for _, n := range slices.Concat(filterByOnline(s.Nodes, false), filterByOnline(s.Nodes, true)) {
 		cell := formatNodeState(n.TypedState())
 		if n.Mode != "" && n.Mode != control.ModeActive {
-			cell += ", " + markAsWarning(sanitizeLine(n.Mode))
+			cell += ", " + markAsWarning(display.Line(n.Mode))
 		}
 		if !n.Voter {
 			cell += ", no vote"
@@ -88,9 +89,9 @@ func deviceCells(n control.NodeStatus, hasLeader bool) []string {
 	}
 	var out []string
 	for _, f := range n.Fence {
-		t := sanitizeLine(f.Device) + " " + formatDeviceState(f)
+		t := display.Line(f.Device) + " " + formatDeviceState(f)
 		if !hasLeader && f.AgeMS < 0 { // Only a leader collects the results of checks.
-			t = sanitizeLine(f.Device) + " unknown"
+			t = display.Line(f.Device) + " unknown"
 		}
 		if f.AgeMS >= 0 && !f.Checked.IsZero() {
 			t += faint(" " + formatAgeMS(f.AgeMS))
@@ -108,7 +109,7 @@ func formatDeviceState(f control.FenceStatus) string {
 	if f.State == "ok" {
 		return markAsHealthy("ok")
 	}
-	return markAsWarning(strings.ToUpper(sanitizeLine(f.State)))
+	return markAsWarning(strings.ToUpper(display.Line(f.State)))
 }
 
 // watchdogCell returns the table cell that says whether a watchdog can be trusted for fencing. If it cannot, a
@@ -177,7 +178,7 @@ type groupRow struct {
 // newGroupRow returns the row for g. If one of the displayed headlines already explains the group's state, the
 // row refers to it instead of repeating the reason.
 func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.Headline) groupRow {
-	r := groupRow{groups: []control.GroupStatus{g}, state: formatGroupState(g.TypedState()), reason: sanitizeLine(g.Reason.Text)}
+	r := groupRow{groups: []control.GroupStatus{g}, state: formatGroupState(g.TypedState()), reason: display.Line(g.Reason.Text)}
 	if left := (time.Duration(g.TimeoutInMS) * time.Millisecond).Round(time.Second); left > 0 {
 		r.reason += "; this times out in " + left.String()
 	}
@@ -186,11 +187,11 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 		r.reason += " " + bracketReasonCode(g.Reason.Code)
 	}
 	if g.Reason.Code == string(reason.LastKnown) && g.Owner != s.Node && !s.Quorum.OK {
-		r.state, r.reason = markAsWarning("UNKNOWN"), sanitizeLine(g.State)+": "+r.reason
+		r.state, r.reason = markAsWarning("UNKNOWN"), display.Line(g.State)+": "+r.reason
 	}
 	service := s.ServiceOf(g)
 	if s.Source == control.SourceLeader && g.Is(state.GroupRunning, state.GroupUnmanaged) && (service.Outage || g.Is(state.GroupRunning) && service.State != control.Served) {
-		r.state, ordinary = sanitizeLine(g.State)+", clients "+formatService(service), false
+		r.state, ordinary = display.Line(g.State)+", clients "+formatService(service), false
 	}
 	inHeadline := (!g.Is(state.GroupRunning) || service.Outage) && g.Reason.Code != string(reason.LastKnown) && !s.LacksLeaderOrQuorum() &&
 		slices.ContainsFunc(headlines, func(h control.Headline) bool { return h.Act != control.ActSoon && slices.Contains(h.Groups, g.Name) })
@@ -200,7 +201,7 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 	if len(g.RunsOn) > 0 {
 		r.groups[0].Owner, r.state, r.reason, ordinary = strings.Join(g.RunsOn, ","), formatGroupState(state.GroupRunning), "the group consists only of clones", true
 	} else if g.Proof != "" {
-		r.reason += "; proof: " + sanitizeLine(g.Proof) + formatDeadlineCoverage(g.Deadline)
+		r.reason += "; proof: " + display.Line(g.Proof) + formatDeadlineCoverage(g.Deadline)
 		ordinary = ordinary && (g.Deadline == nil || g.Deadline.Cause != control.UncoveredEscapes)
 	}
 	if slices.ContainsFunc(g.Resources, isFailing) {
@@ -254,14 +255,14 @@ func (r groupRow) cells() []string {
 	var names, where []string
 	owned := map[string]int{}
 	for _, g := range r.groups {
-		names = append(names, sanitizeLine(g.Name))
-		owned[sanitizeLine(g.Owner)]++
+		names = append(names, display.Line(g.Name))
+		owned[display.Line(g.Owner)]++
 	}
 	for _, n := range slices.Sorted(maps.Keys(owned)) {
 		where = append(where, fmt.Sprintf("%d on %s", owned[n], n))
 	}
-	why, _ := headline.CutFirstClause(sanitizeLine(g.Reason.Text)) // The rest can differ between the groups.
-	if why += ": " + headline.List(names, maxListedGroups); r.healthy {
+	why, _ := headline.CutFirstClause(display.Line(g.Reason.Text)) // The rest can differ between the groups.
+	if why += ": " + display.AndMore(names, maxListedGroups); r.healthy {
 		why = strings.Join(where, ", ") + "; to list them, run: picket status --all"
 	}
 	if len(owned) > 1 {
@@ -345,9 +346,9 @@ func renderReplicas(b *strings.Builder, list []control.CopyStatus) {
 		case c.Unverified && c.State == "ready":
 			state = "unverified"
 		}
-		rows = append(rows, []string{"  " + orDash(c.Node), state, sanitizeLine(c.Text)})
+		rows = append(rows, []string{"  " + orDash(c.Node), state, display.Line(c.Text)})
 		if i == len(list)-1 || list[i+1].Resource != c.Resource {
-			b.WriteString("\n" + hangingLine("", "replicas of "+sanitizeLine(c.Resource)))
+			b.WriteString("\n" + hangingLine("", "replicas of "+display.Line(c.Resource)))
 			writeTable(b, rows[0], rows[1:])
 			rows = nil
 		}
@@ -359,5 +360,5 @@ func formatDeadlineCoverage(d *control.DeadlineCoverage) string {
 	if d == nil || d.Cause == control.UncoveredNoServices {
 		return ""
 	}
-	return "; " + sanitizeLine(d.Text())
+	return "; " + display.Line(d.Text())
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // maxConditions is the maximum number of conditions that are listed with the label "also".
@@ -29,7 +30,7 @@ func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
 	if mark == nil {
 		mark = bold
 	}
-	text := mark(sanitizeLine(h.Text))
+	text := mark(display.Line(h.Text))
 	for _, c := range h.Codes {
 		text += " " + bracketReasonCode(c)
 	}
@@ -40,7 +41,7 @@ func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
 	}
 	b.WriteString(hangingLine("", text))
 	for _, statement := range h.Why {
-		b.WriteString(hangingLine(" * ", sanitizeLine(statement)))
+		b.WriteString(hangingLine(" * ", display.Line(statement)))
 	}
 	if h.Act == control.ActWait {
 		b.WriteString(hangingLine(".. ", bold(headline.DescribeWait(now, time.Duration(h.DeadlineMS)*time.Millisecond))))
@@ -48,7 +49,7 @@ func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
 	harmless, risky := h.Remedy.Split()
 	urgency := actionPrefixes[h.Act]
 	for _, step := range harmless {
-		b.WriteString(hangingLine("-> ", urgency+bold(sanitizeLine(step.String()))))
+		b.WriteString(hangingLine("-> ", urgency+bold(display.Line(step.String()))))
 		urgency = ""
 	}
 	for _, step := range risky {
@@ -58,14 +59,14 @@ func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
 
 // lastResortText returns a step that can destroy data with its warning, in faint text.
 func lastResortText(step reason.Step) string {
-	return faint(headline.LastResort + sanitizeLine(step.String()))
+	return faint(headline.LastResort + display.Line(step.String()))
 }
 
 // renderRemedy renders the harmless steps after the label and the prefix, and then each step that can destroy data.
 func renderRemedy(b *strings.Builder, label, prefix string, remedy reason.Remedy) {
 	harmless, risky := remedy.Split()
 	if len(harmless) > 0 {
-		writeLabeled(b, label, prefix+sanitizeLine(harmless.String()))
+		writeLabeled(b, label, prefix+display.Line(harmless.String()))
 	}
 	for _, step := range risky {
 		writeLabeled(b, "", lastResortText(step))
@@ -92,7 +93,7 @@ func renderHeadlines(b *strings.Builder, list []control.Headline, now time.Time,
 		}
 		text := fmt.Sprintf("%d more not shown", len(more))
 		if len(groups) > 0 {
-			text += ", affecting " + sanitizeLine(headline.List(groups, maxListedGroups))
+			text += ", affecting " + display.Line(display.AndMore(groups, maxListedGroups))
 		}
 		b.WriteString(hangingLine("", text+"; run: picket status --all"))
 	}
@@ -104,7 +105,7 @@ func renderHeadlines(b *strings.Builder, list []control.Headline, now time.Time,
 func renderStatus(s control.Status, now time.Time, all bool) string {
 	var b strings.Builder
 	if len(s.Headlines) == 0 || s.Brief == nil { // The program was replaced, and the reload was refused.
-		return "the daemon runs picket " + sanitizeLine(s.Version) + ", which is too old for this program; see docs/how-to/upgrade.md\n"
+		return "the daemon runs picket " + display.Line(s.Version) + ", which is too old for this program; see docs/how-to/upgrade.md\n"
 	}
 	renderShadowBanner(&b, s.Shadow)
 	renderHeadlines(&b, s.Headlines, now, all)
@@ -114,25 +115,25 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 	writeLabeled(&b, "state", clusterStateText(s))
 	renderConditions(&b, s, now)
 	if s.Brief.Survives != "" {
-		writeLabeled(&b, "survives", sanitizeLine(s.Brief.Survives))
+		writeLabeled(&b, "survives", display.Line(s.Brief.Survives))
 	}
 	if s.Witness != nil {
-		writeLabeled(&b, "witness", sanitizeLine(s.Witness.Text))
+		writeLabeled(&b, "witness", display.Line(s.Witness.Text))
 	}
 	if u := s.Upgrade; u != nil {
-		writeLabeled(&b, "upgrade", sanitizeLine(u.Text+"; "+u.Action))
+		writeLabeled(&b, "upgrade", display.Line(u.Text+"; "+u.Action))
 	}
 	if p := s.PendingConfirmation; p != nil && s.Source == control.SourceLeader {
-		writeLabeled(&b, "confirm", markAsWarning(sanitizeLine(p.Text))+"; "+sanitizeLine(p.Action))
+		writeLabeled(&b, "confirm", markAsWarning(display.Line(p.Text))+"; "+display.Line(p.Action))
 	} else if p != nil {
-		writeLabeled(&b, "confirm", sanitizeLine(p.Text)+" or less; both the rollback and a confirmation need a leader")
+		writeLabeled(&b, "confirm", display.Line(p.Text)+" or less; both the rollback and a confirmation need a leader")
 	}
 	if s.State == control.StateOK { // while something is wrong these would only distract
 		if t := untestedDevicesText(s.Nodes); t != "" && !s.Shadow {
 			writeLabeled(&b, "untested", t)
 		}
 		if s.Agents != "" {
-			writeLabeled(&b, "agents", sanitizeLine(s.Agents))
+			writeLabeled(&b, "agents", display.Line(s.Agents))
 		}
 	}
 	if len(s.Nodes) > 0 {
@@ -181,7 +182,7 @@ func untestedDevicesText(nodes []control.NodeStatus) string {
 	var names []string
 	for _, n := range nodes {
 		if slices.ContainsFunc(n.Fence, func(f control.FenceStatus) bool { return f.Untested }) {
-			names = append(names, sanitizeLine(n.Name))
+			names = append(names, display.Line(n.Name))
 		}
 	}
 	if len(names) == 0 {
@@ -200,7 +201,7 @@ func recentEventText(h control.Happening, now time.Time) string {
 	if down := headline.FormatDowntime(h.WithNewestOutage()); down != "" {
 		when += ", down for " + down
 	}
-	return sanitizeLine(h.Text) + faint(" ("+when+headline.DescribeRecurrence(h)+")")
+	return display.Line(h.Text) + faint(" ("+when+headline.DescribeRecurrence(h)+")")
 }
 
 func clusterStateText(s control.Status) string {
@@ -219,7 +220,7 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 		return c.Told || c.Code == string(reason.ConfigUnconfirmed) // A pending confirmation has a line of its own.
 	})
 	line := func(c control.Condition) string {
-		t := sanitizeLine(c.Text) + " " + bracketReasonCode(c.Code)
+		t := display.Line(c.Text) + " " + bracketReasonCode(c.Code)
 		switch c.Severity {
 		case "critical":
 			t = markAsCritical(t)
@@ -273,7 +274,7 @@ func dataFreshnessLine(node, source string, ms int64, asOf, now time.Time) strin
 		return s
 	}
 	if node != "" {
-		return s + faint(", read on "+sanitizeLine(node)+" "+formatSince(asOf, now)+" ago")
+		return s + faint(", read on "+display.Line(node)+" "+formatSince(asOf, now)+" ago")
 	}
 	return s + faint(", read "+formatSince(asOf, now)+" ago")
 }

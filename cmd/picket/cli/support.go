@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/doctor"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) supportCommand() *cobra.Command {
@@ -66,9 +67,9 @@ root on every node.`,
 // that were too short to remove, which only the creator of the bundle should learn about.
 func (r *runner) reportRedaction(redaction doctor.Redaction) {
 	for line := range strings.Lines(redaction.String()) {
-		r.notef("%s", sanitize(strings.TrimSuffix(line, "\n")))
+		r.notef("%s", display.Printable(strings.TrimSuffix(line, "\n")))
 	}
 	for _, location := range redaction.Short {
-		r.notef("warning: the secret in %s is too short to be removed automatically; check the bundle for it manually", sanitize(location))
+		r.notef("warning: the secret in %s is too short to be removed automatically; check the bundle for it manually", display.Printable(location))
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // These layouts format times for display, which is always in UTC.
@@ -19,23 +19,8 @@ const (
 // console. minWidth and maxWidth limit a known width, because very long lines are hard to read.
 const defaultWidth, minWidth, maxWidth = 80, 40, 200
 
-// sanitize replaces with "?" each character that a terminal might interpret as a command. It keeps newlines and
-// tabs.
-func sanitize(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\n' && r != '\t' || r >= 0x7f && r < 0xa0 || r == utf8.RuneError || r == 0x2028 || r == 0x2029 ||
-			unicode.Is(unicode.Bidi_Control, r) {
-			return '?'
-		}
-		return r
-	}, s)
-}
-
 // sanitizeLines is like sanitize, but first converts CRLF line endings to newlines.
-func sanitizeLines(s string) string { return sanitize(strings.ReplaceAll(s, "\r\n", "\n")) }
-
-// sanitizeLine is like sanitize, but also collapses whitespace so that the result is a single line.
-func sanitizeLine(s string) string { return strings.Join(strings.Fields(sanitize(s)), " ") }
+func sanitizeLines(s string) string { return display.Printable(strings.ReplaceAll(s, "\r\n", "\n")) }
 
 // formatAge formats a duration in about four columns, such as 0.4s, 12s, 3m, 5h or 12d. A negative duration is
 // unknown and yields "?".
@@ -74,7 +59,7 @@ func formatSince(t, now time.Time) string {
 
 // orDash returns s as a sanitized line, or "-" if that is empty.
 func orDash(s string) string {
-	if s = sanitizeLine(s); s == "" {
+	if s = display.Line(s); s == "" {
 		return "-"
 	}
 	return s
@@ -85,7 +70,7 @@ func bracketReasonCode(c string) string {
 	if c == "" {
 		return ""
 	}
-	return "[" + sanitizeLine(c) + "]"
+	return "[" + display.Line(c) + "]"
 }
 
 // hangingLine returns a line with a hanging indent: fitToWidth wraps text and aligns its continuation lines

@@ -13,6 +13,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // verbCommands returns the commands for the verbs that belong to the named parent command.
@@ -83,7 +84,7 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 			if a.JoinCommand != "" && r.stdoutIsTerminal() {
 				text = renderJoinInstructions(a.JoinCommand)
 			}
-			if err := r.printResult(asJSON, a, sanitize(text)); err != nil {
+			if err := r.printResult(asJSON, a, display.Printable(text)); err != nil {
 				return err
 			}
 			if note != "" && !asJSON {

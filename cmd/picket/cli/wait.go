@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/waitfor"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) waitCommand() *cobra.Command {
@@ -134,7 +135,7 @@ func (r *runner) configureWaitCommand(c *cobra.Command, condition func(args []st
 		}
 		text := ""
 		if w.Met {
-			text = sanitize(w.Condition)
+			text = display.Printable(w.Condition)
 		}
 		if err := r.printResult(asJSON, w, text); err != nil {
 			return err

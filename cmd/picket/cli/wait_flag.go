@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/waitfor"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // commandEffect is the effect for which the --wait flag of a command waits.
@@ -127,7 +128,7 @@ func (r *runner) runAndWait(cmd *cobra.Command, args []string, run func(*cobra.C
 			return err
 		}
 	case w.Met:
-		r.printText(sanitize(w.Condition))
+		r.printText(display.Printable(w.Condition))
 	}
 	return r.finishWait(w)
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/waitfor"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const (
@@ -62,10 +64,8 @@ func pollUntil(ctx context.Context, c waitfor.Condition, timeout time.Duration,
 	start := time.Now()
 	var previous, shown []waitfor.Finding
 	for pause := minPollInterval; ; {
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pause) {
 			return waitReport{}, ctx.Err()
-		case <-time.After(pause):
 		}
 		elapsed := time.Since(start)
 		isLast := elapsed >= timeout
@@ -157,7 +157,7 @@ func findingLines(findings []waitfor.Finding) (lines []string) {
 		if !strings.Contains(line, f.Subject) {
 			line = f.Subject + ": " + line
 		}
-		lines = append(lines, sanitizeLine(line+" "+bracketReasonCode(f.Code)))
+		lines = append(lines, display.Line(line+" "+bracketReasonCode(f.Code)))
 	}
 	return lines
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func (r *runner) whyCommand() *cobra.Command {
@@ -38,18 +39,18 @@ func renderWhy(e control.Explanation, now time.Time) string {
 		h.Remedy = withoutWhy(h.Remedy, e.Subject)
 		renderHeadlines(&b, []control.Headline{h}, now, true)
 	}
-	writeLabeled(&b, sanitizeLine(e.Kind), sanitizeLine(e.Subject))
+	writeLabeled(&b, display.Line(e.Kind), display.Line(e.Subject))
 	isOutage := e.Trouble != nil && e.Trouble.IsOutage() // The headline then has the evidence and the advice.
 	if e.Service.State != "" && isOutage {
 		writeLabeled(&b, "clients", formatService(e.Service))
 	} else if e.Service.State != "" {
-		writeLabeled(&b, "clients", formatService(e.Service)+": "+sanitizeLine(e.Service.Evidence))
+		writeLabeled(&b, "clients", formatService(e.Service)+": "+display.Line(e.Service.Evidence))
 	}
 	var seen reason.Seen
 	if e.Trouble != nil && e.Trouble.Problem != nil {
 		seen = e.Trouble.Problem.Causes
 	}
-	writeLabeled(&b, "verdict", sanitizeLine(seen.OmitDetails(e.Verdict))+" "+bracketReasonCode(e.Code))
+	writeLabeled(&b, "verdict", display.Line(seen.OmitDetails(e.Verdict))+" "+bracketReasonCode(e.Code))
 	if !isOutage {
 		renderRemedy(&b, "action", "", withoutWhy(e.Remedy, e.Subject))
 	}
@@ -69,7 +70,7 @@ func renderWhy(e control.Explanation, now time.Time) string {
 			if l.Verdict == "chosen" {
 				verdict = markAsHealthy(verdict)
 			}
-			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(sanitizeLine(seen.OmitDetails(l.Text)) + " " + bracketReasonCode(l.Code))})
+			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(display.Line(seen.OmitDetails(l.Text)) + " " + bracketReasonCode(l.Code))})
 		}
 		b.WriteString("\n")
 		writeTable(&b, []string{head, "verdict", "source", "reason"}, rows)
@@ -78,7 +79,7 @@ func renderWhy(e control.Explanation, now time.Time) string {
 	if len(e.Parts) > 0 {
 		var rows [][]string
 		for _, l := range e.Parts {
-			rows = append(rows, []string{orDash(l.Name), orDash(l.Verdict), sanitizeLine(l.Text)})
+			rows = append(rows, []string{orDash(l.Name), orDash(l.Verdict), display.Line(l.Text)})
 		}
 		b.WriteString("\n")
 		writeTable(&b, []string{"resource on the previous node", "verdict", "reason"}, rows)
@@ -94,12 +95,12 @@ func renderFailedAction(b *strings.Builder, a control.FailedAction, now time.Tim
 	if a.Recovered {
 		heading += ", and has worked since"
 	}
-	b.WriteString("\n" + hangingLine("", bold(sanitizeLine(heading))))
+	b.WriteString("\n" + hangingLine("", bold(display.Line(heading))))
 	if len(a.Output) == 0 {
 		b.WriteString("  only root and operators can see its output\n")
 	}
 	for _, line := range a.Output {
-		b.WriteString("  | " + sanitize(line) + "\n")
+		b.WriteString("  | " + display.Printable(line) + "\n")
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/vote/witness"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // addWitnessDirFlag gives a witness server command its own --state-dir flag, which replaces the global flag for
@@ -256,7 +257,7 @@ func (r *runner) configureWitnessListCommand(c *cobra.Command) *cobra.Command {
 func renderWitness(l witnessd.List, now time.Time) string {
 	var b strings.Builder
 	if l.Trouble != "" {
-		b.WriteString(hangingLine(markAsCritical("CANNOT VOTE")+" ", sanitizeLine(l.Trouble)) + "\n")
+		b.WriteString(hangingLine(markAsCritical("CANNOT VOTE")+" ", display.Line(l.Trouble)) + "\n")
 	}
 	if len(l.Clusters) == 0 {
 		return b.String() + "No cluster uses this witness server. To add one, run: picket witness add NAME\n"
@@ -281,13 +282,13 @@ func witnessRow(c witnessd.Cluster, now time.Time) []string {
 		state = markAsWarning(state)
 	}
 	if c.Alone != nil {
-		voteHolder = fmt.Sprintf("%s, %s ago", sanitizeLine(string(c.Alone.Node)), formatSince(c.Alone.At, now))
+		voteHolder = fmt.Sprintf("%s, %s ago", display.Line(string(c.Alone.Node)), formatSince(c.Alone.At, now))
 	}
 	var nodes []string
 	for _, n := range c.Nodes {
-		lastSeen := sanitizeLine(n.Name) + " " + formatAgeMS(n.HeardMS)
+		lastSeen := display.Line(n.Name) + " " + formatAgeMS(n.HeardMS)
 		if n.HeardMS < 0 {
-			lastSeen = sanitizeLine(n.Name) + " none since startup"
+			lastSeen = display.Line(n.Name) + " none since startup"
 		}
 		if n.Missed {
 			lastSeen += " (missed)"

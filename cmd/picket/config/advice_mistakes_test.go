@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // specimen is a small valid file. Tests introduce mistakes only in its body, which has one key per line.
@@ -57,11 +59,11 @@ func timingSpecimen() specimen {
 	timing, heartbeat := timingKeys(&c.Config.Timing)
 	body := []string{"timing:", "  profile: default"}
 	for _, key := range slices.Sorted(maps.Keys(timing)) {
-		body = append(body, "  "+key+": "+formatDuration(*timing[key]))
+		body = append(body, "  "+key+": "+display.Duration(*timing[key]))
 	}
 	body = append(body, "heartbeat:")
 	for _, key := range slices.Sorted(maps.Keys(heartbeat)) {
-		body = append(body, "  "+key+": "+formatDuration(*heartbeat[key]))
+		body = append(body, "  "+key+": "+display.Duration(*heartbeat[key]))
 	}
 	return clusterSpecimen(specimenNodes, 0, body...)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/ocf"
 )
 
@@ -324,7 +325,7 @@ func (r *clusterReader) chooseMailTLS(f, tls field, m *state.AlertMail) {
 	}
 	if tls.key != nil {
 		known := []string{state.MailTLSNone, state.MailTLSOpportunistic, state.MailTLSRequired, state.MailTLSImplicit}
-		s, ok := r.readText(tls, "tls", joinWithOr(known))
+		s, ok := r.readText(tls, "tls", display.Or(known))
 		if !ok {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/devices"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // crossCheck checks the different parts of the file against each other. It runs only if there are no other
@@ -26,7 +27,7 @@ func (r *clusterReader) crossCheck() {
 		}
 		fix := "define it under 'nodes:', or take it out of the list"
 		if len(unlisted) > 0 {
-			fix = "define it under 'nodes:', or use " + joinWithOr(unlisted)
+			fix = "define it under 'nodes:', or use " + display.Or(unlisted)
 		}
 		r.failMisspelled(u.at, string(u.node), unlisted, fix, "group %s lists node '%s', which is not defined under 'nodes:'", u.group, u.node)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // JSONSchema returns the JSON Schema (draft-07) of a type of file, or nil if the type is not one of [FileTypes].
@@ -120,7 +121,7 @@ func (s *jsonSchema) described(description string) *jsonSchema {
 
 func (s *jsonSchema) withDefault(v any) *jsonSchema {
 	if d, ok := v.(time.Duration); ok {
-		v = formatDuration(d)
+		v = display.Duration(d)
 	}
 	s.Default = v
 	return s
@@ -172,7 +173,7 @@ func jsonEnum(description string, values ...string) *jsonSchema {
 
 // jsonEnumOrBlank is like jsonEnum, for a key whose reader treats an empty string as if the key were absent.
 func jsonEnumOrBlank(description string, values ...string) *jsonSchema {
-	return jsonEnum(description, values...).orSpelled(jsonPattern("", "^$", joinWithOr(values)))
+	return jsonEnum(description, values...).orSpelled(jsonPattern("", "^$", display.Or(values)))
 }
 
 func jsonBool(description string, def bool) *jsonSchema {
@@ -197,7 +198,7 @@ var nameSyntax = fmt.Sprintf(`[a-z]([a-z0-9-]{0,%d}[a-z0-9])?`, ids.MaxName-2)
 
 // jsonDuration returns the schema of a duration. Only the description has the range, which a pattern cannot express.
 func jsonDuration(description string, lo, hi time.Duration) *jsonSchema {
-	description += fmt.Sprintf(" It can be from %s to %s.", formatDuration(lo), formatDuration(hi))
+	description += fmt.Sprintf(" It can be from %s to %s.", display.Duration(lo), display.Duration(hi))
 	const expected = "a duration with its unit, such as 200ms, 2s or 1m30s"
 	if lo == 0 { // Zero needs no unit.
 		return jsonPattern(description, `^(`+durationSyntax+`|[-+]?0)$`, expected).orSpelled(&jsonSchema{Enum: []any{0}})

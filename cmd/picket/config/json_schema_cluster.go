@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 func clusterJSONSchema() *jsonSchema {
@@ -53,7 +54,7 @@ func groupJSONSchema() *jsonSchema {
 	constraint := func(description string) *jsonSchema { return jsonNames(description, 0, MaxGroups) }
 	timeout := func(verb string, base time.Duration) *jsonSchema {
 		return jsonDuration(fmt.Sprintf("The time allowed for %s all of the resources. The default is %s plus the resources' own timeouts.",
-			verb, formatDuration(base)), time.Second, time.Hour)
+			verb, display.Duration(base)), time.Second, time.Hour)
 	}
 	return jsonMapping("One resource group.", jsonProperties{
 		"nodes":         jsonNames("The nodes that can run the group, in order of preference.", 1, MaxNodes),
@@ -143,7 +144,7 @@ func timingJSONSchemas() (timing, heartbeat *jsonSchema) {
 		t, h := timingKeys(&p)
 		for _, section := range []map[string]*time.Duration{t, h} {
 			for key, d := range section {
-				byProfile[key] = append(byProfile[key], fmt.Sprintf("%s (%s)", formatDuration(*d), name))
+				byProfile[key] = append(byProfile[key], fmt.Sprintf("%s (%s)", display.Duration(*d), name))
 			}
 		}
 	}

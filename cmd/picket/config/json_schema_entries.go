@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/ip"
 	"github.com/picket-ha/picket/resources/postgresql"
@@ -68,7 +69,7 @@ func resourceJSONSchema() *jsonSchema {
 			"options": jsonText("Comma-separated options, as for mount(8)."),
 			"fsck": jsonEnumOrBlank("'preen' runs fsck -p before each mount of ext2, ext3 or ext4.", filesystem.FsckOff, filesystem.FsckPreen).
 				withDefault(filesystem.FsckOff),
-			"device_wait": jsonDuration("How long to wait for the device to appear. The default is "+formatDuration(filesystem.DefaultDeviceWait)+".",
+			"device_wait": jsonDuration("How long to wait for the device to appear. The default is "+display.Duration(filesystem.DefaultDeviceWait)+".",
 				100*time.Millisecond, 10*time.Minute),
 			"reserve": jsonBool("true protects the disk with a SCSI or NVMe persistent reservation.", false),
 		}, "device", "type"),

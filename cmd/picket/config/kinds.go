@@ -8,13 +8,14 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
 // clip and printable make untrusted text safe to include in a message.
-var clip, printable = clusterfile.TruncateAndSanitize, clusterfile.ReplaceUnprintable
+var clip, printable = clusterfile.Clip, display.Printable
 
 // fileAdapter implements clusterfile.File on a document, so that the packages of resource and fence device
 // kinds can read their own keys.

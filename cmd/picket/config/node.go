@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // MaxNodeFile is the maximum size of a node configuration file, in bytes.
@@ -89,7 +90,7 @@ var nodeFileKeys = keySet{
 var nodeFileExamples = map[string]string{
 	"cluster": "the cluster's name, such as prod", "cluster_id": "the cluster ID that the other nodes have",
 	"name": "this node's name, such as node1", "role": "member, witness or replica", "group": "a Unix group, such as " + DefaultGroup,
-	"operators": "a Unix group, such as " + DefaultOperators, "log_level": joinWithOr(logLevels), "realtime": "auto or off",
+	"operators": "a Unix group, such as " + DefaultOperators, "log_level": display.Or(logLevels), "realtime": "auto or off",
 	"watchdog": "auto, off or a device such as /dev/watchdog0", "metrics": "an address and a port, such as 127.0.0.1:6941",
 	"web": "an address of this node, such as 192.168.60.11", "interface": "the name of a network interface, such as eth0",
 	"address": "an address of this node, such as 192.168.60.11", "health": "an address of this node, such as 192.168.60.11",

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/kinds"
 )
@@ -225,7 +226,7 @@ func (r *clusterReader) readRateLimit(subject string, f field, maxCount int, max
 	}
 	n, d, ok := parseRateLimit(s)
 	if !ok || n < 0 || n > maxCount || d < time.Second || d > maxWindow {
-		r.fail(f.val, "write "+example, "%s is '%s', but must be a count from 0 to %d within a period of 1s to %s", subject, clip(s), maxCount, formatDuration(maxWindow))
+		r.fail(f.val, "write "+example, "%s is '%s', but must be a count from 0 to %d within a period of 1s to %s", subject, clip(s), maxCount, display.Duration(maxWindow))
 		return nil
 	}
 	return &state.Limit{Count: n, Window: d}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // RequiredTimes holds the minimum time that a resource needs to start and to stop. A zero duration means
@@ -85,8 +86,8 @@ func (c *Cluster) describeIfTooShort(r state.ResourceConfig, key string, have, n
 	}
 	at := c.DiagAtResource(r.ID)
 	at.Text = fmt.Sprintf("the %s of %s is %s, but the agent recommends at least %s; an operation that exceeds the timeout is killed",
-		key, r.ID, formatDuration(have), formatDuration(need))
-	at.Fix = "remove the key, or write '" + key + ": " + formatDuration(addKillMargin(need)) + "'"
+		key, r.ID, display.Duration(have), display.Duration(need))
+	at.Fix = "remove the key, or write '" + key + ": " + display.Duration(addKillMargin(need)) + "'"
 	return []string{at.OneLine()}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // field is one key-value pair of a mapping.
@@ -230,7 +231,7 @@ var (
 // readDuration reads a Go duration, such as "200ms" or "1m30s", between lo and hi inclusive. It returns def on
 // error.
 func (d *document) readDuration(f field, subject string, def, lo, hi time.Duration) time.Duration {
-	example := "a duration with its unit, such as " + formatDuration(exampleDuration(def, lo, hi))
+	example := "a duration with its unit, such as " + display.Duration(exampleDuration(def, lo, hi))
 	s, ok := d.readText(f, subject, example)
 	if !ok {
 		return def
@@ -245,16 +246,16 @@ func (d *document) readDuration(f field, subject string, def, lo, hi time.Durati
 			}
 		}
 		if len(inRange) > 0 {
-			d.fail(f.val, fmt.Sprintf(advice, joinWithOr(inRange)), "%s: '%s' is not a duration", subject, clip(s))
+			d.fail(f.val, fmt.Sprintf(advice, display.Or(inRange)), "%s: '%s' is not a duration", subject, clip(s))
 			return def
 		}
 		if len(readings) != 1 {
-			d.fail(f.val, "write "+example, "%s: '%s' is not a duration from %s to %s", subject, clip(s), formatDuration(lo), formatDuration(hi))
+			d.fail(f.val, "write "+example, "%s: '%s' is not a duration from %s to %s", subject, clip(s), display.Duration(lo), display.Duration(hi))
 			return def
 		}
 	}
 	if v < lo || v > hi {
-		d.fail(f.valueOrKey(), "", "%s is %s, but must be between %s and %s", subject, formatDuration(v), formatDuration(lo), formatDuration(hi))
+		d.fail(f.valueOrKey(), "", "%s is %s, but must be between %s and %s", subject, display.Duration(v), display.Duration(lo), display.Duration(hi))
 		return def
 	}
 	return v
@@ -297,19 +298,7 @@ func guessDurations(s string) (advice string, readings []string) {
 	if !ok {
 		return "", nil
 	}
-	return "write %s", []string{formatDuration(time.Duration(v * float64(unit)))}
-}
-
-// formatDuration formats d without trailing zero units, such as "1h" instead of "1h0m0s".
-func formatDuration(d time.Duration) string {
-	s := d.String()
-	if strings.HasSuffix(s, "m0s") {
-		s = s[:len(s)-2]
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = s[:len(s)-2]
-	}
-	return s
+	return "write %s", []string{display.Duration(time.Duration(v * float64(unit)))}
 }
 
 // readInt reads a decimal integer between lo and hi inclusive. It returns lo on error.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const watchdogExample = "'- watchdog: {}', or '- watchdog: {timeout: 10s}'"
@@ -86,7 +87,7 @@ func (r *clusterReader) readWatchdogSeconds(f field, subject string, def time.Du
 	}
 	if v%time.Second != 0 {
 		up := v.Truncate(time.Second) + time.Second
-		r.fail(f.val, "write "+formatDuration(up), "%s is %s, but must be a whole number of seconds", subject, formatDuration(v))
+		r.fail(f.val, "write "+display.Duration(up), "%s is %s, but must be a whole number of seconds", subject, display.Duration(v))
 		return def
 	}
 	return v
@@ -131,7 +132,7 @@ func (r *clusterReader) checkWatchdogs() {
 		}
 		if p := n.Watchdog.Pretimeout; p >= tw {
 			r.fail(r.nodeAt["watchdog/"+string(n.Name)+"/pretimeout"], "",
-				"the pretimeout of %s is %s, but must be less than the timeout of %s", n.Name, formatDuration(p), formatDuration(tw))
+				"the pretimeout of %s is %s, but must be less than the timeout of %s", n.Name, display.Duration(p), display.Duration(tw))
 		}
 		if len(n.Fence) > 0 {
 			continue
@@ -140,6 +141,6 @@ func (r *clusterReader) checkWatchdogs() {
 		r.warn(r.nodeAt["watchdog/"+string(n.Name)],
 			"for faster failover, also give the node a fence device: "+ipmiExample(n.Name),
 			"%s can be fenced only by its watchdog, so failover takes up to %s; if the watchdog is not usable (run picket doctor on %s), failover requires manual confirmation",
-			n.Name, formatDuration(w.Round(100*time.Millisecond)), n.Name)
+			n.Name, display.Duration(w.Round(100*time.Millisecond)), n.Name)
 	}
 }

@@ -109,15 +109,6 @@ func hasControlChars(s string) bool {
 	return false
 }
 
-// Truncate returns s if it has at most n bytes, and otherwise its first n bytes followed by "...". It is meant
-// for quoting a client's input in an error message.
-func Truncate(s string, n int) string {
-	if len(s) > n {
-		return s[:n] + "..."
-	}
-	return s
-}
-
 // MaxReason is the maximum length of [Operation.Reason], in bytes.
 const MaxReason = 500
 

@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // The limits of the server.
@@ -197,7 +198,7 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("GET /v1/events", s.handleEvents)
 	mux.HandleFunc("POST /v1/operate", s.handleOperate)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.writeError(w, http.StatusNotFound, Usage("unknown endpoint %s %s: see the control API's README", r.Method, Truncate(r.URL.Path, 80)))
+		s.writeError(w, http.StatusNotFound, Usage("unknown endpoint %s %s: see the control API's README", r.Method, display.Truncate(r.URL.Path, 80)))
 	})
 	return mux
 }
@@ -286,7 +287,7 @@ func (s *Server) handleOperate(w http.ResponseWriter, r *http.Request) {
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, MaxBody))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&op); err != nil {
-		s.writeError(w, 0, Usage("the request is not a valid operation: %s", Truncate(err.Error(), 200)))
+		s.writeError(w, 0, Usage("the request is not a valid operation: %s", display.Truncate(err.Error(), 200)))
 		return
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
@@ -428,7 +429,7 @@ func (s *Server) writeResult(w http.ResponseWriter, v any, err error) {
 			e = &Error{Class: ClassUnknown, Text: "the daemon did not respond in time", Action: "the change may still take effect, so check 'picket status' before you retry"}
 		default:
 			s.log.Error("a control request failed", "code", reason.InternalError, "err", err)
-			e = &Error{Class: ClassInternal, Text: Truncate(err.Error(), 1000)}
+			e = &Error{Class: ClassInternal, Text: display.Truncate(err.Error(), 1000)}
 		}
 		s.writeError(w, 0, e)
 		return

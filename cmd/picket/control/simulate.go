@@ -1,5 +1,9 @@
 package control
 
+import (
+	"github.com/picket-ha/picket/internal/display"
+)
+
 // The values of [SimulateQuery.Proof] and [Forecast.Proof], which select an assumption about the fence devices
 // of the failed nodes.
 const (
@@ -22,7 +26,7 @@ func (q SimulateQuery) Check() *Error {
 	switch q.Proof {
 	case "", ProofChecked, ProofGiven, ProofNone:
 	default:
-		return Usage("unknown value %q for proof: use checked, given or none", Truncate(q.Proof, 40))
+		return Usage("unknown value %q for proof: use checked, given or none", display.Truncate(q.Proof, 40))
 	}
 	if len(q.Lose) == 0 || len(q.Lose) > 16 {
 		return Usage("lose must name 1 to 16 nodes")
@@ -33,7 +37,7 @@ func (q SimulateQuery) Check() *Error {
 			return Usage("lose contains an invalid node name")
 		}
 		if seen[n] {
-			return Usage("lose lists %s twice", Truncate(n, 80))
+			return Usage("lose lists %s twice", display.Truncate(n, 80))
 		}
 		seen[n] = true
 	}

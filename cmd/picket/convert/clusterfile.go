@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // ClusterFile renders the result as a cluster configuration in YAML.
@@ -21,7 +22,7 @@ func (r Result) ClusterFile() string {
 		fmt.Fprintf(&b, "timing: %s\n", r.Timing)
 	}
 	if r.InitialDead > 0 {
-		fmt.Fprintf(&b, "heartbeat: {initial_dead: %s}\n", FormatDuration(r.InitialDead))
+		fmt.Fprintf(&b, "heartbeat: {initial_dead: %s}\n", display.Duration(r.InitialDead))
 	}
 	r.writeConnectivity(&b)
 	b.WriteString("nodes:\n")
@@ -64,7 +65,7 @@ func (r Result) writeConnectivity(b *strings.Builder) {
 	}
 	keys := []Pair{{Key: "ping", Value: "[" + strings.Join(hosts, ", ") + "]", YAML: true}}
 	if r.Damping > 0 {
-		keys = append(keys, Pair{Key: "damping", Value: FormatDuration(r.Damping)})
+		keys = append(keys, Pair{Key: "damping", Value: display.Duration(r.Damping)})
 	}
 	fmt.Fprintf(b, "connectivity: %s\n", YAMLFlowMap(keys...))
 }

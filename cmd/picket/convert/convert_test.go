@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // FuzzScalar checks that Scalar produces one line of ASCII from which YAML reads back the original string.
@@ -74,7 +76,7 @@ func TestMigrationSteps(t *testing.T) {
 		}
 		all = all[i:]
 	}
-	if s := bmc.FenceDeviceKeys("a")[0].Value + FormatDuration(90*time.Minute); s !=
+	if s := bmc.FenceDeviceKeys("a")[0].Value + display.Duration(90*time.Minute); s !=
 		"-I lanplus -H h -U u -f /etc/picket/a.bmc1h30m" {
 		t.Error(s)
 	}

@@ -3,6 +3,8 @@ package convert
 import (
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // setupCommand is a command line that creates a picket node, with the host on which to run it.
@@ -41,7 +43,7 @@ func (r Result) FencingWarning() string {
 	if !r.Fencing || len(unfenced) == 0 || len(r.Groups) == 0 {
 		return ""
 	}
-	subject := JoinAnd(unfenced) + " have"
+	subject := display.And(unfenced) + " have"
 	if len(unfenced) == 1 {
 		subject = unfenced[0] + " has"
 	}
@@ -59,7 +61,7 @@ func (r Result) fenceRemedy() string {
 		}
 	}
 	if len(expiring) > 0 {
-		fix += "; a group that contains only virtual IPs (" + JoinAnd(expiring) + ") needs no fence device if you add " +
+		fix += "; a group that contains only virtual IPs (" + display.And(expiring) + ") needs no fence device if you add " +
 			"'proof: expiry' to it"
 	}
 	return fix
@@ -74,7 +76,7 @@ func (r Result) MigrationSteps() []string {
 	if len(r.Unserved) > 0 {
 		return []string{
 			"keep " + r.Manager + " running and do not apply the cluster configuration, because picket would not " +
-				"manage the replicated data of " + JoinAnd(r.Unserved),
+				"manage the replicated data of " + display.And(r.Unserved),
 			"resolve the problems at the top of this report, and then follow the steps in docs/how-to/migrate.md",
 		}
 	}
@@ -113,7 +115,7 @@ func (r Result) MigrationSteps() []string {
 	before, after := r.replicationSteps()
 	if len(r.Disable) > 0 {
 		after = append(after, "on every node, run 'systemctl disable --now "+strings.Join(r.Disable, " ")+
-			"', because picket now starts and stops "+JoinAnd(r.Disable))
+			"', because picket now starts and stops "+display.And(r.Disable))
 	}
 	steps = slices.Concat(steps, before, []string{r.Stop}, after)
 	steps = append(steps, "run 'picket apply FILE', and then check the result with 'picket status'")

@@ -22,14 +22,6 @@ func PrintableN(s string, n int) string {
 	return s
 }
 
-// JoinAnd joins words as an English list: "a", "a and b" or "a, b and c".
-func JoinAnd(words []string) string {
-	if len(words) < 2 {
-		return strings.Join(words, "")
-	}
-	return strings.Join(words[:len(words)-1], ", ") + " and " + words[len(words)-1]
-}
-
 // IsPlainWord reports whether s can appear unquoted in an option string or a command line.
 func IsPlainWord(s string) bool {
 	return s != "" && len(s) <= 253 && s[0] != '-' && strings.IndexFunc(s, func(r rune) bool {

@@ -3,7 +3,6 @@ package convert
 import (
 	"fmt"
 	"strings"
-	"time"
 )
 
 // Pair is a YAML key of the cluster configuration with its value.
@@ -63,16 +62,4 @@ func YAMLScalar(s string) string {
 		}
 	}
 	return b.String() + `"`
-}
-
-// FormatDuration formats d for a cluster configuration, without trailing zero units: 1h30m instead of 1h30m0s.
-func FormatDuration(d time.Duration) string {
-	s := d.String()
-	if strings.HasSuffix(s, "m0s") {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if strings.HasSuffix(s, "h0m") {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return s
 }

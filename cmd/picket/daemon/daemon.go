@@ -21,6 +21,7 @@ import (
 	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/fencing/watchdog"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/systemd"
 )
 
@@ -42,10 +43,7 @@ func sleepBeforeRestart(ctx context.Context, err error) error {
 	if os.Getenv("INVOCATION_ID") == "" { // set by systemd; see systemd.exec(5)
 		return err
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(restartDelay):
-	}
+	bounded.Sleep(ctx, restartDelay)
 	return err
 }
 
@@ -118,10 +116,8 @@ func (d *daemon) run(ctx context.Context) error {
 			if err := n.Close(); err != nil {
 				d.log.Warn("failed to close the node before restarting it", "code", reason.DaemonCloseFailed, "err", err)
 			}
-			select {
-			case <-ctx.Done():
+			if !bounded.Sleep(ctx, shadow.RestartDelay) {
 				return nil
-			case <-time.After(shadow.RestartDelay):
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/node"
 	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // installedBinary returns the path of the program that a reload executes. It is the path by which this process
@@ -41,7 +42,7 @@ func newBinaryCheckFunc(binary string, p config.Paths) node.ReloadTrial {
 		cmd := exec.CommandContext(ctx, binary, "daemon", "--check", "--log-kinds", strconv.Itoa(logKinds),
 			"--config", p.ConfigPath, "--state-dir", p.StateDir, "--socket", p.Socket)
 		cmd.WaitDelay = time.Second
-		var stdout, stderr prefixBuffer
+		stdout, stderr := bounded.Head{Limit: 4096}, bounded.Head{Limit: 4096}
 		cmd.Stdout, cmd.Stderr = &stdout, &stderr
 		err := cmd.Run()
 		switch {
@@ -59,17 +60,6 @@ func newBinaryCheckFunc(binary string, p config.Paths) node.ReloadTrial {
 		return version, nil
 	}
 }
-
-// prefixBuffer keeps the first 4 KiB of a program's output.
-type prefixBuffer struct{ b []byte }
-
-// Write stores as much of p as fits and discards the rest. It never fails.
-func (t *prefixBuffer) Write(p []byte) (int, error) {
-	t.b = append(t.b, p[:min(len(p), 4096-len(t.b))]...)
-	return len(p), nil
-}
-
-func (t *prefixBuffer) String() string { return string(t.b) }
 
 // CheckCanStart verifies that this program could start the node, and returns the program's version. It reads every file
 // that a start reads before the node joins the cluster. It leaves nothing behind and does not depend on a

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // checkFirewall judges the cluster's port by the packets that arrive, and then the ports of the services.
@@ -203,7 +204,7 @@ func (j *checker) checkClientChecks() {
 	case j.facts.NoService != "":
 		j.reportSkipped("client checks: not checked, because the cluster configuration is unavailable")
 	case len(j.facts.WithoutClientCheck) > 0:
-		j.report("", Skipped, "nothing tests whether clients can reach these groups: "+control.Truncate(strings.Join(j.facts.WithoutClientCheck, ", "), 200),
+		j.report("", Skipped, "nothing tests whether clients can reach these groups: "+display.Truncate(strings.Join(j.facts.WithoutClientCheck, ", "), 200),
 			"add a 'client_check' to each group that serves clients; see docs/how-to/health-checks.md#check-the-service-from-the-clients-side")
 	default:
 		j.reportOK("no enabled group lacks a client check")

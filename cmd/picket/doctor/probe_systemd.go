@@ -7,9 +7,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/unitfiles"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // runSystemctl runs systemctl and retries until it prints something or toolTimeout expires, because systemd
@@ -22,10 +22,8 @@ func runSystemctl(ctx context.Context, args ...string) ([]byte, error) {
 		if len(out) > 0 || errors.Is(err, exec.ErrNotFound) {
 			return out, err
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, toolTimeout/50) {
 			return out, err
-		case <-time.After(toolTimeout / 50):
 		}
 	}
 }

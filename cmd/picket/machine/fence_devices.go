@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/devices"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // checkTimeout is the time limit for a device check, unless the device's type specifies its own.
@@ -290,7 +291,7 @@ func (d *FenceDevices) isStillHeartbeating(ctx context.Context, node ids.Node) b
 		age, err := d.opts.Heard(ctx, node)
 		return err == nil && age >= 0 && age < maxAge
 	}
-	return hasRecentHeartbeat() && call.Sleep(ctx, 2*maxAge) && hasRecentHeartbeat()
+	return hasRecentHeartbeat() && bounded.Sleep(ctx, 2*maxAge) && hasRecentHeartbeat()
 }
 
 // Power runs a power attempt against the machine identity that the fence has pinned. It uses the early login to

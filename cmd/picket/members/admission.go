@@ -24,6 +24,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/udp"
 	"github.com/picket-ha/picket/heartbeat/wire"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // CallJoin is the RPC method with which a node forwards a join request to the leader.
@@ -224,10 +225,7 @@ func (adm *Admission) BootstrapCluster(ctx context.Context) error {
 			close(adm.bootstrapped)
 			return os.Remove(path)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
+		bounded.Sleep(ctx, 50*time.Millisecond)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // Rotate implements "picket ca rotate" and must be called on the leader. It stores the new CA on a majority of
@@ -88,10 +89,8 @@ func (a *CAManager) awaitRotation(ctx context.Context, ca state.Authority) (upda
 		if len(updated) > len(up) && !s.Keys.Due && !s.Keys.Rotating() || time.Now().After(deadline) {
 			return updated, pending
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, rotationPollInterval) {
 			return updated, pending
-		case <-time.After(rotationPollInterval):
 		}
 	}
 }

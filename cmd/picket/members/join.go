@@ -23,6 +23,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/udp"
 	"github.com/picket-ha/picket/heartbeat/wire"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // pendingJoinFile holds a pendingJoin in the state directory, from just before the join request is sent until
@@ -236,10 +237,8 @@ func (j *joiner) sendJoinRequest(ctx context.Context, tok pki.Token, key []byte,
 	}
 	b, err := mesh.JoinCall(ctx, j.Addrs, tok, body, now())
 	for deadline := now().Add(leaderTimeout); isNoLeader(err) && now().Before(deadline); {
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, time.Second) {
 			return rep, err
-		case <-time.After(time.Second):
 		}
 		b, err = mesh.JoinCall(ctx, j.Addrs, tok, body, now())
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/udp"
 	"github.com/picket-ha/picket/heartbeat/wire"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // This file is the cluster's side of the check that a joining machine will be able to exchange heartbeats with the nodes.
@@ -106,10 +107,8 @@ func (adm *Admission) requestEchoTest(ctx context.Context, to ids.Node, method s
 		if err == nil || attempt == echoCallAttempts {
 			return out, err
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, echoRetryDelay) {
 			return nil, err
-		case <-time.After(echoRetryDelay):
 		}
 		v, _ := adm.View(ctx) // Without a view, no node is known to be silent.
 		if slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == to && p.Silent }) {

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // This file handles a machine that has lost its disk and joins again under its old name. It is admitted as a
@@ -96,10 +97,8 @@ func (adm *Admission) awaitRemoved(ctx context.Context, name ids.Node) error {
 		if err == nil && !slices.ContainsFunc(servers, func(x raftnode.Server) bool { return x.Name == name }) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 20*time.Millisecond) {
 			return temporaryError{fmt.Errorf("the removal of %s from the voters is still in progress: try again in a few seconds", name)}
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

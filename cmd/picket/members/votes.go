@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // CallCheckStore is the RPC method with which a starting node learns what a peer remembers about its Raft
@@ -116,10 +117,7 @@ func (vg *VoteGuard) VerifyStoreAndAllowVoting(ctx context.Context) error {
 		default:
 			quorumSince = time.Time{}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
+		bounded.Sleep(ctx, 50*time.Millisecond)
 	}
 	return nil
 }

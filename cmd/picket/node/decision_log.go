@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // The location and the limits of the decision log.
@@ -86,10 +87,7 @@ func (dl *decisionLog) Run(ctx context.Context) error {
 		case d = <-dl.queue:
 		}
 		if len(d.State.Groups) > manyGroups {
-			select {
-			case <-ctx.Done():
-			case <-time.After(time.Until(d.queuedAt.Add(largeDecisionDelay))):
-			}
+			bounded.Sleep(ctx, time.Until(d.queuedAt.Add(largeDecisionDelay)))
 		}
 		missed, began := int(dl.missed.Swap(0)), time.Now()
 		if err := dl.write(d, missed); err != nil {
@@ -102,10 +100,8 @@ func (dl *decisionLog) Run(ctx context.Context) error {
 		} else {
 			dl.lastWriteFailed = false
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, max(minWritePause, writePauseFactor*time.Since(began))) {
 			return nil
-		case <-time.After(max(minWritePause, writePauseFactor*time.Since(began))):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // listenRetryInterval is the pause before a listener that has failed is opened again.
@@ -46,10 +47,8 @@ func (n *Node) listenAndServeWithRetry(key string, listen func() (net.Listener, 
 			if n.listenerFailures.set(key, plan.Condition{Subject: string(n.self) + ":" + key, Reason: why}) {
 				n.report(why)
 			}
-			select {
-			case <-ctx.Done():
+			if !bounded.Sleep(ctx, listenRetryInterval) {
 				return nil
-			case <-time.After(listenRetryInterval):
 			}
 		}
 	})

@@ -22,6 +22,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // reloadStepTimeout limits each step of a reload that waits for the cluster.
@@ -225,10 +226,8 @@ func (r *Reloader) suspendAddressDeadline(ctx context.Context) error {
 		if v, err := r.View(ctx); err == nil && (v.AddressDeadline == 0 || len(v.Local) == 0) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 10*time.Millisecond) {
 			return cluster.NoLeaderError()
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }
@@ -315,11 +314,9 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 		if x := s.Node(r.Self()); x != nil && slices.Equal(x.Links, links) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 10*time.Millisecond) {
 			r.Post(core.SetLinks{Links: old})
 			return cluster.NoLeaderError()
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }
@@ -345,14 +342,12 @@ func (r *Reloader) awaitLeaseRenewal(ctx context.Context) error {
 		if err == nil && (!runs || v.Lease != nil && v.Lease.Sent > start) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 10*time.Millisecond) {
 			return control.Unavailable(
 				"",
 				"this node's lease is not being renewed, so a reload could stop its resources",
 				"check picket status, and try again when the cluster is healthy",
 			)
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -62,10 +63,8 @@ func (l *reloadLock) Acquire(ctx context.Context) error {
 			return nil
 		}
 		yields = slices.ContainsFunc(busy, func(n ids.Node) bool { return n < l.cluster.Self() })
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, reloadPollInterval) {
 			return cluster.ProposalError(ctx.Err())
-		case <-time.After(reloadPollInterval):
 		}
 	}
 	l.wanted.Store(true)

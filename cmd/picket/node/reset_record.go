@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -130,10 +131,8 @@ func (n *Node) recordWatchdogExpiry(ctx context.Context, expiry func() (at time.
 			n.resets.add(n.watchdogReset(left))
 			recorded = at
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // A leadership transfer that times out is repeated only a few times, and after a pause, because Raft accepts no
@@ -52,10 +53,8 @@ func awaitOtherLeader(ctx context.Context, c cluster.Cluster, limit time.Duratio
 		if leader := c.Leader(); leader != "" && leader != c.Self() {
 			return true
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 10*time.Millisecond) {
 			return false
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

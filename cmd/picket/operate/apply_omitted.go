@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // refuseOmittedGroups refuses a file that would remove all groups by saying nothing about them. That includes stopped groups,
@@ -26,7 +27,7 @@ func refuseOmittedGroups(s *state.State, c config.Cluster, op control.Operation)
 	}
 	return control.Refused(string(reason.RefusedConfig),
 		fmt.Sprintf("'groups' is missing or has no value in %s, which would stop and remove %s",
-			cmp.Or(op.File, "the file"), control.Truncate(strings.Join(names, ", "), 200)),
+			cmp.Or(op.File, "the file"), display.Truncate(strings.Join(names, ", "), 200)),
 		"check that the file is complete; only if you mean to remove every group, write 'groups: {}'")
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Kinds of operation that "picket bootstrap" sends.
@@ -115,7 +116,7 @@ func runBootstrapProgress(ctx context.Context, r *Operations, op control.Operati
 	s := r.State()
 	notes := findIncompleteNodes(s, v, ids.Node(op.Node), op.Args)
 	if op.Text != "" && awaitsManualConfiguration(s) {
-		notes = append(notes, "the cluster was not founded by picket bootstrap, so "+control.Truncate(op.Text, 200)+
+		notes = append(notes, "the cluster was not founded by picket bootstrap, so "+display.Truncate(op.Text, 200)+
 			" is not applied automatically; apply the current configuration with: picket apply FILE")
 	}
 	return control.Answer{Text: "the notes list what the bootstrap is waiting for", Revision: s.Revision, Notes: notes}, nil
@@ -139,7 +140,7 @@ func findIncompleteNodes(s state.State, v core.View, self ids.Node, seeds []stri
 		switch {
 		case s.Revision != 0:
 		case i < 0:
-			out = append(out, "seed "+control.Truncate(seed, 45)+" has not joined the cluster yet")
+			out = append(out, "seed "+display.Truncate(seed, 45)+" has not joined the cluster yet")
 		case s.Nodes[i].Name != self:
 			names = append(names, s.Nodes[i].Name)
 		}

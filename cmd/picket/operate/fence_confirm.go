@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 var fenceConfirm = Verb{
@@ -20,9 +21,9 @@ var fenceConfirm = Verb{
 	Check: func(op control.Operation) *control.Error {
 		switch {
 		case op.Confirm != op.Node:
-			return control.Usage("fence confirm requires the node's name a second time: add --confirm %s", control.Truncate(op.Node, 80))
+			return control.Usage("fence confirm requires the node's name a second time: add --confirm %s", display.Truncate(op.Node, 80))
 		case op.Reason == "":
-			return control.Usage("fence confirm requires --reason: explain how you know that %s is off", control.Truncate(op.Node, 80))
+			return control.Usage("fence confirm requires --reason: explain how you know that %s is off", display.Truncate(op.Node, 80))
 		}
 		return nil
 	},

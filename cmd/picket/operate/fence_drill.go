@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // FenceDrill is the kind of operation that tests one fence device by powering its node off. The command line
@@ -23,9 +24,9 @@ var fenceDrill = Verb{
 	Check: func(op control.Operation) *control.Error {
 		switch {
 		case op.Confirm != op.Node:
-			return control.Usage("a fence drill powers the machine off, so it requires the node's name a second time: add --confirm %s", control.Truncate(op.Node, 80))
+			return control.Usage("a fence drill powers the machine off, so it requires the node's name a second time: add --confirm %s", display.Truncate(op.Node, 80))
 		case op.Device == "":
-			return control.Usage("a fence drill of %s requires a device; to list the devices, run: picket fence devices", control.Truncate(op.Node, 80))
+			return control.Usage("a fence drill of %s requires a device; to list the devices, run: picket fence devices", display.Truncate(op.Node, 80))
 		}
 		return nil
 	},

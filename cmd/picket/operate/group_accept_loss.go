@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 var groupAcceptLoss = Verb{
@@ -40,7 +41,7 @@ from shortly before the reported time.`,
 			f.StringVar(&loss, "loss", "0", "the `NUMBER` that picket status shows for this loss")
 			return func() (err error) {
 				if op.Loss, err = strconv.ParseUint(loss, 10, 64); err != nil {
-					return control.Usage("invalid --loss '%s': use the number that picket status shows", control.Truncate(loss, 40))
+					return control.Usage("invalid --loss '%s': use the number that picket status shows", display.Truncate(loss, 40))
 				}
 				return nil
 			}

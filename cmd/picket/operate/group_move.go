@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 var groupMove = Verb{
@@ -231,9 +232,7 @@ func (r *Operations) pollState(ctx context.Context, done func(state.State) bool)
 	ctx, cancel := context.WithTimeout(ctx, moveWaitTimeout)
 	defer cancel()
 	for !done(r.State()) {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 50*time.Millisecond) {
 			return false
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // The kinds of the operations that drain and undrain a node. Package cli defines their command lines, because
@@ -25,7 +27,7 @@ const (
 var (
 	nodeDrain = Verb{Kind: NodeDrain, Object: "node", Operators: true, Run: runDrain, Check: func(op control.Operation) *control.Error {
 		for _, g := range op.AllowDown {
-			if err := ids.CheckName("group name", control.Truncate(g, control.MaxSubject)); err != nil {
+			if err := ids.CheckName("group name", display.Truncate(g, control.MaxSubject)); err != nil {
 				return control.Usage("--allow-down: %v", err)
 			}
 		}
@@ -121,10 +123,8 @@ func (r *Operations) decideDrainAfterProbe(ctx context.Context, q plan.DrainRequ
 		if err != nil || d.Refused.Code != reason.UnsafeUnconfirmed && d.Waiting.Code != reason.UnsafeUnconfirmed || time.Now().After(deadline) {
 			return d, err
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, probePollInterval) {
 			return d, ctx.Err()
-		case <-time.After(probePollInterval):
 		}
 	}
 }

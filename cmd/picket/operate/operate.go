@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/ocf"
 )
 
@@ -147,10 +148,8 @@ func (r *Operations) Operate(ctx context.Context, op control.Operation) (control
 		if deadline.IsZero() { // The leader may have been lost at the end of a long attempt.
 			deadline = time.Now().Add(leaderTimeout)
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, 100*time.Millisecond) {
 			return a, err
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

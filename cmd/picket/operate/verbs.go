@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Verb defines one kind of operator command. Exactly one of Command, Run and RunHere must be set.
@@ -120,7 +121,7 @@ func (r *Operations) ForOperators(kind string) bool { return r.verbs[kind].Opera
 func Check(op control.Operation) *control.Error {
 	v := findVerb(op.Kind)
 	if v == nil {
-		return control.Usage(unknownKindFormat, control.Truncate(op.Kind, 40))
+		return control.Usage(unknownKindFormat, display.Truncate(op.Kind, 40))
 	}
 	have := map[string]string{"": "x", "text": op.Text, "address": op.Text, "node": op.Node, "group": op.Group}[v.Object]
 	switch {

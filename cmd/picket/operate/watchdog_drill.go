@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // WatchdogDrill is the kind of operation that tests a watchdog. Its command line is in package cli.
@@ -16,7 +17,7 @@ var watchdogDrill = Verb{
 	Object: "node",
 	Check: func(op control.Operation) *control.Error {
 		if op.Confirm != op.Node {
-			return control.Usage("a watchdog test resets the machine, so it requires the node's name a second time: add --confirm %s", control.Truncate(op.Node, 80))
+			return control.Usage("a watchdog test resets the machine, so it requires the node's name a second time: add --confirm %s", display.Truncate(op.Node, 80))
 		}
 		return nil
 	},

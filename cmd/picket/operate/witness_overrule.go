@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 var witnessOverrule = Verb{
@@ -19,7 +20,7 @@ var witnessOverrule = Verb{
 	Object: "node",
 	Check: func(op control.Operation) *control.Error {
 		if op.Confirm != op.Node || op.Reason == "" {
-			return control.Usage("witness overrule requires --confirm %s and --reason", control.Truncate(op.Node, 80))
+			return control.Usage("witness overrule requires --confirm %s and --reason", display.Truncate(op.Node, 80))
 		}
 		return nil
 	},
@@ -49,7 +50,7 @@ pass --lose-after.`,
 			f.StringVar(&entry, "lose-after", "0", "the log `ENTRY` after which NODE continued alone, as shown by picket status")
 			return func() (err error) {
 				if op.Loss, err = strconv.ParseUint(entry, 10, 64); err != nil {
-					return control.Usage("invalid --lose-after '%s': use the entry number that picket status shows", control.Truncate(entry, 40))
+					return control.Usage("invalid --lose-after '%s': use the entry number that picket status shows", display.Truncate(entry, 40))
 				}
 				return nil
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -176,10 +177,7 @@ func (r *Replicas) StopForShutdown(ctx context.Context) {
 	for _, rec := range r.allReconcilers() {
 		wg.Go(func() {
 			s := r.opts.Cluster.State()
-			select {
-			case <-ctx.Done():
-			case <-time.After(rec.stopDelay(s.GroupOf(rec.id))):
-			}
+			bounded.Sleep(ctx, rec.stopDelay(s.GroupOf(rec.id)))
 			rec.interruptStep()
 			rec.reconcile(ctx)
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const (
@@ -326,7 +327,7 @@ func (c *groupHistory) checkRunsNowhere(now time.Time, gap time.Duration, g Grou
 func (c *groupHistory) checkRunsOnSeveralNodes(now time.Time, gap time.Duration, g GroupSnapshot) []Finding {
 	event, since, was := reason.Reason{}, c.Twice.Since, c.Twice.Say
 	if g.Twice != "" {
-		event = reason.New(reason.ShadowTwice, "what", g.Twice, "nodes", joinNames(g.Where))
+		event = reason.New(reason.ShadowTwice, "what", g.Twice, "nodes", display.And(g.Where))
 	}
 	began, duration := c.Twice.update(now, gap, event)
 	if !began && duration == 0 {
@@ -391,16 +392,4 @@ func (j *Judge) HasTransitionOrAnomaly() bool {
 // formatMS formats a number of milliseconds as a duration, rounded to tenths of a second.
 func formatMS(ms int64) string {
 	return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
-}
-
-// joinNames formats nodes as a list in a sentence, such as "a, b and c".
-func joinNames(list []ids.Node) string {
-	out := make([]string, len(list))
-	for i, n := range list {
-		out[i] = string(n)
-	}
-	if n := len(out); n > 1 {
-		return strings.Join(out[:n-1], ", ") + " and " + out[n-1]
-	}
-	return strings.Join(out, "")
 }

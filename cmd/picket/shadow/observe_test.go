@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 var (
@@ -64,9 +65,9 @@ func TestLocateGroup(t *testing.T) {
 		g := locateGroup(gc, x.at, func(ids.Node) bool { return x.gone })
 		twice := g.Twice
 		if twice != "" {
-			twice += " on " + joinNames(g.Where)
+			twice += " on " + display.And(g.Where)
 		}
-		if joinNames(g.Real) != x.real || g.Lacks != x.lacks || twice != x.twice || g.Unknown != x.unknown {
+		if display.And(g.Real) != x.real || g.Lacks != x.lacks || twice != x.twice || g.Unknown != x.unknown {
 			t.Errorf("%s: %+v", name, g)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -82,10 +83,8 @@ func (d *Defects) Restarting(task string, run func(context.Context) error) func(
 			err = run(ctx)
 		}
 		for d.Contain(task, runOnce) != nil {
-			select {
-			case <-ctx.Done():
+			if !bounded.Sleep(ctx, defectRestartDelay) {
 				return nil
-			case <-time.After(defectRestartDelay):
 			}
 		}
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // ForecastSteps converts the steps of a forecast to their control API form.
@@ -119,10 +120,7 @@ func (d forecastLimiter) run(ctx context.Context, work func(proceed func() bool)
 	began := time.Now()
 	work(func() bool {
 		if worked := time.Since(began); worked >= forecastSlice {
-			select {
-			case <-ctx.Done():
-			case <-time.After(worked):
-			}
+			bounded.Sleep(ctx, worked)
 			began = time.Now()
 		}
 		return ctx.Err() == nil

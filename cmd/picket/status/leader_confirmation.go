@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // confirmTimeout bounds the wait for the voters to confirm the leader. It is shorter than leaderCallTimeout so
@@ -39,10 +40,8 @@ func viewWithLeaderConfirmation(ctx context.Context, voters Voters, view func(co
 		return v, false, err
 	}
 	for v.State.Index < committed { // Wait for the committed entries to reach the core.
-		select {
-		case <-confirmCtx.Done():
+		if !bounded.Sleep(confirmCtx, time.Millisecond) {
 			return v, false, nil
-		case <-time.After(time.Millisecond):
 		}
 		if v, err = view(ctx); err != nil {
 			return v, false, err

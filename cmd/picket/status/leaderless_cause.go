@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // voterProbe holds what a node without a leader knows about one voter, or about itself.
@@ -99,7 +99,7 @@ func findLeaderlessCause(self ids.Node, port int, voters []voterProbe) leaderles
 	}
 	var why, remedy []string
 	for _, f := range faults {
-		names := joinWithAnd(f.nodes)
+		names := display.And(f.nodes)
 		why = append(why, strings.ReplaceAll(f.why, "%s", names))
 		remedy = append(remedy, strings.ReplaceAll(f.remedy, "%s", names))
 	}
@@ -147,11 +147,11 @@ func localLinkCause(self ids.Node, list []plan.Condition, paths []mesh.PathStatu
 		return leaderlessCause{}
 	case unplugged:
 		return leaderlessCause{
-			why:    "no network interface of " + string(self) + " has a carrier (" + joinWithAnd(nics) + ")",
-			remedy: "check the cables and the switch ports of " + joinWithAnd(nics) + " on " + string(self),
+			why:    "no network interface of " + string(self) + " has a carrier (" + display.And(nics) + ")",
+			remedy: "check the cables and the switch ports of " + display.And(nics) + " on " + string(self),
 		}
 	}
-	return leaderlessCause{why: joinWithAnd(why), remedy: strings.Join(remedy, "; ")}
+	return leaderlessCause{why: display.And(why), remedy: strings.Join(remedy, "; ")}
 }
 
 // findFault returns what is wrong with the voter as seen from node self, or the zero value if nothing is.
@@ -159,7 +159,7 @@ func (v voterProbe) findFault(self ids.Node, port int) voterFault {
 	if f := v.report.findFault(self, port); f.why != "" || v.isSelf || v.responded {
 		return f
 	}
-	blocked, stuck := joinWithAnd(v.linksInState(mesh.TCPBlocked)), joinWithAnd(v.linksInState(mesh.TCPStuck))
+	blocked, stuck := display.And(v.linksInState(mesh.TCPBlocked)), display.And(v.linksInState(mesh.TCPStuck))
 	switch {
 	case !v.hasHeartbeats && v.startError != "":
 		return voterFault{why: "picket fails to start on %s: " + v.startError, remedy: "fix the problem on %s; the start is retried automatically every few seconds"}
@@ -306,10 +306,7 @@ func stalledElectionCause(voters []voterProbe) leaderlessCause {
 	}
 	return leaderlessCause{
 		why: fmt.Sprintf("no leader has been elected, although enough voters respond; of those that reported their Raft log (%s), %s has the latest entry, %d",
-			joinWithAnd(names), best.name, best.report.Last),
+			display.And(names), best.name, best.report.Last),
 		remedy: waitAndReadLogAdvice(best.name),
 	}
 }
-
-// joinWithAnd formats names as "a, b and c".
-func joinWithAnd(names []string) string { return headline.List(names, len(names)) }

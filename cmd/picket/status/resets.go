@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Reset records that picket has reset a machine, or has ended only its daemon.
@@ -25,7 +26,7 @@ type Reset struct {
 }
 
 func (x Reset) event(node ids.Node) control.Event {
-	why := reason.New(reason.NodeReset, "node", string(node), "cause", string(x.Cause), "why", control.Truncate(x.Why, state.MaxReason), "boot", string(x.Boot))
+	why := reason.New(reason.NodeReset, "node", string(node), "cause", string(x.Cause), "why", display.Truncate(x.Why, state.MaxReason), "boot", string(x.Boot))
 	if x.DaemonOnly {
 		why.Code = reason.DaemonEnded
 	}

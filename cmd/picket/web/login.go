@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // Login describes one login attempt. It contains no data that the browser supplied.
@@ -160,10 +161,8 @@ func (s *Site) serveAPIWhileLoggedIn(w http.ResponseWriter, r *http.Request) {
 	wg.Go(func() {
 		defer cancel()
 		for ok := true; ok; _, ok = s.authenticate(r) {
-			select {
-			case <-ctx.Done():
+			if !bounded.Sleep(ctx, loginRecheckInterval) {
 				return
-			case <-time.After(loginRecheckInterval):
 			}
 		}
 	})

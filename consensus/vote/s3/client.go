@@ -24,6 +24,7 @@ import (
 	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
 
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // rateLimitPause is the delay before a retry after status 429. Cloudflare R2 allows one write per second to an
@@ -129,10 +130,8 @@ func (c *client) sendWithRetry(ctx context.Context, method, name, body string, i
 		if !retry && (a.status < 400 || skew == c.clockSkew) {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, pause) {
 			return a, nil
-		case <-time.After(pause):
 		}
 	}
 	return a, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/ipmi"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 const (
@@ -243,7 +244,7 @@ func (s *store) write(ctx context.Context, b recordBody) error {
 		if s.confirmLastWrite() {
 			return nil
 		}
-		if !call.Sleep(ctx, readBackInterval) {
+		if !bounded.Sleep(ctx, readBackInterval) {
 			break
 		}
 	}

@@ -6,14 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"sync/atomic"
 	"time"
-	"unicode"
 
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/fencing/names"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Options identifies the cluster and the node that use a witness server. Its functions are called whenever a
@@ -111,16 +110,9 @@ func (s *store) call(ctx context.Context, req Request) (vote.StoredState, error)
 			"node can reach TCP port %d, including with large packets",
 			s.addr, err, s.addr.Port)
 	case a.Error != "":
-		return vote.StoredState{}, fmt.Errorf("%s: %.400s", s.addr, strings.Map(replaceUnprintable, a.Error))
+		return vote.StoredState{}, fmt.Errorf("%s: %.400s", s.addr, display.Line(a.Error))
 	}
 	return a.Note, nil
-}
-
-func replaceUnprintable(r rune) rune {
-	if !unicode.IsPrint(r) {
-		return '?'
-	}
-	return r
 }
 
 // sendWithReconnect sends a request over the existing connection, and retries over a new connection if there is

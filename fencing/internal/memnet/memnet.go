@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // dialTime is how long Dial takes. It gives a login a nonzero duration in virtual time.
@@ -79,10 +81,8 @@ func (n *Network) ListenPacket() net.PacketConn { return n.newSocket(false) }
 // Dial connects to the socket at addr. The type of that socket, not the network argument, determines whether
 // the result is a stream or a datagram connection. Dial fails with ECONNREFUSED if there is no such socket.
 func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	select {
-	case <-ctx.Done():
+	if !bounded.Sleep(ctx, dialTime) {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: ctx.Err()}
-	case <-time.After(dialTime):
 	}
 	if to := n.lookup(addr); to != nil {
 		client := n.newSocket(to.stream)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // minPollInterval is the shortest pause between two polls of the cluster.
@@ -34,14 +35,8 @@ func describeIfFalse(ok bool, description string) string {
 
 // sleep waits for d. If ctx is done first, it returns ctx.Err().
 func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
+	bounded.Sleep(ctx, d)
+	return ctx.Err()
 }
 
 // PollUntil calls missing until it returns "" and no error. If that takes longer than within, PollUntil returns

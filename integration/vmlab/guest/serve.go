@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/vmlab/proto"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // serveRequests announces the boot on the port at path, and then executes the lab's requests concurrently until
@@ -101,7 +102,7 @@ func handleRequest(req proto.Request) proto.Response {
 	cmd.Env = []string{"PATH=" + proto.SearchPath, "HOME=/"}
 	cmd.Stdin = bytes.NewReader(req.Stdin)
 	cmd.WaitDelay = time.Second
-	var stdout, stderr cappedBuffer
+	stdout, stderr := bounded.Head{Limit: proto.MaxOutput}, bounded.Head{Limit: proto.MaxOutput}
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if req.Detach {
 		cmd.Stdout, cmd.Stderr, cmd.Stdin = nil, nil, nil
@@ -114,7 +115,7 @@ func handleRequest(req proto.Request) proto.Response {
 		return resp
 	}
 	err := cmd.Run()
-	resp.Out, resp.Err = stdout.b.Bytes(), stderr.b.Bytes()
+	resp.Out, resp.Err = stdout.Bytes, stderr.Bytes
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
@@ -128,14 +129,4 @@ func handleRequest(req proto.Request) proto.Response {
 		return fail(err)
 	}
 	return resp
-}
-
-// A cappedBuffer keeps the first proto.MaxOutput bytes written to it and discards the rest.
-type cappedBuffer struct{ b bytes.Buffer }
-
-func (c *cappedBuffer) Write(p []byte) (int, error) {
-	if left := proto.MaxOutput - c.b.Len(); left > 0 {
-		c.b.Write(p[:min(len(p), left)])
-	}
-	return len(p), nil
 }

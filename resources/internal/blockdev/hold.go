@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/reservation"
 )
@@ -28,10 +29,8 @@ func CheckHold(ctx context.Context, name string, check func(context.Context) err
 		case !errors.Is(err, reservation.ErrUnreadable):
 			return fmt.Errorf("this node no longer has exclusive access to %s: %w", name, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, holdRetryDelay) {
 			return unsure(fmt.Errorf("cannot read the reservation of %s: %w", name, err))
-		case <-time.After(holdRetryDelay):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -65,10 +66,7 @@ func (c *check) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		default:
 			failure, successes, pause = err, 0, min(pause, startPollInterval)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		bounded.Sleep(ctx, pause)
 	}
 	if failure == nil && c.conf.Check.Rise == 1 {
 		failure = errors.New("its first probe did not finish")

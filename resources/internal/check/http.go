@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/secretfile"
 	"github.com/picket-ha/picket/resources/internal/oneshot"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
@@ -103,7 +104,7 @@ func (p httpProber) newRequest(ctx context.Context) (req *http.Request, secrets 
 	req.Header.Set("User-Agent", "picket-check")
 	for _, h := range p.Headers {
 		if h.File != "" {
-			if h.Value, err = process.ReadSecret(h.File); err != nil {
+			if h.Value, err = secretfile.ReadValue(h.File); err != nil {
 				return nil, nil, err
 			}
 			if !isHeaderValue(h.Value) {
@@ -118,7 +119,7 @@ func (p httpProber) newRequest(ctx context.Context) (req *http.Request, secrets 
 		}
 	}
 	if p.User != "" {
-		password, err := process.ReadSecret(p.PasswordFile)
+		password, err := secretfile.ReadValue(p.PasswordFile)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -145,7 +146,7 @@ func (p httpProber) newTLSConfig(host string) (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("cannot read 'cert_file': %w", err)
 		}
-		keyPEM, err := process.ReadSecret(p.KeyFile)
+		keyPEM, err := secretfile.ReadValue(p.KeyFile)
 		if err != nil {
 			return nil, err
 		}

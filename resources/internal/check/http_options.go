@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 const (
@@ -74,7 +75,7 @@ func (o *httpOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
 	case "method":
 		s, ok := e.Text(f, "method", "a method such as GET")
 		if o.Method = strings.ToUpper(s); ok && (!tokenPattern.MatchString(s) || o.Method == http.MethodConnect) {
-			e.Fail(f.Val, "write a method such as GET", "'%s' is not a valid HTTP method for a check", clusterfile.TruncateAndSanitize(s))
+			e.Fail(f.Val, "write a method such as GET", "'%s' is not a valid HTTP method for a check", clusterfile.Clip(s))
 		}
 	case "status":
 		o.Status = readStatus(e, f)
@@ -143,7 +144,7 @@ func readStatus(e *clusterfile.Entry, f clusterfile.Field) (list []statusRange) 
 	for _, s := range items {
 		r, ok := parseStatusRange(strings.TrimSpace(s))
 		if !ok {
-			e.Fail(f.Pos(), "write "+statusExample, "'%s' is not an HTTP status from 100 to 599, or an ascending range of them", clusterfile.TruncateAndSanitize(s))
+			e.Fail(f.Pos(), "write "+statusExample, "'%s' is not an HTTP status from 100 to 599, or an ascending range of them", clusterfile.Clip(s))
 			return nil
 		}
 		list = append(list, r)
@@ -222,7 +223,7 @@ func readHeaderValue(e *clusterfile.Entry, f clusterfile.Field, name string) str
 }
 
 func isHeaderValue(s string) bool {
-	return len(s) <= maxTextBytes && clusterfile.ReplaceUnprintable(s) == s
+	return len(s) <= maxTextBytes && display.Printable(s) == s
 }
 
 // hostOf returns the host in HOST or HOST:PORT.

@@ -21,7 +21,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
@@ -249,7 +249,7 @@ func FuzzReply(f *testing.F) {
 			probeHTTP(t, httpOptions{URL: "http://" + web, Headers: []header{{Name: "Authorization", File: token}}, exchange: want}, ampleTime),
 			probeTCP(t, tcpOptions{serveTCP(t, reply(text)), want}, ampleTime),
 		} {
-			if s := fmt.Sprint(err); len(s) > 400 || clusterfile.ReplaceUnprintable(s) != s || strings.Contains(s, "canary-token") {
+			if s := fmt.Sprint(err); len(s) > 400 || display.Printable(s) != s || strings.Contains(s, "canary-token") {
 				t.Errorf("got the error %q", s)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/secretfile"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -83,7 +84,7 @@ func (p loginProber) examine() error {
 
 // newConfig reads the files, so that they can be replaced at any time.
 func (p loginProber) newConfig() (*pgconn.Config, error) {
-	password, err := process.ReadSecret(p.PasswordFile)
+	password, err := secretfile.ReadValue(p.PasswordFile)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ func (x *exchange) readField(e *clusterfile.Entry, f clusterfile.Field) {
 		_, err := regexp.Compile(x.Regex)
 		if bad, ok := errors.AsType[*syntax.Error](err); ok {
 			e.Fail(f.Pos(), "correct it, or rename the key to 'expect' to match the text literally",
-				"'expect_regex' is not a valid regular expression (RE2 syntax): %s: '%s'", bad.Code, clusterfile.TruncateAndSanitize(bad.Expr))
+				"'expect_regex' is not a valid regular expression (RE2 syntax): %s: '%s'", bad.Code, clusterfile.Clip(bad.Expr))
 		}
 	}
 }
@@ -59,9 +59,9 @@ func (x *exchange) newMatcher() (m matcher, err error) {
 func (m matcher) mismatch(reply []byte) string {
 	switch {
 	case !bytes.Contains(reply, []byte(m.text)):
-		return fmt.Sprintf("does not contain %q", clusterfile.TruncateAndSanitize(strings.TrimSpace(m.text)))
+		return fmt.Sprintf("does not contain %q", clusterfile.Clip(strings.TrimSpace(m.text)))
 	case m.regex != nil && !m.regex.Match(reply):
-		return fmt.Sprintf("does not match '%s'", clusterfile.TruncateAndSanitize(m.regex.String()))
+		return fmt.Sprintf("does not match '%s'", clusterfile.Clip(m.regex.String()))
 	}
 	return ""
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -55,7 +56,7 @@ var hostNamePattern = lazyregexp.New(`^[\w.-]{1,253}$`)
 // isHost reports whether s is an IP address or a host name. A mistyped IPv4 address is neither.
 func isHost(s string) bool {
 	_, err := netip.ParseAddr(s)
-	return err == nil && clusterfile.ReplaceUnprintable(s) == s || hostNamePattern.MatchString(s) && strings.Trim(s, "0123456789.") != ""
+	return err == nil && display.Printable(s) == s || hostNamePattern.MatchString(s) && strings.Trim(s, "0123456789.") != ""
 }
 
 func isPort(s string) bool {

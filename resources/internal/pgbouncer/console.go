@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/picket-ha/picket/internal/secretfile"
 	"github.com/picket-ha/picket/resources/internal/neterr"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -71,7 +72,7 @@ func (c *console) loginConfig() (*pgconn.Config, error) {
 		return nil, err
 	}
 	conf.User, conf.MaxProtocolMessageBodyLen = c.User, maxMessageBytes
-	conf.Password, err = process.ReadSecret(c.PasswordFile)
+	conf.Password, err = secretfile.ReadValue(c.PasswordFile)
 	if err != nil {
 		return nil, err
 	}

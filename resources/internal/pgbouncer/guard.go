@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -69,7 +70,7 @@ func (g *Guard) targets(s state.State) map[target]options {
 func (g *Guard) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for sleep(ctx, pollInterval) {
+	for bounded.Sleep(ctx, pollInterval) {
 		for t, o := range g.targets(g.State()) {
 			if g.claim(t) {
 				wg.Go(func() { g.watch(ctx, t, o) })
@@ -141,7 +142,7 @@ func (g *Guard) watch(ctx context.Context, t target, o options) {
 		g.recordProblem(t, failures, err, c.withMinimum, obstacle)
 		removedFor := time.Since(configuredAt)
 		retired := removedFor > o.MaxPause && err == nil && !anyPaused || removedFor > abandonAfter
-		if retired || !sleep(ctx, pollInterval) {
+		if retired || !bounded.Sleep(ctx, pollInterval) {
 			return
 		}
 	}

@@ -145,7 +145,7 @@ func parseAddress(s string) (string, error) {
 func parseDatabase(s string) (string, error) {
 	if !plainName.MatchString(s) || s == adminDatabase {
 		return "", clusterfile.NewValueError("write a name that clients use, such as shop",
-			"'%s' is not a database that picket can pause", clusterfile.TruncateAndSanitize(s))
+			"'%s' is not a database that picket can pause", clusterfile.Clip(s))
 	}
 	return s, nil
 }

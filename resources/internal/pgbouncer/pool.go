@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 )
@@ -53,7 +54,7 @@ func (p *Pool) Start(context.Context, ids.Epoch, bool) error {
 func (p *Pool) keepResumed(ctx context.Context, c *console) {
 	defer c.close()
 	_, _ = c.resumeAll(ctx) // This is the expected end of a pause. The loop retries it.
-	for sleep(ctx, pollInterval) {
+	for bounded.Sleep(ctx, pollInterval) {
 		resumed, _ := c.resumeAll(ctx)
 		for _, database := range resumed {
 			p.node.Tell(resumedReason(p.node.Name, p.node.Group(), c.address, database, "it was paused while its group was running"))
@@ -63,16 +64,6 @@ func (p *Pool) keepResumed(ctx context.Context, c *console) {
 
 func resumedReason(self ids.Node, group ids.Group, address, database, why string) reason.Reason {
 	return reason.New(reason.PoolResumed, "node", string(self), "group", string(group), "address", address, "database", database, "why", why)
-}
-
-// sleep reports whether d has elapsed before the end of ctx.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // Monitor implements resources.Resource.

@@ -3,14 +3,13 @@ package compose
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Notification is an alert message as it is sent to one target.
@@ -59,7 +58,7 @@ type Notification struct {
 func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget, by ids.Node, clusterID string) Notification {
 	name := func(n uint64) string { return fmt.Sprintf("picket-%s-%d", clusterID, n) }
 	l := Notification{
-		Cluster:   OneLine(s.Config.Cluster),
+		Cluster:   display.Line(s.Config.Cluster),
 		ID:        name(m.ID),
 		Number:    m.ID,
 		At:        time.UnixMilli(m.At).UTC(),
@@ -76,19 +75,19 @@ func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget
 		l.Thread = name(m.Thread)
 	}
 	names := redact.NamesIn(s)
-	clean := func(text string) string { return state.RedactTargets(OneLine(names.Hide(text))) }
+	clean := func(text string) string { return state.RedactTargets(display.Line(names.Hide(text))) }
 	for _, i := range m.Items {
 		if !t.Wants(i) {
 			continue
 		}
-		i.Text, i.Action, i.Subject, i.Node = clean(i.Text), clean(i.Action), clean(i.Subject), ids.Node(OneLine(string(i.Node)))
-		i.Code, i.Parts = reason.Code(OneLine(string(i.Code))), cleanParts(i.Parts, clean)
+		i.Text, i.Action, i.Subject, i.Node = clean(i.Text), clean(i.Action), clean(i.Subject), ids.Node(display.Line(string(i.Node)))
+		i.Code, i.Parts = reason.Code(display.Line(string(i.Code))), cleanParts(i.Parts, clean)
 		i.Groups = slices.Clone(i.Groups)
 		if t.Program != nil && len(t.Groups) > 0 { // The program is run once for each group.
 			i.Groups = slices.DeleteFunc(i.Groups, func(g ids.Group) bool { return !slices.Contains(t.Groups, g) })
 		}
 		for j, g := range i.Groups {
-			i.Groups[j] = ids.Group(OneLine(string(g)))
+			i.Groups[j] = ids.Group(display.Line(string(g)))
 		}
 		l.Items = append(l.Items, i)
 		l.raiseSeverity(i)
@@ -104,21 +103,6 @@ func (l *Notification) raiseSeverity(i state.AlertItem) {
 	if i.Kind != state.AlertResolved {
 		l.Severity = max(l.Severity, i.Severity)
 	}
-}
-
-// OneLine converts s to one line of printable text, without line breaks, escape characters or controls that
-// change the text direction.
-func OneLine(s string) string {
-	s = strings.Map(func(r rune) rune {
-		switch {
-		case r == '\t' || r == '\n' || r == '\r' || r == 0x2028 || r == 0x2029:
-			return ' '
-		case unicode.IsControl(r) || unicode.Is(unicode.Cf, r) || r == unicode.ReplacementChar:
-			return '?'
-		}
-		return r
-	}, strings.ToValidUTF8(s, "?"))
-	return strings.Join(strings.Fields(s), " ")
 }
 
 // SeverityName returns the name of a severity as it appears in alerts.

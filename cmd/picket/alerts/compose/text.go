@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // maxTitleLen is the maximum length of a title, in bytes. A phone shows even less.
@@ -104,8 +105,8 @@ func (l Notification) nameCountedGroups(text string) string {
 	for _, groups := range append(sets, recovered) {
 		count := headline.Names(groups)
 		named := commonGroups(wanted, groups)
-		if len(named) > 0 && count != headline.List(groups, len(groups)) && strings.Contains(text, count) {
-			return strings.Replace(text, count, count+" (including "+OneLine(headline.List(named, 2))+")", 1)
+		if len(named) > 0 && count != display.AndMore(groups, len(groups)) && strings.Contains(text, count) {
+			return strings.Replace(text, count, count+" (including "+display.Line(display.AndMore(named, 2))+")", 1)
 		}
 	}
 	return text
@@ -264,7 +265,7 @@ func (l Notification) Body() string {
 		}
 		l.writeItem(&b, i, given)
 		if len(otherSubjects[n]) > 0 {
-			fmt.Fprintf(&b, "   also affects %s\n", headline.List(otherSubjects[n], len(otherSubjects[n])))
+			fmt.Fprintf(&b, "   also affects %s\n", display.AndMore(otherSubjects[n], len(otherSubjects[n])))
 		}
 		b.WriteString("\n")
 	}
@@ -331,6 +332,6 @@ func (l Notification) writeItem(b *strings.Builder, i state.AlertItem, given map
 	}
 	isUnnamed := func(g ids.Group) bool { return !reason.Mentions(p.Heading, string(g)) }
 	if (i.Kind == state.AlertDown || i.Kind != state.AlertFence && len(i.Groups) > 1) && slices.ContainsFunc(i.Groups, isUnnamed) {
-		fmt.Fprintf(b, "   groups: %s\n", headline.List(i.Groups, len(i.Groups)))
+		fmt.Fprintf(b, "   groups: %s\n", display.AndMore(i.Groups, len(i.Groups)))
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/secretfile"
 )
 
 // sendMail sends a notification to a single recipient, so that one wrong address cannot block delivery to the
@@ -46,7 +46,7 @@ func (s *Sender) sendMail(ctx context.Context, m *state.AlertMail, l compose.Not
 		opts = append(opts, mail.WithTLSPolicy(mail.NoTLS))
 	}
 	if m.User != "" {
-		password, err := call.ReadSecret(m.PasswordFile)
+		password, err := secretfile.ReadLine(m.PasswordFile)
 		if err != nil {
 			return nil, err
 		}

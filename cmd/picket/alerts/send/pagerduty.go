@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
-	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/secretfile"
 )
 
 // PagerDuty requires routing keys of routingKeyLength characters, and accepts summaries of up to
@@ -47,7 +47,7 @@ func pagerDutyRequests(l compose.Notification, link, routingKey string) (request
 // readRoutingKey reads an integration key from file. It checks the length because a key for PagerDuty's REST
 // API, which is shorter, is easily mistaken for one.
 func readRoutingKey(file string) (string, error) {
-	key, err := call.ReadSecret(file)
+	key, err := secretfile.ReadLine(file)
 	if key = strings.TrimSpace(key); err == nil && len(key) != routingKeyLength {
 		err = fmt.Errorf("%s contains %d characters, but it must contain an Events API v2 integration key, which has %d",
 			file, len(key), routingKeyLength)

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/secretfile"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -26,7 +26,7 @@ func (s *Sender) sendToProgram(ctx context.Context, p *state.AlertProgram, l com
 	var secrets []string
 	for _, x := range p.Params {
 		if x.File != "" {
-			secret, err := call.ReadSecret(x.File)
+			secret, err := secretfile.ReadLine(x.File)
 			if err != nil {
 				return &Failure{Why: shortenError(err.Error())}
 			}
@@ -37,7 +37,7 @@ func (s *Sender) sendToProgram(ctx context.Context, p *state.AlertProgram, l com
 	recipient := p.Recipient
 	if p.RecipientInFile {
 		var err error
-		if recipient, err = call.ReadSecret(p.Recipient); err != nil {
+		if recipient, err = secretfile.ReadLine(p.Recipient); err != nil {
 			return &Failure{Why: shortenError(err.Error())}
 		}
 		secrets = append(secrets, recipient)

@@ -7,12 +7,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/resources/process"
 )
 
@@ -93,10 +93,4 @@ func redactSecrets(secrets []string, text string) string {
 }
 
 // shortenError reduces an error text of external origin to one line of limited length.
-func shortenError(s string) string {
-	const maxLen = 300
-	if s = compose.OneLine(s); len(s) > maxLen {
-		s = strings.ToValidUTF8(s[:maxLen], "") + "..."
-	}
-	return s
-}
+func shortenError(s string) string { return display.ShortLine(s, 300) }

@@ -22,7 +22,7 @@ import (
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/secretfile"
 )
 
 // maxRetryAfter limits how long a single response from a receiver can delay alerts.
@@ -85,7 +85,7 @@ func loadWebhookReceiver(w *state.AlertWebhook) (r receiver, err error) {
 	r.format, r.header = w.Format, http.Header{}
 	rawURL := w.URL
 	if w.URLFile != "" {
-		if rawURL, err = call.ReadSecret(w.URLFile); err != nil {
+		if rawURL, err = secretfile.ReadLine(w.URLFile); err != nil {
 			return r, err
 		}
 	}
@@ -99,7 +99,7 @@ func loadWebhookReceiver(w *state.AlertWebhook) (r receiver, err error) {
 		}
 	}
 	if w.HeaderFile != "" {
-		line, err := call.ReadSecret(w.HeaderFile)
+		line, err := secretfile.ReadLine(w.HeaderFile)
 		if err != nil {
 			return r, err
 		}

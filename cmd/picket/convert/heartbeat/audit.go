@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // audit reports what was unsafe in the cluster as a whole, and how its timing and failback settings are
@@ -114,7 +115,7 @@ func (im *importer) reportMissingWitness() {
 	}
 	over := "a serial link"
 	if len(media) > 0 {
-		over = convert.JoinAnd(media)
+		over = display.And(media)
 	}
 	net := "the client network"
 	if len(service) > 0 {
@@ -161,7 +162,7 @@ func (im *importer) auditTiming() {
 	im.NoteMapped("ha.cf", 0, "", "deadtime %v becomes the failure detection time %v of 'timing: %s': %s", dead, t.Dead, t.Profile, why)
 	if customInitialDead {
 		im.NoteMapped("ha.cf", 0, "",
-			"initdead %v becomes 'heartbeat: {initial_dead: %s}'", im.cf.initdead, convert.FormatDuration(t.InitialDead))
+			"initdead %v becomes 'heartbeat: {initial_dead: %s}'", im.cf.initdead, display.Duration(t.InitialDead))
 	} else if im.cf.initdead > 0 {
 		im.NoteDropped("ha.cf", 0, "",
 			"initdead %v: the timing profile waits %v for nodes that have not been seen since startup",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // group is a line of haresources, together with any lines that were merged into it.
@@ -149,7 +150,7 @@ func (im *importer) failUnknownNode(line int, words []string) {
 	}
 	fix := "use a name from the 'node' lines of ha.cf"
 	if len(nodes) > 0 && len(nodes) <= 4 {
-		fix += ": " + convert.JoinAnd(nodes)
+		fix += ": " + display.And(nodes)
 	}
 	im.Fail("haresources", line, fix, "%s is not a node in ha.cf", printable(w))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/cmd/picket/convert/internal/words"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // scriptMail is the script that sends an email when the resources of a line start or stop.
@@ -114,7 +115,7 @@ func (im *importer) validRecipients(n mailEntry, first bool) []string {
 		im.NoteMapped("haresources", n.line, fix,
 			"%s becomes an entry in 'alerts': picket emails %s when the group has a problem and when it recovers, but "+
 				"not after a manual move",
-			scriptMail, convert.PrintableN(convert.JoinAnd(out), 200))
+			scriptMail, convert.PrintableN(display.And(out), 200))
 	}
 	return out
 }

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // allNodes is the position used for findings about the cluster as a whole.
@@ -16,7 +16,7 @@ var allNodes = position{file: "all nodes"}
 // builds the alert and chooses the timing profile.
 func (im *importer) audit() {
 	for _, l := range im.droppedByReason {
-		im.noteDropped(l.at, "", "%s: %s", convert.JoinAnd(l.settings), l.why)
+		im.noteDropped(l.at, "", "%s: %s", display.And(l.settings), l.why)
 	}
 	im.reportVirtualServers()
 	im.buildAlert()

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Limits of the cluster configuration. maxClonedChecks leaves room for the 'follow' resources, which count toward the
@@ -56,7 +57,7 @@ func (im *importer) convertCheck(g *group, n *node, c *check, dependency string)
 	}
 	switch cloned = dependency == "" && c.weight != 0 && im.clonedChecks < maxClonedChecks; {
 	case dependency != "":
-		timeout := convert.FormatDuration(serviceStartTimeout + 2*riseTime)
+		timeout := display.Duration(serviceStartTimeout + 2*riseTime)
 		schedule = append(schedule, convert.Pair{Key: "start_timeout", Value: timeout}, convert.Pair{Key: "on_fail", Value: "move"})
 		im.noteMapped(c.at, "%s may depend on %s, so it is checked last: it must pass within %s, and the group moves when it fails",
 			what, dependency, timeout)
@@ -75,7 +76,7 @@ func (im *importer) convertCheck(g *group, n *node, c *check, dependency string)
 	}
 	if riseTime > 0 && !cloned {
 		im.noteMapped(c.at, "%s must pass %d times when the group starts, which adds %s to each failover; remove 'rise' to avoid that",
-			printable(c.name), riseTime/normalizeInterval(c.interval)+1, convert.FormatDuration(riseTime))
+			printable(c.name), riseTime/normalizeInterval(c.interval)+1, display.Duration(riseTime))
 	}
 	if c.stopsKeepalived {
 		im.noteLost(c.at, "remove the commands that stop or start services, and make the script exit with status 1 when "+
@@ -105,11 +106,11 @@ func textPair(key, value string) convert.Pair {
 func (g *group) scheduleKeys(c *check) (keys []convert.Pair, riseTime time.Duration) {
 	interval := normalizeInterval(c.interval)
 	g.markCheckTimingUsed(c, "interval", interval)
-	keys = append(keys, convert.Pair{Key: "interval", Value: convert.FormatDuration(interval)})
+	keys = append(keys, convert.Pair{Key: "interval", Value: display.Duration(interval)})
 	if c.timeout > 0 || interval > defaultCheckTimeout { // By default, keepalived allows a script its whole interval.
 		timeout := min(normalizeInterval(cmp.Or(c.timeout, interval)), maxCheckTimeout)
 		g.markCheckTimingUsed(c, "timeout", timeout)
-		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(timeout)})
+		keys = append(keys, convert.Pair{Key: "timeout", Value: display.Duration(timeout)})
 	}
 	rise, fall := min(max(c.rise, 1), 1+int(maxRiseTime/interval)), min(max(c.fall, 1), state.MaxCheckStreak)
 	g.markCheckSettingUsed(c, "rise", strconv.Itoa(rise))

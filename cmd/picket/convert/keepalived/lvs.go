@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // hasVirtualServer reports whether g has the address of an LVS virtual server.
@@ -54,9 +55,9 @@ func (im *importer) reportVirtualServers() {
 		}
 		how := ""
 		if len(servers) > 0 {
-			how = " (real servers: " + convert.PrintableN(convert.JoinAnd(servers), 120)
+			how = " (real servers: " + convert.PrintableN(display.And(servers), 120)
 			if len(checkers) > 0 {
-				how += ", checked by " + convert.PrintableN(convert.JoinAnd(checkers), 80)
+				how += ", checked by " + convert.PrintableN(display.And(checkers), 80)
 			}
 			how += ")"
 		}

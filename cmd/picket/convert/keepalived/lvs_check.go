@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // The checkers of LVS decide which real servers receive traffic, not which node has the virtual IP, so they are
@@ -108,7 +109,7 @@ func convertLVSChecker(virtual, server *entry) (keys []convert.Pair, exact bool)
 	keys = append(keys, convert.Pair{Key: "precondition", Value: "true"})
 	for _, k := range [][2]string{{"delay_loop", "interval"}, {"connect_timeout", "timeout"}} {
 		if d, ok := parseSeconds(setting(k[0])); ok && d > 0 {
-			keys = append(keys, convert.Pair{Key: k[1], Value: convert.FormatDuration(min(normalizeInterval(d), maxCheckTimeout))})
+			keys = append(keys, convert.Pair{Key: k[1], Value: display.Duration(min(normalizeInterval(d), maxCheckTimeout))})
 		}
 	}
 	if retries, err := strconv.ParseUint(cmp.Or(setting("retry"), setting("nb_get_retry")), 10, 8); err == nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // mailSettings collects the email settings from the files of all nodes.
@@ -97,14 +98,14 @@ func (im *importer) buildAlert() {
 	case len(m.keywords) == 0:
 		return
 	case len(im.groups) == 0:
-		im.noteDropped(m.at, "", "%s: keepalived keeps running and sends email as before", convert.JoinAnd(m.settings))
+		im.noteDropped(m.at, "", "%s: keepalived keeps running and sends email as before", display.And(m.settings))
 		return
 	case len(m.to) == 0:
-		im.noteDropped(m.at, "", "%s: notification_email has no recipients", convert.JoinAnd(m.settings))
+		im.noteDropped(m.at, "", "%s: notification_email has no recipients", display.And(m.settings))
 		return
 	case m.alertOff && !m.alertOn:
 		im.noteDropped(m.at, "to receive email, add an entry to 'alerts' (docs/how-to/monitoring.md)",
-			"%s: smtp_alert is off, so no email alert is configured", convert.JoinAnd(m.settings))
+			"%s: smtp_alert is off, so no email alert is configured", display.And(m.settings))
 		return
 	}
 	if len(m.server) > 0 {
@@ -112,12 +113,12 @@ func (im *importer) buildAlert() {
 	}
 	if len(m.server) > 1 {
 		im.noteTodo(m.at, "make sure that every node can reach it",
-			"the files name several mail servers (%s), and the first one is used", convert.PrintableN(convert.JoinAnd(m.server), 200))
+			"the files name several mail servers (%s), and the first one is used", convert.PrintableN(display.And(m.server), 200))
 	}
 	im.addRecipients()
 	im.chooseSender()
 	if len(im.alerts.To) == 0 {
-		im.noteDropped(m.at, "", "%s: none of the recipients can be imported", convert.JoinAnd(m.settings))
+		im.noteDropped(m.at, "", "%s: none of the recipients can be imported", display.And(m.settings))
 		return
 	}
 	remark := ""
@@ -133,7 +134,7 @@ func (im *importer) buildAlert() {
 	}
 	im.NoteMapped(m.at.file, m.at.line, fix,
 		"%s: an entry in 'alerts' emails %s when a problem begins and when it is resolved%s",
-		convert.JoinAnd(m.keywords), convert.PrintableN(convert.JoinAnd(im.alerts.To), 200), remark)
+		display.And(m.keywords), convert.PrintableN(display.And(im.alerts.To), 200), remark)
 }
 
 // addRecipients adds the recipients that a cluster configuration accepts, and reports the others.
@@ -160,16 +161,16 @@ func (im *importer) addRecipients() {
 	if len(examples) > 0 {
 		im.noteDropped(m.at, "to receive email, add your own addresses to 'alerts' (docs/how-to/monitoring.md)",
 			"notification_email: addresses from keepalived's sample configuration were not imported: %s",
-			convert.PrintableN(convert.JoinAnd(examples), 200))
+			convert.PrintableN(display.And(examples), 200))
 	}
 	if len(invalid) > 0 {
 		im.noteTodo(m.at, "add it to 'alerts' in the form admin@example.org",
-			"notification_email: invalid email addresses were not imported: %s", convert.PrintableN(convert.JoinAnd(invalid), 200))
+			"notification_email: invalid email addresses were not imported: %s", convert.PrintableN(display.And(invalid), 200))
 	}
 	if len(overflow) > 0 {
 		im.noteTodo(m.at, "use a mailing list or an alias on your mail server",
 			"notification_email: picket supports at most %d recipients, so these were not imported: %s",
-			convert.MaxRecipients, convert.PrintableN(convert.JoinAnd(overflow), 200))
+			convert.MaxRecipients, convert.PrintableN(display.And(overflow), 200))
 	}
 }
 
@@ -180,7 +181,7 @@ func (im *importer) chooseSender() {
 	const own = "the sender is picket@HOSTNAME"
 	switch {
 	case len(m.from) > 1:
-		im.noteMapped(m.at, "notification_email_from has several values (%s), so %s", convert.PrintableN(convert.JoinAnd(m.from), 200), own)
+		im.noteMapped(m.at, "notification_email_from has several values (%s), so %s", convert.PrintableN(display.And(m.from), 200), own)
 	case len(m.from) == 1:
 		from := convert.MailAddress(m.from[0], false)
 		if from == "" || strings.HasSuffix(from, sampleDomain) {

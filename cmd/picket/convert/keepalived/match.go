@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // service is a set of corresponding VRRP instances, at most one on each node, that manage the same virtual IPs.
@@ -178,7 +179,7 @@ func (im *importer) reportVRRPElectionSettings(s *service) {
 	}
 	im.noteMapped(s.firstInstance(im.nodes).at,
 		"%s runs on %s: picket has no priorities, so these settings only determine the order of 'nodes', and the preferred "+
-			"node's settings determine 'failback'", printable(s.name), convert.JoinAnd(all))
+			"node's settings determine 'failback'", printable(s.name), display.And(all))
 }
 
 // auditDifferences reports the differences between the instances of a service, and their consequences.
@@ -247,7 +248,7 @@ func (im *importer) auditMissingAddresses(s *service, a, b *node) {
 		if len(list) > 0 {
 			im.noteUnsafe(s.instances[not].at, "the group has the addresses of all nodes, so check that you want all of them",
 				"%s on %s lacks %s, which %s has, so not all virtual IPs failed over",
-				printable(s.name), not.name, convert.JoinAnd(list), has.name)
+				printable(s.name), not.name, display.And(list), has.name)
 		}
 	}
 	lacks(a, b)

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // node is a machine together with its keepalived configuration.
@@ -228,7 +229,7 @@ func (im *importer) addInferredNodes() {
 	if len(others) > 0 {
 		im.noteTodo(allNodes, "if there are more nodes, import the files of all nodes as NODE=FILE",
 			"the importer assumes that the cluster has %d nodes, and that these unicast peers are their addresses on other networks: %s",
-			1+len(peers), convert.PrintableN(convert.JoinAnd(others), 200))
+			1+len(peers), convert.PrintableN(display.And(others), 200))
 	}
 	for i := range max(len(peers), 1) {
 		o := &node{name: fmt.Sprintf("node%d", i+2)}

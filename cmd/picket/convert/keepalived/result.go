@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // buildResult assembles the result of the import.
@@ -27,7 +28,7 @@ func (im *importer) buildResult() convert.Result {
 			read = append(read, n.name)
 		}
 	}
-	r.Source = "the keepalived.conf of " + convert.JoinAnd(read)
+	r.Source = "the keepalived.conf of " + display.And(read)
 	for _, i := range im.nodes[0].instances {
 		if convert.IsPlainWord(i.nic) && !slices.Contains(r.Links, i.nic) {
 			r.Links = append(r.Links, i.nic)

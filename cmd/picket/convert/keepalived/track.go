@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // groupTrack is a track of a group, together with the node and the service that specify it.
@@ -333,7 +334,7 @@ func (im *importer) convertProxy(c *check, unit string) convert.Resource {
 			"replace the resource with a health check (docs/how-to/health-checks.md)",
 		"picket will start %s, and only on the node that has the virtual IPs", unit)
 	return convert.Resource{Keys: []convert.Pair{
-		{Key: "systemd", Value: unit + ".service"}, {Key: "monitor", Value: convert.FormatDuration(normalizeInterval(c.interval))},
+		{Key: "systemd", Value: unit + ".service"}, {Key: "monitor", Value: display.Duration(normalizeInterval(c.interval))},
 	}}
 }
 

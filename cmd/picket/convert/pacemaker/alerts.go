@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // alert is an alert agent: a program that Pacemaker calls on cluster events.
@@ -74,7 +75,7 @@ func (im *importer) convertAlerts() (out [][]convert.Pair) {
 			keys = append(keys, key)
 		}
 		if d, ok := im.takeDuration(a.meta, "timeout", time.Second, 5*time.Minute); ok {
-			keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(d)})
+			keys = append(keys, convert.Pair{Key: "timeout", Value: display.Duration(d)})
 		}
 		if params := im.convertParams(a.params, a.id, "every node"); len(params.Below) > 0 {
 			keys = append(keys, params)

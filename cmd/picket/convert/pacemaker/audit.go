@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Reasons that apply to several settings.
@@ -99,7 +100,7 @@ func (im *importer) convertAlertsAndReportRest() {
 	}
 	slices.Sort(tags)
 	if len(tags) > 0 {
-		im.noteDropped(0, "", "picket has no tags, so constraints on %s were applied to each tagged resource", convert.JoinAnd(tags))
+		im.noteDropped(0, "", "picket has no tags, so constraints on %s were applied to each tagged resource", display.And(tags))
 	}
 	if len(im.units) == 0 {
 		im.noteLost(0, "import the complete output of 'cibadmin -Q', or add groups to the cluster configuration",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // inPromotableClone reports whether r is, or is part of, a promotable clone.
@@ -91,7 +92,7 @@ func (im *importer) reportReplicaDifferences() {
 			im.noteLost(clone.line, "append those nodes to the group's 'nodes', which also allows promotion there",
 				"%s no longer has a replica on %s, where it was not allowed to be promoted, because replicas run only "+
 					"on the nodes of group %s",
-				printable(clone.id), convert.JoinAnd(nodeNames(barred)), p.unit.name)
+				printable(clone.id), display.And(nodeNames(barred)), p.unit.name)
 		}
 	}
 }

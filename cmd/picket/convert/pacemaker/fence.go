@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/fencing/agent/known"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // fenceDevice is a converted fence device of one node.
@@ -166,7 +167,7 @@ func (im *importer) addDevice(d *resource) {
 	im.noteMapped(d.line,
 		"after you apply the configuration, test it on each node with 'picket fence drill NODE', "+
 			"which also proves the identity of a device that reports no UUID",
-		"%s becomes a fence device of %s", printable(d.id), convert.JoinAnd(fenced))
+		"%s becomes a fence device of %s", printable(d.id), display.And(fenced))
 	im.reportDroppedFenceOptions(d)
 }
 
@@ -310,7 +311,7 @@ func (im *importer) convertFenceAgent(d *resource, n *node, port string) []conve
 	timeout := d.params.effective("pcmk_off_timeout", "pcmk_reboot_timeout")
 	if t, ok := parseDuration(timeout.get("pcmk_off_timeout", "pcmk_reboot_timeout")); ok && t > 40*time.Second {
 		t, _ = im.takeDuration(timeout, timeout[0].name, 0, 5*time.Minute)
-		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(t), YAML: true})
+		keys = append(keys, convert.Pair{Key: "timeout", Value: display.Duration(t), YAML: true})
 	}
 	return keys
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // determineClusterNodes determines the cluster members, assigns their names in picket, and reports their attributes.
@@ -95,6 +96,6 @@ func (im *importer) addInferredNodes() {
 			names = append(names, printable(n.host))
 		}
 		im.noteTodo(0, "if there are more nodes, list all of them with --nodes node1,node2",
-			"the input has no node list, so the importer uses the nodes that it mentions: %s", convert.JoinAnd(names))
+			"the input has no node list, so the importer uses the nodes that it mentions: %s", display.And(names))
 	}
 }

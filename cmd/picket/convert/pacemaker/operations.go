@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // inheritSettings adds to each primitive the settings of its template and the parameters of its enclosing
@@ -67,7 +68,7 @@ func (im *importer) takeDuration(list pairs, name string, least, most time.Durat
 	d, ok := parseDuration(list.takeIf(isDuration, name))
 	limited := min(max(d, least), most)
 	if ok && limited != d {
-		im.reportApproximated(list.effective(name), "the nearest value that picket accepts is "+convert.FormatDuration(limited))
+		im.reportApproximated(list.effective(name), "the nearest value that picket accepts is "+display.Duration(limited))
 	}
 	return limited, ok
 }
@@ -212,7 +213,7 @@ func (im *importer) addTimeouts(r *resource, ops []op, out *convert.Resource) {
 			return cmp.Compare(y, x)
 		})
 		if d, ok := im.takeDuration(im.timeoutOptions(own[key]), "timeout", 0, time.Hour); ok {
-			addKey(out, key, convert.FormatDuration(d))
+			addKey(out, key, display.Duration(d))
 		}
 		if r.inPromotableClone() {
 			im.reportApproximated(own[key], "picket has one timeout for start and promote and one for stop and demote; the longer value is used")
@@ -242,7 +243,7 @@ func (im *importer) monitorValue(r *resource, deep bool) string {
 	case basic != nil:
 		keys = im.monitorTiming(r, *basic)
 	case len(deeper) > 0:
-		keys = []convert.Pair{{Key: "interval", Value: convert.FormatDuration(time.Minute)}}
+		keys = []convert.Pair{{Key: "interval", Value: display.Duration(time.Minute)}}
 	default:
 		return ""
 	}
@@ -259,10 +260,10 @@ func (im *importer) monitorTiming(r *resource, o op) []convert.Pair {
 		im.reportApproximated(o.pairs.effective("role"), "picket uses the same monitor settings for all roles")
 	}
 	interval, _ := im.takeDuration(o.pairs, "interval", 200*time.Millisecond, time.Hour)
-	keys := []convert.Pair{{Key: "interval", Value: convert.FormatDuration(interval)}}
+	keys := []convert.Pair{{Key: "interval", Value: display.Duration(interval)}}
 	// A stop may have to wait for a running monitor.
 	if d, ok := im.takeDuration(im.timeoutOptions(o.pairs), "timeout", 0, 30*time.Minute); ok {
-		keys = append(keys, convert.Pair{Key: "timeout", Value: convert.FormatDuration(d)})
+		keys = append(keys, convert.Pair{Key: "timeout", Value: display.Duration(d)})
 	}
 	return keys
 }
@@ -297,7 +298,7 @@ func (im *importer) restartsKeyValue(u *unit) string {
 	case window < time.Second:
 		window = state.MaxRestartWindow
 	}
-	return fmt.Sprintf("%d in %s", min(least-1, state.MaxRestarts), convert.FormatDuration(min(window, state.MaxRestartWindow)))
+	return fmt.Sprintf("%d in %s", min(least-1, state.MaxRestarts), display.Duration(min(window, state.MaxRestartWindow)))
 }
 
 // onStopFailValue returns the value of the on_stop_fail key, or "" for the default.

@@ -3,7 +3,7 @@ package pacemaker
 import (
 	"slices"
 
-	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // assignAllowedNodes determines the nodes on which each primitive may run. Its scores for the node must add up to
@@ -117,7 +117,7 @@ func (im *importer) restrictUnitsToCommonNodes() {
 			continue
 		}
 		barred := slices.DeleteFunc(slices.Clone(u.allowedNodes()), func(n *node) bool { return slices.Contains(nodes, n) })
-		who, where := convert.JoinAnd(unitNames(confined)), convert.JoinAnd(nodeNames(barred))
+		who, where := display.And(unitNames(confined)), display.And(nodeNames(barred))
 		if len(nodes) < 2 {
 			im.noteTodo(u.firstLine(), "remove those nodes from its 'nodes' if the group is not useful on its own",
 				"group %s can run on %s, where %s cannot follow it, because it would otherwise have no node to fail over to",

@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // clusterName returns the name of the cluster in the generated configuration.
@@ -59,7 +60,7 @@ func (im *importer) buildResult() convert.Result {
 	}
 	for _, p := range im.pings {
 		if p.dampen.takeIf(isDuration, "dampen"); p.damping > 0 && p.damping != r.Damping {
-			im.reportApproximated(p.dampen, "'connectivity' has one damping time for all hosts, which is "+convert.FormatDuration(r.Damping))
+			im.reportApproximated(p.dampen, "'connectivity' has one damping time for all hosts, which is "+display.Duration(r.Damping))
 		}
 	}
 	for _, n := range im.nodes {

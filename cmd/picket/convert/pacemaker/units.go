@@ -8,6 +8,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // unit is a set of primitives that run on the same node and share a run state. Each unit becomes a group of the
@@ -186,7 +187,7 @@ func (im *importer) nameUnits() {
 		switch parts := coveringIDs(u.members); {
 		case len(parts) > 1:
 			im.noteMapped(u.firstLine(), "", "%s are merged into group %s, because they always ran on the same node",
-				convert.JoinAnd(parts), u.name)
+				display.And(parts), u.name)
 		case parts[0] != u.name:
 			im.noteMapped(u.firstLine(), "", "%s becomes group %s", parts[0], u.name)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // This file guarantees that nothing in the source is ignored silently. Every attribute and every nvpair starts out
@@ -227,7 +228,7 @@ func (im *importer) reportNotes() {
 		return out
 	}
 	list := func(items []string) string {
-		return convert.JoinAnd(slices.Compact(slices.Sorted(slices.Values(items))))
+		return display.And(slices.Compact(slices.Sorted(slices.Values(items))))
 	}
 	var byOwner, bySettings []entry
 	slices.SortStableFunc(im.notes, func(a, b note) int { return a.line - b.line })

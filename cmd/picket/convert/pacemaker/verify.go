@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // This file verifies the finished groups against the original resources and constraints. It examines only the
@@ -33,7 +34,7 @@ func (im *importer) reportVerdict(line int, names []string, v verdict) {
 	report := map[convert.Grade]func(int, string, string, ...any){
 		convert.Lost: im.noteLost, convert.Todo: im.noteTodo, convert.Mapped: im.noteMapped, convert.Dropped: im.noteDropped,
 	}
-	report[v.grade](line, v.fix, "%s: %s", convert.JoinAnd(names), v.text)
+	report[v.grade](line, v.fix, "%s: %s", display.And(names), v.text)
 }
 
 // reportUnstartedResources reports every primitive that the generated configuration does not start.
@@ -221,7 +222,7 @@ func (im *importer) relationVerdict(r *relation) verdict {
 			}
 		}
 		return r.brokenVerdict("choose one of them for 'after'",
-			"%s can start before any of %s is running", a, convert.JoinAnd(coveringIDs(r.oneOf)))
+			"%s can start before any of %s is running", a, display.And(coveringIDs(r.oneOf)))
 	}
 	worst := droppedVerdict("%s is not in the cluster configuration", printable(r.b.id))
 	for _, x := range r.a.primitives() {

@@ -12,6 +12,8 @@ import (
 	"github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // A direction is one of the two attachment points of an interface or a cgroup.
@@ -155,10 +157,7 @@ func eachInterface(ctx context.Context, do func(ifindex int) error) error {
 		}
 		took := time.Since(began)
 		if busy += took; busy > unpacedTime && took > time.Millisecond {
-			select {
-			case <-time.After(min(took, unpacedTime)):
-			case <-ctx.Done():
-			}
+			bounded.Sleep(ctx, min(took, unpacedTime))
 		}
 	}
 	return first

@@ -20,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // blank holds the state of a run while this machine belongs to no cluster.
@@ -245,7 +246,7 @@ func (b *blank) joinOrWait(ctx context.Context, via netip.AddrPort, ca pki.Finge
 	pause, why := backoff(b.refusals), err.Error()
 	var re *mesh.RemoteError
 	if errors.As(err, &re) {
-		why = control.Truncate(re.Msg, 2*maxRemoteText)
+		why = display.Truncate(re.Msg, 2*maxRemoteText)
 	} else if errors.Is(err, mesh.ErrJoinUnknown) { // The full text differs each time, and would be reported each time.
 		why = mesh.ErrJoinUnknown.Error()
 	}

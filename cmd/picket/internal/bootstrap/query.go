@@ -10,11 +10,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/decide"
 	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // queryTimeout bounds one round of queries.
@@ -65,9 +65,9 @@ func describeFailure(err error, port int) (problem string, isNode bool) {
 	case re.Code == codeOtherSecret:
 		return "has a different secret: copy the same secret file to every machine", false
 	case re.Code == codeNotAccepted:
-		return "is a cluster node that does not accept the secret: " + control.Truncate(re.Msg, maxRemoteText), true
+		return "is a cluster node that does not accept the secret: " + display.Truncate(re.Msg, maxRemoteText), true
 	case re.Code == mesh.CodeBusy || re.Code == codeBadProof:
-		return "did not accept the query: " + control.Truncate(re.Msg, maxRemoteText), false
+		return "did not accept the query: " + display.Truncate(re.Msg, maxRemoteText), false
 	}
 	return "is a cluster node whose version of picket does not support bootstrap: upgrade it, or use picket join", true
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // These constants bound the work that clients can cause, because the daemon runs with real-time priority. Each connection
@@ -160,10 +161,8 @@ func (e *Endpoint) awaitVerdict(ctx context.Context, c check) verdict {
 		if v.ok || !starting && (!v.undecided || f.now >= began+maxHold) {
 			return v
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, holdPoll) {
 			return v
-		case <-time.After(holdPoll):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // sameCauseWindow is the maximum time between incidents that may have a common cause. sameIncidentWindow is the
@@ -45,7 +46,7 @@ func mergeSameIncidents(list []control.Happening) []control.Happening {
 		slices.Sort(groups[i])
 		if len(groups[i]) > 1 {
 			rest := strings.TrimPrefix(h.Text, h.Group)
-			h.Group, h.Text = "", List(groups[i], 3)+rest
+			h.Group, h.Text = "", display.AndMore(groups[i], 3)+rest
 		}
 		h.Text = seen.OmitDetails(h.Text)
 		seen = append(seen, reason.Remark("{why}", "why", h.Cause))

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // maxNamedGroups is the maximum number of groups that a headline names. More groups are only counted.
@@ -20,23 +21,7 @@ func Names[T ~string](groups []T) string {
 	if len(groups) > maxNamedGroups {
 		return fmt.Sprintf("%d groups", len(groups))
 	}
-	return List(groups, maxNamedGroups)
-}
-
-// List formats up to limit names and counts the rest, as in "a, b and 7 more". A single remaining name is
-// listed rather than counted.
-func List[T ~string](list []T, limit int) string {
-	var names []string
-	for _, n := range list {
-		names = append(names, string(n))
-	}
-	if more := len(names) - limit; more > 1 {
-		names = append(names[:limit], fmt.Sprintf("%d more", more))
-	}
-	if last := len(names) - 1; last > 0 {
-		return strings.Join(names[:last], ", ") + " and " + names[last]
-	}
-	return strings.Join(names, "")
+	return display.AndMore(groups, maxNamedGroups)
 }
 
 // describeGroups returns a sentence that gives the state of groups, such as "db and web are DOWN".

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/picket-ha/picket/internal/bounded"
 )
 
 // defaultSockets lists the paths at which the packages of BIRD and FRR create their control sockets.
@@ -93,10 +95,8 @@ func dial(ctx context.Context, path string) (net.Conn, error) {
 		if !errors.Is(err, syscall.EAGAIN) {
 			return conn, err
 		}
-		select {
-		case <-ctx.Done():
+		if !bounded.Sleep(ctx, delay) {
 			return nil, ctx.Err()
-		case <-time.After(delay):
 		}
 	}
 }

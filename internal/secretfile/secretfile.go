@@ -1,4 +1,6 @@
-package call
+// Package secretfile reads the files that hold passwords, tokens and keys. Callers read a file on every use, so that a
+// change takes effect without a restart. Errors name the file but never include its content.
+package secretfile
 
 import (
 	"bytes"
@@ -12,10 +14,8 @@ import (
 // maxSecretBytes is the size limit of a secret's file.
 const maxSecretBytes = 64 << 10
 
-// ReadSecret returns the single line in the file at path, which must be a regular file that only its owner can
-// access. Devices call it on every use, so that a changed file takes effect without a restart. Errors name the
-// file but never include its content.
-func ReadSecret(path string) (string, error) {
+// read returns the text of a regular file that only its owner can access, without the final line break.
+func read(path string) (string, error) {
 	// O_NONBLOCK prevents a named pipe without a writer from blocking the fence.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
@@ -42,10 +42,24 @@ func ReadSecret(path string) (string, error) {
 	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) {
 		return "", fmt.Errorf("password file %s is UTF-16: save it as UTF-8", path)
 	}
-	pass := strings.TrimPrefix(string(raw), "\ufeff") // some editors write a byte order mark
-	pass = strings.TrimSuffix(strings.TrimSuffix(pass, "\n"), "\r")
-	if strings.ContainsAny(pass, "\r\n") {
+	text := strings.TrimPrefix(string(raw), "\ufeff") // some editors write a byte order mark
+	return strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r"), nil
+}
+
+// ReadLine returns the only line of a file. The line may be empty, as the password of a BMC can be.
+func ReadLine(path string) (string, error) {
+	line, err := read(path)
+	if strings.ContainsAny(line, "\r\n") {
 		return "", fmt.Errorf("password file %s has more than one line: keep only the password in it", path)
 	}
-	return pass, nil
+	return line, err
+}
+
+// ReadValue returns the text of a file, which may have several lines, and can be passed to a program.
+func ReadValue(path string) (string, error) {
+	value, err := read(path)
+	if err == nil && (value == "" || strings.ContainsRune(value, 0)) {
+		return "", fmt.Errorf("password file %s is empty or contains a NUL byte", path)
+	}
+	return value, err
 }

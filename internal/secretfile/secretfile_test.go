@@ -1,4 +1,4 @@
-package call
+package secretfile
 
 import (
 	"os"
@@ -15,7 +15,7 @@ func TestLongSecret(t *testing.T) {
 		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got, err := ReadSecret(path)
+		got, err := ReadLine(path)
 		if (err == nil) != isValid || isValid && got != want {
 			t.Errorf("a file of %d bytes gives %d bytes and the error %v", size, len(got), err)
 		}

@@ -4,9 +4,11 @@
 package clusterfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 	"time"
 )
 
@@ -61,6 +63,8 @@ type Entry struct {
 	File
 	// What names the entry in messages, for example "a resource of group web".
 	What string
+	// LabelFormat turns the name of a key into that of its value in messages, as "%s of group web" does. It may be empty.
+	LabelFormat string
 	// At is the position of the entry.
 	At Position
 	// Own yields the fields that belong to the entry's kind, in file order. Iterating over it also reports any
@@ -80,6 +84,11 @@ type Entry struct {
 	Arguments func(f Field, what, example, each string) (args []string, fileArgs []int)
 	// IsLiteral reports whether the user has declared that a line which looks like a secret is none.
 	IsLiteral func(at Position) bool
+}
+
+// Label names the value of f in messages.
+func (e *Entry) Label(f Field) string {
+	return strings.Replace(cmp.Or(e.LabelFormat, "%s"), "%s", f.Name, 1)
 }
 
 // FailIfError calls Fail for err, with the fix that a *ValueError carries. It ignores a nil error.

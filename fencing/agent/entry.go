@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -12,38 +13,47 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/agent/known"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // agentNamePattern matches a valid agent name.
 var agentNamePattern = lazyregexp.New(`^fence_[a-z0-9_-]{1,60}$`)
 
+var keys = clusterfile.Keys[entryReader]{
+	{
+		Name: "agent", Default: clusterfile.Required,
+		Doc: "The name of the program in `/usr/sbin`. Install it on every node.",
+		Value: clusterfile.Custom(schema.Pattern(`^(stonith:)?(/usr/sbin/)?fence_[a-z0-9_-]+$`, "the name of a fence agent, such as fence_apc"),
+			func(_ *clusterfile.Entry, f clusterfile.Field, r *entryReader) { r.readAgentName(f) }),
+	},
+	{
+		Name: "params",
+		Doc: "The agent's parameters, which `fence_NAME -o metadata` lists. To read a secret from a file, append `_file` to the " +
+			"parameter's name.",
+		Value: clusterfile.Custom(schema.Map(nil, schema.Text, 0).OrEmpty(),
+			func(_ *clusterfile.Entry, f clusterfile.Field, r *entryReader) { r.readParams(f) }),
+	},
+	{
+		Name: "port", Default: "The machine with the node's UUID, if the agent can search by UUID",
+		Doc: "The outlet, or the name of the virtual machine.",
+		Value: clusterfile.Custom(schema.Text, func(e *clusterfile.Entry, f clusterfile.Field, r *entryReader) {
+			r.o.Port, _ = e.Text(f, "port", "what the agent controls, such as an outlet or the name of a machine")
+			r.checkPlainText(f, r.o.Port)
+		}),
+	},
+	{
+		Name: "timeout", Default: "The agent's own timeouts, plus a margin",
+		Doc: "The time allowed for one power operation, {range}. picket raises a value that is shorter than the agent's own " +
+			"timeouts.",
+		Value: clusterfile.Duration(minTimeout, maxTimeout, 0, func(r *entryReader, v time.Duration) { r.o.Timeout = v }),
+	},
+	device.IdentityKey(func(r *entryReader, v bool) { r.isTrusted = v }),
+}
+
 // readEntry parses an agent entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device.InlineSecret {
 	r := entryReader{e: e, node: node, o: Options{Node: node}, paramFields: map[string]clusterfile.Field{}}
-	trusted := false
-	for f := range e.Own {
-		switch f.Name {
-		case "agent":
-			r.readAgentName(f)
-		case "params":
-			r.readParams(f)
-		case "port":
-			r.o.Port, _ = e.Text(f, "port", "what the agent controls, such as an outlet or the name of a machine")
-			r.checkPlainText(f, r.o.Port)
-		case "timeout":
-			r.o.Timeout, r.timeoutField = e.Duration(f, "timeout", minTimeout, minTimeout, maxTimeout), f
-		case "identity":
-			s, _ := e.Text(f, "identity", "trusted")
-			if trusted = s == "trusted"; !trusted && s != "" {
-				e.Fail(
-					f.Val,
-					"write 'identity: trusted', or remove the line",
-					"invalid identity '%s': the only valid value is trusted",
-					clusterfile.Clip(s),
-				)
-			}
-		}
-	}
+	r.timeoutField = keys.Read(e, &r)["timeout"]
 	if e.Bad() || r.o.Agent == "" {
 		return device.InlineSecret{}
 	}
@@ -53,9 +63,9 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device
 	}
 	r.checkAgainstMetadata()
 	r.extendTimeoutForAgent()
-	r.warnIfOffProofIsWeak(trusted)
+	r.warnIfOffProofIsWeak()
 	d.Other = state.NewOther(kindName, r.o)
-	d.Other.Trusted, d.Other.Timeout = trusted, r.o.Timeout
+	d.Other.Trusted, d.Other.Timeout = r.isTrusted, r.o.Timeout
 	if len(r.inlineSecrets) == 0 {
 		return device.InlineSecret{}
 	}
@@ -69,6 +79,7 @@ type entryReader struct {
 	e               *clusterfile.Entry
 	node            ids.Node
 	o               Options
+	isTrusted       bool
 	agentField      clusterfile.Field // the 'agent' key
 	timeoutField    clusterfile.Field
 	paramFields     map[string]clusterfile.Field // the parameters, by their current names
@@ -248,7 +259,7 @@ func (r *entryReader) extendTimeoutForAgent() {
 
 // warnIfOffProofIsWeak warns if the agent's "off" status cannot confirm fencing, does so only after a delay, or
 // relies on a trusted identity.
-func (r *entryReader) warnIfOffProofIsWeak(trusted bool) {
+func (r *entryReader) warnIfOffProofIsWeak() {
 	if better := known.Better[r.o.Agent]; better != "" {
 		r.e.Warn(r.agentField.Pos(), "use "+better+" instead (see docs/reference/fence-devices.md)",
 			"%s cannot distinguish a machine that is suspended or running on another host from one that is off, "+
@@ -260,7 +271,7 @@ func (r *entryReader) warnIfOffProofIsWeak(trusted bool) {
 	}
 	method := known.Finds[r.o.Agent]
 	switch {
-	case trusted:
+	case r.isTrusted:
 		r.e.Warn(r.e.At, "remove 'identity', and prove the identity with 'picket fence drill' instead",
 			"the identity of %s is trusted, not verified", r.e.What)
 	case method == known.ByUUID && r.o.Port != "":

@@ -16,7 +16,7 @@ const kindName = "agent"
 var Kind = device.Kind{
 	Name:  kindName,
 	ID:    kindName,
-	Keys:  []string{"params", "port", "identity", "timeout"},
+	Keys:  keys.Specs(),
 	Read:  readEntry,
 	About: func(d state.FenceDevice) device.Info { return deviceInfo(decodeOptions(d)) },
 	New: func(d state.FenceDevice, use device.Params) device.Device {

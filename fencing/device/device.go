@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // Kind describes one kind of fence device, such as IPMI or libvirt.
@@ -20,8 +21,8 @@ type Kind struct {
 	// Name is the configuration key that selects this kind in an entry of a fence list. ID is the prefix of the
 	// IDs of such devices.
 	Name, ID string
-	// Keys lists the other keys that an entry of this kind may have.
-	Keys []string
+	// Keys describes the keys of this kind, of which the first is Name. It includes [IdentityKey], but not "level".
+	Keys clusterfile.Specs
 	// Read parses one entry of a node's fence list into d and reports any errors through e. It returns the
 	// secrets that the entry contains inline, if any.
 	Read func(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) InlineSecret
@@ -29,6 +30,23 @@ type Kind struct {
 	About func(d state.FenceDevice) Info
 	// New creates a device. It does not open any file or connection.
 	New func(d state.FenceDevice, use Params) Device
+}
+
+// IdentityKey returns the key "identity", which every kind has. set receives whether the identity is trusted.
+func IdentityKey[T any](set func(*T, bool)) clusterfile.Key[T] {
+	return clusterfile.Key[T]{
+		Name: "identity", Default: "Not set; picket [verifies the identity](../how-to/fencing.md#verify-the-device-identity) itself",
+		Doc: "`trusted` declares that this device controls this node, even if it reports another UUID. Set it only after you " +
+			"have seen the device power off the correct machine.",
+		Value: clusterfile.Custom(schema.EnumOrBlank("trusted"), func(e *clusterfile.Entry, f clusterfile.Field, r *T) {
+			s, _ := e.Text(f, "identity", "trusted")
+			if s != "trusted" && s != "" {
+				e.Fail(f.Pos(), "write 'identity: trusted', or remove the line to verify the identity",
+					"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
+			}
+			set(r, s == "trusted")
+		}),
+	}
 }
 
 // InlineSecret is a password that is written directly in the cluster configuration and could be moved to a

@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // Address is the host and port of a server.
@@ -64,25 +65,42 @@ func ParseAddress(s string, port uint16) (Address, error) {
 	return a, nil
 }
 
-// Keys lists the configuration keys that [Trust.ParseField] handles.
-var Keys = []string{"ca_file", "fingerprint", "insecure"}
+// Keys returns the keys that all devices with an HTTPS API have. trust and timeout select the fields that they set.
+func Keys[T any](trust func(*T) *Trust, timeout func(*T) *time.Duration) clusterfile.Keys[T] {
+	return clusterfile.Keys[T]{
+		{
+			Name:  "fingerprint",
+			Doc:   "The SHA-256 fingerprint of the server's certificate, or a list of fingerprints.",
+			Value: clusterfile.Custom(schema.Texts(0, 0), func(e *clusterfile.Entry, f clusterfile.Field, r *T) { trust(r).readFingerprints(e, f) }),
+		},
+		{
+			Name: "ca_file", Default: "The system's certificates",
+			Doc: "A PEM file with the CA certificates to trust. It cannot be combined with `fingerprint`.",
+			Value: clusterfile.Custom(schema.Path, func(e *clusterfile.Entry, f clusterfile.Field, r *T) {
+				trust(r).CAFile = ReadFilePath(e, f, "a file of PEM certificates, such as /etc/picket/bmc-ca.pem")
+			}),
+		},
+		{
+			Name: "insecure",
+			Doc: "`true` disables certificate verification. An attacker on the network path can then read the password and report a " +
+				"running machine as off.",
+			Value: clusterfile.Bool(false, func(r *T, v bool) { trust(r).Insecure = v }),
+		},
+		{
+			Name: "timeout", Default: "`15s`",
+			Doc:   "The time allowed for one power operation, {range}.",
+			Value: clusterfile.Duration(15*time.Second, 5*time.Minute, 0, func(r *T, v time.Duration) { *timeout(r) = v }),
+		},
+	}
+}
 
-// ParseField parses f into t if f is one of [Keys].
-func (t *Trust) ParseField(e *clusterfile.Entry, f clusterfile.Field) {
-	switch f.Name {
-	case "ca_file":
-		t.CAFile = ReadFilePath(e, f, "a file of PEM certificates, such as /etc/picket/bmc-ca.pem")
-	case "fingerprint":
-		for _, s := range e.Texts(f, "fingerprint", "the SHA-256 fingerprint of the device's certificate, or a list of fingerprints",
-			"a fingerprint") {
-			p, err := ParseFingerprint(s)
-			e.FailIfError(f.Pos(), err)
-			if err == nil {
-				t.Fingerprints = append(t.Fingerprints, p)
-			}
+func (t *Trust) readFingerprints(e *clusterfile.Entry, f clusterfile.Field) {
+	for _, s := range e.Texts(f, "fingerprint", "the SHA-256 fingerprint of the device's certificate, or a list of fingerprints", "a fingerprint") {
+		p, err := ParseFingerprint(s)
+		e.FailIfError(f.Pos(), err)
+		if err == nil {
+			t.Fingerprints = append(t.Fingerprints, p)
 		}
-	case "insecure":
-		t.Insecure = e.Bool(f, "insecure")
 	}
 }
 
@@ -114,22 +132,6 @@ func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) str
 		return ""
 	}
 	return filepath.Clean(s)
-}
-
-// ReadIdentityTrusted parses the 'identity' key and reports whether its value is "trusted".
-func ReadIdentityTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
-	s, _ := e.Text(f, "identity", "trusted")
-	if s != "trusted" && s != "" {
-		e.Fail(f.Pos(), "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
-			"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
-	}
-	return s == "trusted"
-}
-
-// ReadTimeout parses the time limit for one power operation, and returns 0 if none is given. It rejects values
-// below 15 s, because a limit shorter than the usual one is of no use, and values above 5 minutes.
-func ReadTimeout(e *clusterfile.Entry, f clusterfile.Field) time.Duration {
-	return e.Duration(f, "timeout", 0, 15*time.Second, 5*time.Minute)
 }
 
 // sha256HexPattern matches a SHA-256 sum in lowercase hex.

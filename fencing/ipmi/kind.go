@@ -8,13 +8,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // Kind is the kind of fence device that controls a BMC through IPMI.
 var Kind = device.Kind{
 	Name: "ipmitool",
 	ID:   "ipmi",
-	Keys: []string{"identity"},
+	Keys: keys.Specs(),
 	Read: readEntry,
 	About: func(d state.FenceDevice) device.Info {
 		is := device.Info{Host: d.IPMI.Host, Port: d.IPMI.Port, PasswordEnv: d.IPMI.PasswordEnv}
@@ -26,22 +27,25 @@ var Kind = device.Kind{
 	New: func(d state.FenceDevice, use device.Params) device.Device { return New(*d.IPMI, use) },
 }
 
+// entry holds the keys of an ipmitool entry.
+type entry struct{ isTrusted bool }
+
+var keys = clusterfile.Keys[entry]{
+	{
+		Name: "ipmitool", Default: clusterfile.Required,
+		Doc:   "An IPMI BMC, given by the options of ipmitool: `-I lanplus -H HOST -U USER -f PASSWORD_FILE`.",
+		Value: clusterfile.Deferred[entry](schema.Pattern(`-H`, "options such as -I lanplus -H 10.20.30.101 -U picket -f /etc/picket/node1.bmc")),
+	},
+	device.IdentityKey(func(r *entry, v bool) { r.isTrusted = v }),
+}
+
 // readEntry parses an ipmitool entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in device.InlineSecret) {
-	trusted := false
-	for f := range e.Own {
-		switch f.Name {
-		case "ipmitool":
-			d.IPMI, in = readOptions(e, node, f)
-		case "identity":
-			s, _ := e.Text(f, "identity", "trusted")
-			if trusted = s == "trusted"; !trusted && s != "" {
-				e.Fail(f.Val, "write 'identity: trusted', or remove the line to verify the identity by the BMC's GUID",
-					"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
-			}
-		}
+	var r entry
+	if f, ok := keys.Read(e, &r)["ipmitool"]; ok {
+		d.IPMI, in = readOptions(e, node, f)
 	}
-	if !e.Bad() && d.IPMI != nil && trusted {
+	if !e.Bad() && d.IPMI != nil && r.isTrusted {
 		d.IPMI.TrustIdentity = true
 		e.Warn(e.At, "use this setting only if the BMC reports a GUID that differs from the machine's UUID",
 			"the identity of %s is trusted, not verified", e.What)

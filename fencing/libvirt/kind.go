@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // Options is the configuration of a libvirt device, as stored in the Raft log.
@@ -33,7 +34,7 @@ const maxTextLength = 1000
 var Kind = device.Kind{
 	Name: "libvirt",
 	ID:   "libvirt",
-	Keys: []string{"port", "identity"},
+	Keys: keys.Specs(),
 	Read: readEntry,
 	About: func(d state.FenceDevice) device.Info {
 		o := decodeOptions(d)
@@ -101,26 +102,39 @@ func (d *Device) CheckPassword() (err error) {
 	return nil
 }
 
+// entry holds the keys of a libvirt entry.
+type entry struct {
+	Options
+	isTrusted bool
+}
+
+var keys = clusterfile.Keys[entry]{
+	{
+		Name: "libvirt", Default: clusterfile.Required,
+		Doc: "The URI of the host that runs this node's virtual machine, as for `virsh -c`.",
+		Value: clusterfile.Custom(schema.Pattern(`:/`, "a URI such as qemu+tls://HOST/system"),
+			func(e *clusterfile.Entry, f clusterfile.Field, r *entry) { r.URI = readURI(e, f) }),
+	},
+	{
+		Name: "port", Default: "Found by the node's UUID",
+		Doc: "The name or UUID of the virtual machine.",
+		Value: clusterfile.Custom(schema.Text, func(e *clusterfile.Entry, f clusterfile.Field, r *entry) {
+			const example = "the machine's name or UUID, as shown by virsh list"
+			s, ok := e.Text(f, "port", example)
+			r.Domain = s
+			if ok && (s == "" || len(s) > maxTextLength) {
+				e.Fail(f.Val, "write "+example, "port does not specify a machine")
+			}
+		}),
+	},
+	device.IdentityKey(func(r *entry, v bool) { r.isTrusted = v }),
+}
+
 // readEntry parses a libvirt entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
-	o, trusted := Options{Node: node}, false
-	for f := range e.Own {
-		switch f.Name {
-		case "libvirt":
-			o.URI = readURI(e, f)
-		case "port":
-			s, ok := e.Text(f, "port", "the machine's name or UUID, as shown by virsh list")
-			if o.Domain = s; ok && (s == "" || len(s) > maxTextLength) {
-				e.Fail(f.Val, "write the machine's name or UUID, as shown by virsh list", "port does not specify a machine")
-			}
-		case "identity":
-			s, _ := e.Text(f, "identity", "trusted")
-			if trusted = s == "trusted"; !trusted && s != "" {
-				e.Fail(f.Val, "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
-					"invalid identity '%s': the only valid value is trusted", clip(s))
-			}
-		}
-	}
+	r := entry{Options: Options{Node: node}}
+	keys.Read(e, &r)
+	o, trusted := r.Options, r.isTrusted
 	if e.Bad() || o.URI == "" {
 		return none
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/https"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // Options is the configuration of a Proxmox device, as stored in the Raft log.
@@ -42,7 +43,7 @@ const (
 var Kind = device.Kind{
 	Name: kindName,
 	ID:   kindName,
-	Keys: append([]string{"token", "token_file", "port", "identity", "timeout"}, https.Keys...),
+	Keys: keys.Specs(),
 	Read: readEntry,
 	About: func(d state.FenceDevice) device.Info {
 		o := decodeOptions(d)
@@ -72,37 +73,57 @@ func decodeOptions(d state.FenceDevice) (o Options) {
 // tokenIDPattern matches the ID of an API token, USER@REALM!NAME.
 var tokenIDPattern = lazyregexp.New(`^[^\s:/!@=]+(@[^\s:/!@=]+)+![A-Za-z][A-Za-z0-9._-]+$`)
 
-// readEntry parses a proxmox entry of the cluster configuration into d. It implements Kind.Read.
-func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
-	o := Options{For: node}
-	hasKind, trusted, timeout := false, false, time.Duration(0)
-	for f := range e.Own {
-		switch f.Name {
-		case kindName:
-			hasKind = true
-			o.Servers = readServers(e, f)
-		case "token":
-			o.Token, _ = e.Text(f, "token", "the ID of an API token, such as picket@pve!fence")
-			if o.Token != "" && !tokenIDPattern.MatchString(o.Token) {
+// entry holds the keys of a proxmox entry.
+type entry struct {
+	Options
+	isTrusted bool
+	timeout   time.Duration
+}
+
+var keys = append(clusterfile.Keys[entry]{
+	{
+		Name: "proxmox", Default: clusterfile.Required,
+		Doc: "The URLs of 1 to 8 hosts of the Proxmox cluster. Any host can control any virtual machine. The default port is " +
+			"8006.",
+		Value: clusterfile.Custom(schema.Texts(0, 0), func(e *clusterfile.Entry, f clusterfile.Field, r *entry) { r.Servers = readServers(e, f) }),
+	},
+	{
+		Name: "token", Default: clusterfile.Required,
+		Doc: "The ID of an API token.",
+		Value: clusterfile.Custom(schema.Pattern(`@.+!`, "USER@REALM!NAME, such as picket@pve!fence"), func(e *clusterfile.Entry, f clusterfile.Field, r *entry) {
+			r.Token, _ = e.Text(f, "token", "the ID of an API token, such as picket@pve!fence")
+			if r.Token != "" && !tokenIDPattern.MatchString(r.Token) {
 				e.Fail(f.Pos(), "write USER@REALM!NAME, such as picket@pve!fence, and store the secret in the token_file",
 					"token is not a valid API token ID")
 			}
-		case "token_file":
-			o.TokenFile = https.ReadFilePath(e, f, "a file with the token's secret, such as /etc/picket/pve.token")
-		case "port":
-			o.VM, _ = e.Text(f, "port", "the number of the virtual machine, such as 101")
-			if o.VM != "" && !vmidPattern.MatchString(o.VM) {
-				e.Fail(f.Pos(), "write the number of the virtual machine, such as 101", "port is '%s', but must be the virtual machine's VMID",
-					clusterfile.Clip(o.VM))
+		}),
+	},
+	{
+		Name: "token_file", Default: clusterfile.Required,
+		Doc: "A file that contains the token's secret.",
+		Value: clusterfile.Custom(schema.Path, func(e *clusterfile.Entry, f clusterfile.Field, r *entry) {
+			r.TokenFile = https.ReadFilePath(e, f, "a file with the token's secret, such as /etc/picket/pve.token")
+		}),
+	},
+	{
+		Name: "port", Default: "Found by the node's UUID, if the token can see at most 64 machines",
+		Doc: "The VMID of the virtual machine.",
+		Value: clusterfile.Custom(schema.Text, func(e *clusterfile.Entry, f clusterfile.Field, r *entry) {
+			const example = "the number of the virtual machine, such as 101"
+			r.VM, _ = e.Text(f, "port", example)
+			if r.VM != "" && !vmidPattern.MatchString(r.VM) {
+				e.Fail(f.Pos(), "write "+example, "port is '%s', but must be the virtual machine's VMID", clusterfile.Clip(r.VM))
 			}
-		case "identity":
-			trusted = https.ReadIdentityTrusted(e, f)
-		case "timeout":
-			timeout = https.ReadTimeout(e, f)
-		default:
-			o.Trust.ParseField(e, f)
-		}
-	}
+		}),
+	},
+	device.IdentityKey(func(r *entry, v bool) { r.isTrusted = v }),
+}, https.Keys(func(r *entry) *https.Trust { return &r.Trust }, func(r *entry) *time.Duration { return &r.timeout })...)
+
+// readEntry parses a proxmox entry of the cluster configuration into d. It implements Kind.Read.
+func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
+	r := entry{Options: Options{For: node}}
+	_, hasKind := keys.Read(e, &r)[kindName]
+	o, trusted := r.Options, r.isTrusted
 	if !hasKind || e.Bad() {
 		return none
 	}
@@ -121,7 +142,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 			"the identity of %s is trusted, not verified", e.What)
 	}
 	d.Other = state.NewOther(kindName, o)
-	d.Other.Trusted, d.Other.Timeout = trusted, timeout
+	d.Other.Trusted, d.Other.Timeout = trusted, r.timeout
 	return none
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/https"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // Options is the configuration of a Redfish device, as stored in the Raft log.
@@ -34,7 +35,7 @@ const kindName = "redfish"
 var Kind = device.Kind{
 	Name: kindName,
 	ID:   kindName,
-	Keys: append([]string{"user", "password_file", "port", "identity", "timeout"}, https.Keys...),
+	Keys: keys.Specs(),
 	Read: readEntry,
 	About: func(d state.FenceDevice) device.Info {
 		o := decodeOptions(d)
@@ -61,36 +62,56 @@ func decodeOptions(d state.FenceDevice) (o Options) {
 	return o
 }
 
-// readEntry parses a redfish entry of the cluster configuration into d. It implements Kind.Read.
-func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
-	var o Options
-	hasKind, trusted, timeout := false, false, time.Duration(0)
-	for f := range e.Own {
-		switch f.Name {
-		case kindName:
-			hasKind = true
+// entry holds the keys of a redfish entry.
+type entry struct {
+	Options
+	node      ids.Node
+	isTrusted bool
+	timeout   time.Duration
+}
+
+var keys = append(clusterfile.Keys[entry]{
+	{
+		Name: "redfish", Default: clusterfile.Required,
+		Doc: "The BMC's URL, which must use HTTPS. The default port is 443.",
+		Value: clusterfile.Custom(schema.Text, func(e *clusterfile.Entry, f clusterfile.Field, r *entry) {
 			if s, ok := e.Text(f, kindName, "the address of the BMC, such as https://10.20.30.101"); ok {
 				a, err := https.ParseAddress(s, 443)
 				e.FailIfError(f.Pos(), err)
-				o.Address = a
+				r.Address = a
 			}
-		case "user":
-			o.User, _ = e.Text(f, "user", "the name of an account that may control power")
-			if strings.Contains(o.User, ":") { // in basic authentication, a colon ends the user name
+		}),
+	},
+	{
+		Name: "user", Default: clusterfile.Required,
+		Doc: "An account that can control power (the role *Operator*).",
+		Value: clusterfile.Custom(schema.Text, func(e *clusterfile.Entry, f clusterfile.Field, r *entry) {
+			r.User, _ = e.Text(f, "user", "the name of an account that may control power")
+			if strings.Contains(r.User, ":") { // in basic authentication, a colon ends the user name
 				e.Fail(f.Pos(), "use an account whose name has no colon", "user has a colon in its name")
 			}
-		case "password_file":
-			o.PasswordFile = https.ReadFilePath(e, f, "a file with the password, such as /etc/picket/"+string(node)+".bmc")
-		case "port":
-			o.System, _ = e.Text(f, "port", "the ID of one of the BMC's systems, such as System.Embedded.1")
-		case "identity":
-			trusted = https.ReadIdentityTrusted(e, f)
-		case "timeout":
-			timeout = https.ReadTimeout(e, f)
-		default:
-			o.Trust.ParseField(e, f)
-		}
-	}
+		}),
+	},
+	{
+		Name: "password_file", Default: clusterfile.Required,
+		Doc: "A file that contains the account's password.",
+		Value: clusterfile.Custom(schema.Path, func(e *clusterfile.Entry, f clusterfile.Field, r *entry) {
+			r.PasswordFile = https.ReadFilePath(e, f, "a file with the password, such as /etc/picket/"+string(r.node)+".bmc")
+		}),
+	},
+	{
+		Name: "port", Default: "The only system, or the one with the node's UUID",
+		Doc:   "The ID of the system, if the BMC manages several.",
+		Value: clusterfile.Text("the ID of one of the BMC's systems, such as System.Embedded.1", func(r *entry, v string) { r.System = v }),
+	},
+	device.IdentityKey(func(r *entry, v bool) { r.isTrusted = v }),
+}, https.Keys(func(r *entry) *https.Trust { return &r.Trust }, func(r *entry) *time.Duration { return &r.timeout })...)
+
+// readEntry parses a redfish entry of the cluster configuration into d. It implements Kind.Read.
+func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
+	r := entry{node: node}
+	_, hasKind := keys.Read(e, &r)[kindName]
+	o, trusted := r.Options, r.isTrusted
 	if !hasKind || e.Bad() {
 		return none
 	}
@@ -105,7 +126,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 			"the identity of %s is trusted, not verified", e.What)
 	}
 	d.Other = state.NewOther(kindName, o)
-	d.Other.Trusted, d.Other.Timeout = trusted, timeout
+	d.Other.Trusted, d.Other.Timeout = trusted, r.timeout
 	return none
 }
 

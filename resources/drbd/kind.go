@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/drbdtool"
 	"github.com/picket-ha/picket/resources/kind"
@@ -19,7 +20,8 @@ import (
 // Kind describes the drbd resource type.
 var Kind = kind.Kind{
 	Name:      "drbd",
-	Read:      parseConfigEntry,
+	Keys:      keys.Specs(),
+	Read:      func(e *clusterfile.Entry, c *state.ResourceConfig) { keys.Read(e, c) },
 	Programs:  true,
 	Adjusts:   true,
 	Detaches:  true,
@@ -52,24 +54,29 @@ var (
 	reservedNamePattern = lazyregexp.New(`^(all|minor-[0-9]+)$`)
 )
 
-// parseConfigEntry implements kind.Kind.Read.
-func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
-	for f := range e.Own {
-		name, ok := e.Text(f, "drbd", "the name of a DRBD resource, such as r0")
-		if !ok {
-			continue
-		}
-		if !namePattern.MatchString(name) || reservedNamePattern.MatchString(name) {
-			e.Fail(f.Val, "use the name that follows 'resource' in the file in /etc/drbd.d, such as r0", "%.70q is not the name of a "+
-				"single DRBD resource", name)
-		}
-		if res.Monitor != 0 && res.Monitor != monitorInterval {
-			e.Warn(e.At, "remove the interval from 'monitor'",
-				"the monitor interval of %s is ignored, because picket checks a DRBD resource every %v and whenever DRBD reports a change",
-				resourceID(name), monitorInterval)
-		}
-		res.ID, res.Copies, res.Monitor = resourceID(name), state.Promoted, monitorInterval
-		res.Other = state.NewOther("drbd", options{name})
-		res.Other.Claims = []state.Claim{state.DRBDClaim(name)}
+var keys = clusterfile.Keys[state.ResourceConfig]{
+	{
+		Name: "drbd", Default: clusterfile.Required,
+		Doc:   "The name of a DRBD resource, which is promoted on the active node.",
+		Value: clusterfile.Custom(schema.Text, readName),
+	},
+}
+
+func readName(e *clusterfile.Entry, f clusterfile.Field, res *state.ResourceConfig) {
+	name, ok := e.Text(f, "drbd", "the name of a DRBD resource, such as r0")
+	if !ok {
+		return
 	}
+	if !namePattern.MatchString(name) || reservedNamePattern.MatchString(name) {
+		e.Fail(f.Val, "use the name that follows 'resource' in the file in /etc/drbd.d, such as r0", "%.70q is not the name of a "+
+			"single DRBD resource", name)
+	}
+	if res.Monitor != 0 && res.Monitor != monitorInterval {
+		e.Warn(e.At, "remove the interval from 'monitor'",
+			"the monitor interval of %s is ignored, because picket checks a DRBD resource every %v and whenever DRBD reports a change",
+			resourceID(name), monitorInterval)
+	}
+	res.ID, res.Copies, res.Monitor = resourceID(name), state.Promoted, monitorInterval
+	res.Other = state.NewOther("drbd", options{name})
+	res.Other.Claims = []state.Claim{state.DRBDClaim(name)}
 }

@@ -1,11 +1,9 @@
 package filesystem
 
 import (
-	"cmp"
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -18,7 +16,7 @@ import (
 // Kind describes the "filesystem" resource kind.
 var Kind = kind.Kind{
 	Name:      "filesystem",
-	Keys:      []string{"device", "type", "options", "fsck", "device_wait", "reserve"},
+	Keys:      keys.Specs(),
 	Read:      parseEntry,
 	CheckAll:  checkConflicts,
 	Running:   isMounted,
@@ -60,43 +58,9 @@ var Kind = kind.Kind{
 // parseEntry parses and validates a file system entry of the cluster configuration.
 func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var fs state.FilesystemResource
-	var fsck, reserve clusterfile.Position
-	readText := func(f clusterfile.Field, into *string, example string, check func(string) error) {
-		s, ok := e.Text(f, f.Name, example)
-		if !ok {
-			return
-		}
-		s = cleanPath(s)
-		if err := check(s); err != nil {
-			text, fix, _ := strings.Cut(err.Error(), ": ")
-			e.Fail(f.Val, cmp.Or(suggestPath(f.Name, s, check), fix), "%s", text)
-		}
-		*into = s
-	}
-	for f := range e.Own {
-		switch f.Name {
-		case "filesystem":
-			readText(f, &fs.Mount, "the mount point, such as /webdata", CheckMount)
-		case "device":
-			readText(f, &fs.Device, "the block device, such as /dev/vdb or UUID=...", CheckDevice)
-		case "type":
-			readText(f, &fs.Type, "the file system type, such as ext4", CheckType)
-		case "options":
-			readText(f, &fs.Options, "the options of mount(8), such as noatime,nodev", func(s string) error {
-				_, _, err := ParseOptions(s)
-				return err
-			})
-		case "fsck":
-			readText(f, &fs.Fsck, "off or preen", func(string) error { return nil })
-			fsck = f.Pos()
-		case "device_wait":
-			fs.DeviceWait = e.Duration(f, "device_wait", DefaultDeviceWait, 100*time.Millisecond, 10*time.Minute)
-		case "reserve":
-			fs.Reserve, reserve = e.Bool(f, "reserve"), f.Pos()
-		}
-	}
+	fields := keys.Read(e, &fs)
 	if fs.Fsck != "" && fs.Type != "" {
-		e.FailIfError(fsck, CheckFsck(fs.Fsck, fs.Type))
+		e.FailIfError(fields["fsck"].Pos(), CheckFsck(fs.Fsck, fs.Type))
 	}
 	if fs.Fsck == FsckOff {
 		fs.Fsck = ""
@@ -108,7 +72,7 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		e.FailIfError(e.At, CheckSource(fs.Device, fs.Type))
 	}
 	if fs.Reserve {
-		e.FailIfError(reserve, CheckReserve(fs.Device, fs.Type))
+		e.FailIfError(fields["reserve"].Pos(), CheckReserve(fs.Device, fs.Type))
 	}
 	if fs.Device == "" && !e.Unsure {
 		e.Fail(e.At, "add the block device, such as 'device: /dev/vdb'", "the file system %s has no device", fs.Mount)

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/script"
@@ -19,7 +20,7 @@ import (
 // Kind describes the follow resource type.
 var Kind = kind.Kind{
 	Name: "follow",
-	Keys: []string{"args", "expect", "ca"},
+	Keys: keys.Specs(),
 	Read: parseConfigEntry,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		f := &Follower{id: c.ID, node: on}
@@ -50,34 +51,54 @@ const (
 	secretAdvice  = "write a script in /etc/picket/scripts that reads the secret from a file with mode 0600, and set 'follow' to that script"
 )
 
+var keys = clusterfile.Keys[options]{
+	{
+		Name: "follow", Default: clusterfile.Required,
+		Doc: "An `http://` or `https://` URL, or a script in one of the directories that [`script`](#script) allows. The check " +
+			"succeeds on HTTP status 200 or exit code 0. picket sends a GET request, and does not use proxies, redirects or " +
+			"authentication.",
+		Value: clusterfile.Custom(schema.Pattern(schema.URLSyntax+`|^/`, "an http:// or https:// URL, or the path of a script"), readTarget),
+	},
+	{
+		Name: "args",
+		Doc:  "Up to 32 arguments for the script. Write `{file: PATH}` for a [secret](../security.md#secrets).",
+		Value: clusterfile.Custom(schema.Arguments(0), func(e *clusterfile.Entry, f clusterfile.Field, r *options) {
+			r.Args, r.FileArgs = e.Arguments(f, "args of "+e.What, "[6379], the script's arguments", "an argument of "+e.What)
+		}),
+	},
+	{
+		Name: "expect",
+		Doc: "Text that the response body or the script's output must also contain. picket searches the first 16 KiB of a body, " +
+			"or the last 16 KiB of output.",
+		Value: clusterfile.Text("text that the response contains only on the leader, such as role:master", func(r *options, v string) { r.Expect = v }),
+	},
+	{
+		Name: "ca", Default: "The system's certificates",
+		Doc:   "A PEM file with the certificates to trust for `https://`.",
+		Value: clusterfile.Text("a CA certificate file, such as /etc/picket/patroni-ca.pem", func(r *options, v string) { r.CA = v }),
+	},
+}
+
+func readTarget(e *clusterfile.Entry, f clusterfile.Field, o *options) {
+	if s, ok := e.Text(f, "follow", targetExample); ok {
+		o.URL, o.Path = parseTarget(e, f, s)
+	}
+}
+
 // parseConfigEntry implements kind.Kind.Read.
 func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o options
-	at := map[string]clusterfile.Position{}
-	for f := range e.Own {
-		switch at[f.Name] = f.Pos(); f.Name {
-		case "follow":
-			if s, ok := e.Text(f, "follow", targetExample); ok {
-				o.URL, o.Path = parseTarget(e, f, s)
-			}
-		case "args":
-			o.Args, o.FileArgs = e.Arguments(f, "args of "+e.What, "[6379], the script's arguments", "an argument of "+e.What)
-		case "expect":
-			o.Expect, _ = e.Text(f, "expect", "text that the response contains only on the leader, such as role:master")
-		case "ca":
-			o.CA, _ = e.Text(f, "ca", "a CA certificate file, such as /etc/picket/patroni-ca.pem")
-		}
-	}
+	fields := keys.Read(e, &o)
 	switch {
 	case e.Bad():
 	case o.URL != "" && len(o.Args) > 0:
-		e.Fail(at["args"], "remove 'args'", "'args' applies only to a script, but 'follow' is a URL")
+		e.Fail(fields["args"].Pos(), "remove 'args'", "'args' applies only to a script, but 'follow' is a URL")
 	case o.CA != "" && !strings.HasPrefix(o.URL, "https:"):
-		e.Fail(at["ca"], "remove 'ca', or use an https:// URL", "'ca' applies only to an https:// URL")
+		e.Fail(fields["ca"].Pos(), "remove 'ca', or use an https:// URL", "'ca' applies only to an https:// URL")
 	case o.CA != "" && !filepath.IsAbs(o.CA):
-		e.Fail(at["ca"], "write the full path, such as /etc/picket/patroni-ca.pem", "'ca' is not an absolute path")
+		e.Fail(fields["ca"].Pos(), "write the full path, such as /etc/picket/patroni-ca.pem", "'ca' is not an absolute path")
 	default:
-		e.FailIfError(at["args"], script.CheckArgs(state.StyleHeartbeat, o.Args))
+		e.FailIfError(fields["args"].Pos(), script.CheckArgs(state.StyleHeartbeat, o.Args))
 	}
 	res.ID = ids.Resource("follow:" + strings.Join(append([]string{o.URL + o.Path}, o.Args...), "::"))
 	res.Other, res.Copies = state.NewOther("follow", o), state.Followed

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
-	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -16,7 +15,7 @@ import (
 // Kind describes the "ip" resource kind, a virtual IP.
 var Kind = kind.Kind{
 	Name:      "ip",
-	Keys:      []string{"interface", "announce", "bgp_socket", "dad", "probe_wait", "refresh", "source"},
+	Keys:      keys.Specs(),
 	Read:      parseEntry,
 	Running:   isPresent,
 	Exclusive: func(state.ResourceConfig) bool { return true },
@@ -47,27 +46,8 @@ var Kind = kind.Kind{
 
 // parseEntry parses and validates a virtual IP entry of the cluster configuration.
 func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
-	ip := state.IPResource{ProbeWait: DefaultProbeWait, Refresh: DefaultRefresh}
-	fields := map[string]clusterfile.Field{}
-	for f := range e.Own {
-		fields[f.Name] = f
-		switch f.Name {
-		case "announce":
-			ip.Announce = parseAnnounce(e, f)
-		case "bgp_socket":
-			ip.BGPSocket = parseSocketPath(e, f)
-		case "interface":
-			ip.Interface = e.Interface(f)
-		case "probe_wait":
-			ip.ProbeWait = e.Duration(f, "probe_wait", DefaultProbeWait, time.Millisecond, 5*time.Second)
-		case "dad":
-			ip.DAD = parseDAD(e, f)
-		case "source":
-			ip.Source = e.Bool(f, "source")
-		case "refresh":
-			ip.Refresh = e.Duration(f, "refresh", DefaultRefresh, time.Second, time.Hour)
-		}
-	}
+	var ip state.IPResource
+	fields := keys.Read(e, &ip)
 	if f, ok := fields["ip"]; ok {
 		ip.Prefix = parsePrefix(e, f, needsHostPrefix(ip))
 	}

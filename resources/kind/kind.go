@@ -21,15 +21,15 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// Kind describes a resource type. Name, Read, New and Running are required, and the other fields are optional.
+// Kind describes a resource type. Name, Keys, Read, New and Running are required, and the other fields are optional.
 type Kind struct {
 	// Name is the key that selects this kind in a resource entry of the cluster configuration, such as
 	// "systemd".
 	Name string
-	// Keys lists the other keys that are specific to this kind. It does not include the keys that all kinds
+	// Keys describes the keys of this kind, of which the first is Name. It does not include the keys that all kinds
 	// share, such as monitor.
-	Keys []string
-	// Read parses the kind's keys, which e.Own yields, into c, and reports invalid values through e. c already
+	Keys clusterfile.Specs
+	// Read parses the kind's keys into c, with clusterfile.Keys.Read, and reports invalid values through e. c already
 	// holds the values of the shared keys.
 	//
 	// Read must set c.ID to KIND:NAME. A kind without a field of its own in state.ResourceConfig stores its

@@ -44,13 +44,11 @@ type PoolGuard = pgbouncer.Guard
 // under 'checks' instead of 'resources'.
 var Checks = check.Kinds
 
-// The schedule of a check whose entry does not set one.
-const (
-	DefaultCheckInterval = check.DefaultInterval
-	DefaultCheckTimeout  = check.DefaultTimeout
-	DefaultCheckRise     = check.DefaultRise
-	DefaultCheckFall     = check.DefaultFall
-)
+// DefaultCheckTimeout is the time allowed for a probe whose entry does not set one.
+const DefaultCheckTimeout = check.DefaultTimeout
+
+// CheckScheduleKeys are the keys that all kinds of checks have. They require state.ResourceConfig.Check to be set.
+var CheckScheduleKeys = check.ScheduleKeys
 
 // Lookup returns the resource type or the kind of check with the given name, and false if this version of picket has
 // no such kind.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 )
@@ -13,7 +14,7 @@ import (
 // check parameters against the agent's metadata; the nodes do that, because the agent is installed there.
 var Kind = kind.Kind{
 	Name:    "ocf",
-	Keys:    []string{"params", "name", "promote"},
+	Keys:    keys.Specs(),
 	Deep:    true,
 	Paced:   true,
 	Asks:    true,
@@ -27,27 +28,53 @@ var Kind = kind.Kind{
 	Unverified: isUnverified,
 }
 
+// entry holds the keys of an "ocf" entry.
+type entry struct {
+	state.OCFResource
+	name       string
+	isPromoted bool
+}
+
+var keys = clusterfile.Keys[entry]{
+	{
+		Name: "ocf", Default: clusterfile.Required,
+		Doc: "`PROVIDER:AGENT`, which refers to `/usr/lib/ocf/resource.d/PROVIDER/AGENT`. Most agents come from the " +
+			"`resource-agents` package. See the [tested agents](agents.md).",
+		Value: clusterfile.Custom(schema.Pattern(`.:.`, "PROVIDER:AGENT, such as heartbeat:apache"),
+			func(e *clusterfile.Entry, f clusterfile.Field, r *entry) { r.Provider, r.Agent = parseAgentName(e, f) }),
+	},
+	{
+		Name: "name", Default: "The agent's name",
+		Doc: "A name that distinguishes this resource from others that use the same agent.",
+		Value: clusterfile.Custom(schema.Text, func(e *clusterfile.Entry, f clusterfile.Field, r *entry) {
+			var ok bool
+			r.name, ok = e.Text(f, "name", "a name that distinguishes this resource from others with the same agent, such as db2")
+			if ok {
+				e.FailIfError(f.Val, CheckName(r.name))
+			}
+		}),
+	},
+	{
+		Name: "params",
+		Doc: "Up to 128 parameters. Each value is a string, or `{file: PATH}` for a secret that is stored on each node in a file " +
+			"with mode 0600.",
+		Value: clusterfile.Custom(schema.Params, func(e *clusterfile.Entry, f clusterfile.Field, r *entry) { r.Params = parseParams(e, f) }),
+	},
+	{
+		Name: "promote",
+		Doc: "`true` runs the agent on every node of the group and [promotes it on the active " +
+			"node](../how-to/replicated-agents.md#use-a-promotable-ocf-agent), like a promotable clone in Pacemaker.",
+		Value: clusterfile.Bool(false, func(r *entry, v bool) { r.isPromoted = v }),
+	},
+}
+
 // parseConfigEntry parses an "ocf" entry of the cluster configuration into res.
 func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
-	var o state.OCFResource
-	name := ""
-	for f := range e.Own {
-		switch f.Name {
-		case "ocf":
-			o.Provider, o.Agent = parseAgentName(e, f)
-		case "name":
-			s, ok := e.Text(f, "name", "a name that distinguishes this resource from others with the same agent, such as db2")
-			if err := CheckName(s); ok && err != nil {
-				e.Fail(f.Val, "", "%s", err)
-			}
-			name = s
-		case "params":
-			o.Params = parseParams(e, f)
-		case "promote":
-			if e.Bool(f, "promote") {
-				res.Copies = state.Promoted
-			}
-		}
+	var r entry
+	keys.Read(e, &r)
+	o := r.OCFResource
+	if r.isPromoted {
+		res.Copies = state.Promoted
 	}
 	if e.Bad() {
 		return
@@ -64,7 +91,7 @@ func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	if res.Copies == state.Promoted && len(res.Deep) > 0 {
 		e.Fail(e.At, "remove 'depth' from its monitor", "a promotable agent does not support deep health checks")
 	}
-	res.ID, res.OCF = ID(o.Provider, o.Agent, name), &o
+	res.ID, res.OCF = ID(o.Provider, o.Agent, r.name), &o
 }
 
 // parseAgentName parses a field of the form PROVIDER:AGENT.

@@ -27,7 +27,7 @@ type options struct {
 	Version int    `json:"version"`
 	Name    string `json:"name"`
 	MaxLoss int64  `json:"max_loss,omitempty"`
-	// The directories are detected if they are empty (see detectLayout). They require log format 9.
+	// The directories are detected if they are empty (see detectLayout).
 	DataDir   string `json:"data_dir,omitempty"`
 	ConfigDir string `json:"config_dir,omitempty"`
 	BinDir    string `json:"bin_dir,omitempty"`
@@ -36,7 +36,7 @@ type options struct {
 // Kind describes the postgresql resource type.
 var Kind = kind.Kind{
 	Name:     kindName,
-	Keys:     []string{"max_loss", "min_standbys", "data_dir", "config_dir", "bin_dir", "parameters", "pg_hba", "may_differ", "restore_backup"},
+	Keys:     keys.Specs(),
 	Read:     parseConfigEntry,
 	CheckAll: checkSharedDirectories,
 	Running:  isPrimaryRunning,
@@ -60,44 +60,15 @@ var (
 
 // parseConfigEntry implements kind.Kind.Read.
 func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
-	var o options
-	var declared declaredSettings
-	var parameters, minStandbys clusterfile.Field
-	for f := range e.Own {
-		switch f.Name {
-		case kindName:
-			res.ID = readClusterName(e, f, &o)
-		case "max_loss":
-			s, ok := e.Text(f, "max_loss", "0, or a size such as 16MB")
-			if o.MaxLoss = parseBytes(s); ok && o.MaxLoss < 0 {
-				e.Fail(f.Pos(), "write 0, or a size such as 512kB, 16MB or 1GB", "max_loss is '%s', which is not a valid size",
-					clusterfile.Clip(s))
-			}
-		case "min_standbys":
-			minStandbys = f
-		case "data_dir":
-			o.DataDir = readDirectory(e, f)
-		case "config_dir":
-			o.ConfigDir = readDirectory(e, f)
-		case "bin_dir":
-			o.BinDir = readDirectory(e, f)
-		case "parameters":
-			parameters = f // Which values are allowed depends on max_loss.
-		case "pg_hba":
-			declared.HBA = readHBARules(e, f)
-		case "restore_backup":
-			declared.RestoreBackup, _ = e.Text(f, f.Name, "a command such as pgbackrest --stanza=main restore")
-		case "may_differ":
-			declared.MayDiffer = readParameterNames(e, f)
-		}
+	var r entry
+	fields := keys.Read(e, &r)
+	if f := fields["parameters"]; f.Val != nil { // Which values are allowed depends on max_loss.
+		r.declared.Parameters = readParameters(e, f, r.MaxLoss)
 	}
-	if parameters.Val != nil {
-		declared.Parameters = readParameters(e, parameters, o.MaxLoss)
+	if f, ok := fields["min_standbys"]; ok {
+		res.MinStandbys = readMinStandbys(e, f, r.MaxLoss)
 	}
-	if minStandbys.Name != "" {
-		res.MinStandbys = readMinStandbys(e, minStandbys, o.MaxLoss)
-	}
-	res.Other, res.Copies = encodeConfig(o, declared), state.Promoted
+	res.ID, res.Other, res.Copies = r.id, encodeConfig(r.options, r.declared), state.Promoted
 	if res.Monitor == 0 {
 		res.Monitor = defaultInterval
 	}

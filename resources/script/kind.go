@@ -5,6 +5,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 )
@@ -12,7 +13,7 @@ import (
 // Kind is the resource kind for LSB init scripts and Heartbeat resource scripts.
 var Kind = kind.Kind{
 	Name:     "script",
-	Keys:     []string{"style", "args"},
+	Keys:     keys.Specs(),
 	Read:     parseConfigEntry,
 	New:      func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) { return fromConfig(c, on) },
 	Running:  isRunning,
@@ -20,26 +21,44 @@ var Kind = kind.Kind{
 	Programs: true,
 }
 
+var keys = clusterfile.Keys[state.ScriptResource]{
+	{
+		Name: "script", Default: clusterfile.Required,
+		Doc: "A file directly in `/etc/init.d`, `/etc/rc.d/init.d`, `/etc/ha.d/resource.d` or `/etc/picket/scripts`. It must be " +
+			"writable only by root.",
+		Value: clusterfile.Custom(schema.Path, func(e *clusterfile.Entry, f clusterfile.Field, r *state.ScriptResource) {
+			var ok bool
+			r.Path, ok = e.Text(f, "script", "the script's path, such as /etc/init.d/foo")
+			if err := CheckPath(r.Path); ok && err != nil {
+				e.Fail(f.Val, suggestPath(r.Path), "%s", err)
+			}
+		}),
+	},
+	{
+		Name: "style", Default: "`heartbeat` in `/etc/ha.d/resource.d`, and `lsb` elsewhere",
+		Doc: "`lsb` runs `SCRIPT start|stop|status` and interprets the exit code. `heartbeat` runs `SCRIPT ARGS... " +
+			"start|stop|status`, and considers the service running if `status` prints `running` or `OK`.",
+		Value: clusterfile.Custom(schema.Enum(state.StyleLSB, state.StyleHeartbeat), func(e *clusterfile.Entry, f clusterfile.Field, r *state.ScriptResource) {
+			r.Style, _ = e.Text(f, "style", "lsb or heartbeat")
+			if err := CheckArgs(r.Style, nil); err != nil {
+				e.Fail(f.Pos(), "", "%s", err)
+			}
+		}),
+	},
+	{
+		Name: "args",
+		Doc: "Up to 32 arguments that precede the action, for the `heartbeat` style. Write `{file: PATH}` for a " +
+			"[secret](../security.md#secrets).",
+		Value: clusterfile.Custom(schema.Arguments(0), func(e *clusterfile.Entry, f clusterfile.Field, r *state.ScriptResource) {
+			r.Args, r.FileArgs = e.Arguments(f, "args of "+e.What, "[r0], the arguments that precede the action", "an argument of "+e.What)
+		}),
+	},
+}
+
 // parseConfigEntry parses a "script" entry of the cluster configuration into res.
 func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var s state.ScriptResource
-	for f := range e.Own {
-		switch f.Name {
-		case "script":
-			path, ok := e.Text(f, "script", "the script's path, such as /etc/init.d/foo")
-			if err := CheckPath(path); ok && err != nil {
-				e.Fail(f.Val, suggestPath(path), "%s", err)
-			}
-			s.Path = path
-		case "style":
-			s.Style, _ = e.Text(f, "style", "lsb or heartbeat")
-			if err := CheckArgs(s.Style, nil); err != nil {
-				e.Fail(f.Pos(), "", "%s", err)
-			}
-		case "args":
-			s.Args, s.FileArgs = e.Arguments(f, "args of "+e.What, "[r0], the arguments that precede the action", "an argument of "+e.What)
-		}
-	}
+	keys.Read(e, &s)
 	if e.Bad() {
 		return
 	}

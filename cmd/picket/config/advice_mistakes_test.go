@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // specimen is a small valid file. Tests introduce mistakes only in its body, which has one key per line.
@@ -54,17 +55,13 @@ func groupSpecimen(body ...string) specimen {
 }
 
 func timingSpecimen() specimen {
-	c, _ := ParseCluster("c.yaml", []byte(specimenNodes))
-	c.Config.Timing.AddressDeadline = c.Config.Timing.EffectiveAddressDeadline()
-	timing, heartbeat := timingKeys(&c.Config.Timing)
-	body := []string{"timing:", "  profile: default"}
-	for _, key := range slices.Sorted(maps.Keys(timing)) {
-		body = append(body, "  "+key+": "+display.Duration(*timing[key]))
+	section := func(keys durationKeys) (lines []string) {
+		for _, k := range keys {
+			lines = append(lines, "  "+k.name+": "+k.defaults()[slices.Index(state.Profiles, "default")])
+		}
+		return lines
 	}
-	body = append(body, "heartbeat:")
-	for _, key := range slices.Sorted(maps.Keys(heartbeat)) {
-		body = append(body, "  "+key+": "+display.Duration(*heartbeat[key]))
-	}
+	body := slices.Concat([]string{"timing:", "  profile: default"}, section(timingKeys), []string{"heartbeat:"}, section(heartbeatKeys))
 	return clusterSpecimen(specimenNodes, 0, body...)
 }
 
@@ -81,7 +78,7 @@ func specimens() []specimen {
 			"  ping:", "    - name: gw", "      any: [10.0.0.1, 10.0.0.2]"),
 		groupSpecimen("nodes: [node1, node2]", "failback: true", "start: true", "parallel: false", "start_timeout: 30s", "stop_timeout: 30s",
 			"restarts: 3 in 10m", "on_stop_fail: block", "connection_drain: 5s", "connectivity: ignore"),
-		groupSpecimen("nodes: [node1, node2]", "proof: expiry", "deadline_covers: services"),
+		groupSpecimen("nodes: [node1, node2]", "proof: expiry"),
 		clusterSpecimen(specimenNodes+"groups:\n  db:\n    nodes: [node1, node2]\n    resources: [{postgresql: 15/main, min_standbys: 0}]\n", 4, "proof: replication"),
 		groupSpecimen("nodes: [node1, node2]", "with: [db]", "after: [db]", "beside: [dns]"),
 		clusterSpecimen(specimenNodes+"groups:\n  db: {nodes: [node1, node2], resources: [{postgresql: 17/main, min_standbys: 0}]}\n"+
@@ -151,10 +148,10 @@ func specimens() []specimen {
 	}
 }
 
-// allKeys returns the keys of the cluster and node configurations.
-func allKeys() (keys []string) {
+// documentedKeys returns the keys of the cluster and node configurations.
+func documentedKeys() (keys []string) {
 	for _, fileType := range []FileType{ClusterFile, NodeFile} {
-		buildJSONSchema(fileType).walk(func(s *jsonSchema) { keys = slices.AppendSeq(keys, maps.Keys(s.Properties)) })
+		buildJSONSchema(fileType).Walk(func(s *schema.Schema) { keys = slices.AppendSeq(keys, maps.Keys(s.Properties)) })
 	}
 	return keys
 }
@@ -174,7 +171,7 @@ func strayLines(t *testing.T) (out []string) {
 			}
 		}
 	}
-	for _, key := range allKeys() {
+	for _, key := range documentedKeys() {
 		value, ok := values[key]
 		if !ok {
 			t.Errorf("no sample configuration has the key %s", key)
@@ -189,10 +186,10 @@ func strayLines(t *testing.T) (out []string) {
 	for _, s := range foreignSettings {
 		out = append(out, s.words[0]+": 1")
 	}
-	for _, key := range slices.Concat(topKeys.planned, nodeKeys.planned, groupKeys.planned) {
+	for _, key := range slices.Concat(topKeyAdvice.planned, nodeKeyAdvice.planned, groupKeyAdvice.planned) {
 		out = append(out, key+"s: 1")
 	}
-	for _, k := range []keySet{topKeys, nodeKeys, groupKeys, alertKeys} {
+	for _, k := range []keySet{topKeyAdvice, nodeKeyAdvice, groupKeyAdvice, alertKeys} {
 		for key := range k.hints {
 			out = append(out, key+": true")
 		}

@@ -33,11 +33,8 @@ const (
 	storeSecretAdvice = "and store the secret in that file on every node with mode 0600"
 )
 
-// alertKinds maps each key that selects a kind of alert target to the sibling keys that only that kind accepts.
-var alertKinds = map[string][]string{"mail": nil, "webhook": {"keepalive"}, "program": {"to", "params", "timeout"}, "rcd": nil}
-
 var alertKeys = keySet{
-	known: []string{"mail", "webhook", "program", "rcd", "severity", "groups", "link", "to", "params", "timeout", "keepalive"},
+	known: slices.Concat(alertKindKeys.Names(), commonAlertKeys.Names(), programKeys.Names(), keepaliveKeys.Names()),
 	hints: map[string]string{
 		"server":           "write 'mail: {to: [...], server: ...}'",
 		"from":             "write 'mail: {to: [...], from: ...}'",
@@ -46,8 +43,6 @@ var alertKeys = keySet{
 		"page":             "the key for the address of the web UI is 'link'",
 	},
 }
-
-var mailKeys = keySet{known: []string{"to", "from", "server", "tls", "user", "password_file"}}
 
 // readAlerts reads the "alerts" section into r.cfg.Alerts and rejects duplicate targets.
 func (r *clusterReader) readAlerts(f field) {
@@ -79,16 +74,10 @@ func (r *clusterReader) readAlerts(f field) {
 func (r *clusterReader) readAlertEntry(n *yaml.Node) []state.AlertTarget {
 	const subject = "an entry of alerts"
 	errsBefore := len(r.errs) + r.omittedErrs
-	var common state.AlertTarget
-	var to []state.AlertProgram
-	byName := map[string]field{}
-	kind := ""
-	for _, k := range r.readMapping(n, subject, alertExample) {
-		if !r.checkKey(k, subject, alertKeys) {
-			continue
-		}
-		byName[k.name] = k
-		if _, is := alertKinds[k.name]; is {
+	fields := r.knownFields(r.readMapping(n, subject, alertExample), subject, alertKeys)
+	byName, kind := fieldsByName(fields), ""
+	for _, k := range fields {
+		if slices.Contains(alertKindKeys.Names(), k.name) {
 			if kind != "" {
 				r.fail(k.key, "move it to a separate entry", "%s has both '%s' and '%s'", subject, kind, k.name)
 			}
@@ -101,25 +90,16 @@ func (r *clusterReader) readAlertEntry(n *yaml.Node) []state.AlertTarget {
 		}
 		return nil
 	}
-	for _, name := range []string{"to", "params", "timeout"} {
-		if k, has := byName[name]; has && !slices.Contains(alertKinds[kind], name) {
-			r.fail(k.key,
-				map[bool]string{true: "write 'mail: {to: [...]}'", false: "remove it"}[kind == "mail" && name == "to"],
-				"'%s' belongs to 'program', not to '%s'", name, kind)
+	for _, k := range fieldsAmong(fields, programKeys.Names()) {
+		if kind == "mail" && k.name == "to" {
+			r.fail(k.key, "write 'mail: {to: [...]}'", "'to' belongs to 'program', not to 'mail'")
+		} else if kind != "program" {
+			r.fail(k.key, "remove it", "'%s' belongs to 'program', not to '%s'", k.name, kind)
 		}
 	}
-	if k, has := byName["severity"]; has {
-		common.Least = r.readSeverity(k)
-	}
-	if k, has := byName["groups"]; has {
-		common.Groups = r.readAlertGroups(k)
-	}
-	if k, has := byName["link"]; has {
-		common.Link = r.readAlertLink(k)
-	}
-	if k, has := byName["to"]; has {
-		to = r.readRecipients(k.val)
-	}
+	reader := alertReader{clusterReader: r}
+	readKeys(r.document, commonAlertKeys, "", fieldsAmong(fields, commonAlertKeys.Names()), &reader)
+	common := reader.common
 	var list []state.AlertTarget
 	switch kind {
 	case "mail":
@@ -127,7 +107,7 @@ func (r *clusterReader) readAlertEntry(n *yaml.Node) []state.AlertTarget {
 	case "webhook":
 		list = r.readWebhookTarget(byName[kind])
 	case "program":
-		list = r.readProgramTargets(byName, to)
+		list = r.readProgramTargets(byName[kind], fieldsAmong(fields, programKeys.Names()))
 	case "rcd":
 		if path, ok := r.readText(byName[kind], "rcd", "/etc/ha.d/rc.d"); ok && r.checkAbsolutePath(byName[kind], "rcd", path, "/etc/ha.d/rc.d") {
 			list = []state.AlertTarget{{ID: "rcd:" + path, RCD: path}}
@@ -146,9 +126,6 @@ func (r *clusterReader) readAlertEntry(n *yaml.Node) []state.AlertTarget {
 	return list
 }
 
-// The limits of the interval at which a dead man's switch is notified.
-const minKeepalive, maxKeepalive = 10 * time.Second, time.Hour
-
 // readKeepalive makes target t a dead man's switch. byName holds the keys of its entry.
 func (r *clusterReader) readKeepalive(byName map[string]field, t *state.AlertTarget) {
 	f := byName["keepalive"]
@@ -164,7 +141,7 @@ func (r *clusterReader) readKeepalive(byName map[string]field, t *state.AlertTar
 			r.fail(k.key, "remove it, or add a separate entry for the alerts", "'%s' has no effect, because a target with 'keepalive' receives no alerts", name)
 		}
 	}
-	t.Keepalive = r.readDuration(f, "keepalive", time.Minute, minKeepalive, maxKeepalive)
+	readKeys(r.document, keepaliveKeys, "", []field{f}, t)
 	t.ID += " keepalive" // An Alertmanager may receive alerts at the same URL.
 }
 
@@ -227,37 +204,20 @@ func (r *clusterReader) failInlineSecret(f field, key, example string) {
 // readMailTargets reads the value of "mail", which is an address, a list of addresses or a mapping, and returns
 // one target per recipient.
 func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
-	m, errsBefore := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.omittedErrs
-	to := f
-	tls, server := field{}, ""
+	reader, errsBefore := mailReader{r, state.AlertMail{Server: "localhost:25"}}, len(r.errs)+r.omittedErrs
+	fields := []field{{name: "to", key: f.key, val: f.val}}
 	if isMapping(f.val) {
-		to = field{}
-		for _, k := range r.readMapping(f.val, "mail", mailExample) {
-			switch {
-			case k.name == "password":
+		fields = slices.DeleteFunc(r.readMapping(f.val, "mail", mailExample), func(k field) bool {
+			if k.name == "password" {
 				r.failInlineSecret(k, "password_file", "/etc/picket/mail.secret")
-			case !r.checkKey(k, "mail", mailKeys):
-			case k.name == "to":
-				to = k
-			case k.name == "from":
-				if s, ok := r.readText(k, "from", "an address such as picket@example.org"); ok {
-					m.From = r.parseMailAddress(k.val, s, false)
-				}
-				if at := strings.LastIndexByte(m.From, '@'); at >= 0 && !strings.ContainsAny(m.From[at:], ".[") {
-					r.warn(k.val, "write an address such as picket@example.org", "the sender %s has no fully qualified domain name, which many mail relays reject", clip(m.From))
-				}
-			case k.name == "server":
-				server, _ = r.readText(k, "server", "a host and a port, such as mail.example.org:587")
-				m.Server = r.parseMailServer(k, server)
-			case k.name == "tls":
-				tls = k
-			case k.name == "user":
-				m.User, _ = r.readText(k, "user", "a name")
-			default:
-				m.PasswordFile = r.readSecretFilePath(k, "password_file", "/etc/picket/mail.secret")
+				return true
 			}
-		}
+			return !r.checkKey(k, "mail", keySet{known: mailKeys.Names()})
+		})
 	}
+	readKeys(r.document, mailKeys, "", fields, &reader)
+	m, byName := reader.AlertMail, fieldsByName(fields)
+	to, tls := byName["to"], byName["tls"]
 	if len(r.errs)+r.omittedErrs > errsBefore {
 		return nil
 	}
@@ -278,6 +238,16 @@ func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
 		out = append(out, state.AlertTarget{ID: "mail:" + one.To, Mail: &one})
 	}
 	return out
+}
+
+func (r *mailReader) readSender(f field) {
+	if s, ok := r.readText(f, "from", "an address such as picket@example.org"); ok {
+		r.From = r.parseMailAddress(f.val, s, false)
+	}
+	if at := strings.LastIndexByte(r.From, '@'); at >= 0 && !strings.ContainsAny(r.From[at:], ".[") {
+		r.warn(f.val, "write an address such as picket@example.org",
+			"the sender %s has no fully qualified domain name, which many mail relays reject", clip(r.From))
+	}
 }
 
 // parseMailAddress validates an email address and returns it, or "" on error. If the mail server is on this
@@ -324,12 +294,11 @@ func (r *clusterReader) chooseMailTLS(f, tls field, m *state.AlertMail) {
 		m.TLS = state.MailTLSRequired
 	}
 	if tls.key != nil {
-		known := []string{state.MailTLSNone, state.MailTLSOpportunistic, state.MailTLSRequired, state.MailTLSImplicit}
-		s, ok := r.readText(tls, "tls", display.Or(known))
+		s, ok := r.readText(tls, "tls", display.Or(mailTLSModes))
 		if !ok {
 			return
 		}
-		if !slices.Contains(known, s) {
+		if !slices.Contains(mailTLSModes, s) {
 			r.fail(tls.valueOrKey(),
 				"write none, may (STARTTLS if offered), starttls (STARTTLS required), or tls (implicit TLS, port 465)",
 				"invalid tls mode '%s'", clip(s))
@@ -369,21 +338,16 @@ func (r *clusterReader) readRecipients(n *yaml.Node) (out []state.AlertProgram) 
 	return out
 }
 
-// readProgramTargets reads an entry of kind "program". It returns one target for each recipient in to, or a
-// single target without a recipient if to is empty.
-func (r *clusterReader) readProgramTargets(byName map[string]field, to []state.AlertProgram) []state.AlertTarget {
-	f := byName["program"]
+// readProgramTargets reads an entry of kind "program". It returns one target for each recipient, or a
+// single target without a recipient if there is none.
+func (r *clusterReader) readProgramTargets(f field, siblings []field) []state.AlertTarget {
 	path, ok := r.readText(f, "program", "the path of an alert agent")
 	if !ok || !r.checkAbsolutePath(f, "program", path, "/var/lib/pacemaker/alert_file.sh") {
 		return nil
 	}
-	p := state.AlertProgram{Path: path, Timeout: DefaultAlertTimeout}
-	if k, has := byName["timeout"]; has {
-		p.Timeout = r.readDuration(k, "timeout", p.Timeout, time.Second, 5*time.Minute)
-	}
-	if k, has := byName["params"]; has {
-		p.Params = r.readAlertParams(k)
-	}
+	reader := programReader{clusterReader: r, AlertProgram: state.AlertProgram{Path: path}}
+	readKeys(r.document, programKeys, "", siblings, &reader)
+	p, to := reader.AlertProgram, reader.recipients
 	var out []state.AlertTarget
 	for _, t := range append(to[:len(to):len(to)], p)[:max(len(to), 1)] {
 		one := p

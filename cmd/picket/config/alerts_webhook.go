@@ -15,8 +15,6 @@ const (
 	urlFileAdvice         = "store the whole URL in a file on every node with mode 0600, and write 'webhook: {url_file: /etc/picket/hook.url}'"
 )
 
-var webhookKeys = keySet{known: []string{"url", "url_file", "header_file", "format", "routing_key_file"}}
-
 // alertSecretPattern matches the secrets in alert settings that secretParamPattern cannot recognize by name:
 // PagerDuty's routing key, and a login token in the fragment of the web UI link.
 var alertSecretPattern = lazyregexp.New(`(?i)((?:routing|integration)_key["']?\s*:\s*).*|(link["']?\s*:\s*\S+#).*`)
@@ -51,10 +49,11 @@ var webhookURLExamples = map[string]string{
 // readWebhookTarget reads the value of "webhook", which is a URL or a mapping. It returns one target, or nil on
 // error.
 func (r *clusterReader) readWebhookTarget(f field) []state.AlertTarget {
-	var w state.AlertWebhook
+	reader := webhookReader{clusterReader: r}
+	var fields []field
 	address, errsBefore := f, len(r.errs)+r.omittedErrs
 	if _, text := scalarText(f.val); text {
-		w.URL = r.readWebhookURL(f, "webhook", webhookExample)
+		reader.URL = r.readWebhookURL(f, "webhook", webhookExample)
 	} else {
 		for _, k := range r.readMapping(f.val, "webhook", webhookExample) {
 			switch name := strings.ToLower(k.name); {
@@ -62,19 +61,15 @@ func (r *clusterReader) readWebhookTarget(f field) []state.AlertTarget {
 				r.failInlineSecret(k, "header_file", "/etc/picket/hook.secret")
 			case name == "routing_key" || name == "integration_key":
 				r.failInlineSecret(k, "routing_key_file", routingKeyFileExample)
-			case !r.checkKey(k, "webhook", webhookKeys):
-			case k.name == "url":
-				w.URL, address = r.readWebhookURL(k, "url", "a URL such as https://example.org/hook"), k
-			case k.name == "url_file":
-				w.URLFile = r.readSecretFilePath(k, k.name, "/etc/picket/hook.url")
-			case k.name == "format":
-				w.Format = r.readWebhookFormat(k)
-			case k.name == "routing_key_file":
-				w.RoutingKeyFile = r.readSecretFilePath(k, k.name, routingKeyFileExample)
-			default:
-				w.HeaderFile = r.readSecretFilePath(k, k.name, "/etc/picket/hook.secret")
+			case r.checkKey(k, "webhook", keySet{known: webhookKeys.Names()}):
+				fields = append(fields, k)
 			}
 		}
+	}
+	readKeys(r.document, webhookKeys, "", fields, &reader)
+	w := reader.AlertWebhook
+	if url, ok := fieldsByName(fields)["url"]; ok {
+		address = url
 	}
 	switch example := webhookURLExamples[w.Format]; {
 	case len(r.errs)+r.omittedErrs > errsBefore:

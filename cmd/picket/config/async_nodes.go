@@ -17,7 +17,6 @@ func (r *clusterReader) readAsyncNodes(g *state.GroupConfig, nodes, delays field
 	}
 	if nodes.key != nil {
 		subject := "async_nodes of group " + string(g.Name)
-		r.nodeAt["async_nodes/"+string(g.Name)] = nodes.key
 		for _, it := range r.readNames(nodes.val, subject, "["+string(example)+"]", "a node's name") {
 			switch n := ids.Node(it.text); {
 			case !r.checkName(it.at, subject+": ", "node name", it.text):

@@ -77,8 +77,7 @@ type BootstrapResult struct {
 
 const secretBelongsInFile = "save the secret in a file that only root can read, and name that file in 'secret_file'"
 
-var bootstrapFileKeys = keySet{
-	known: []string{"cluster", "seeds", "secret_file", "configuration", "name", "role", "links", "port", "watchdog", "health", "witness"},
+var bootstrapKeyAdvice = keySet{
 	hints: map[string]string{
 		"secret":           secretBelongsInFile,
 		"token":            secretBelongsInFile,
@@ -86,8 +85,9 @@ var bootstrapFileKeys = keySet{
 	},
 }
 
-// bootstrapFileExamples holds the advice on what to write for the keys that nodeFileExamples lacks.
+// bootstrapFileExamples holds the advice on what to write for a key that is missing or invalid.
 var bootstrapFileExamples = map[string]string{
+	"cluster":       "the cluster's name, such as prod",
 	"seeds":         "one address of each founding machine, such as [192.168.60.11, 192.168.60.12, 192.168.60.13]",
 	"secret_file":   "an absolute path, such as /etc/picket/bootstrap.secret",
 	"configuration": "an absolute path, such as /etc/picket/cluster.yaml",
@@ -109,50 +109,35 @@ func ParseBootstrap(name string, data []byte, checkWitness func(address string) 
 // errors.
 func readBootstrap(name string, data []byte, checkWitness func(string) error) (Bootstrap, *document) {
 	const subject = "the bootstrap configuration"
-	d := &document{file: name, isNodeFile: true, isBootstrapFile: true}
+	d := &document{file: name, isNodeFile: true, isBootstrapFile: true, vocabulary: allKeys}
 	_, root := d.parse(data, MaxNodeFile)
 	if len(d.errs) > 0 {
 		return Bootstrap{}, d
 	}
-	var b Bootstrap
-	n := Node{Role: RoleMember, Port: DefaultPort, Watchdog: WatchdogAuto} // receives the keys that node.yaml also has
-	var health field
-	seen := map[string]bool{}
-	for _, f := range d.readMapping(root, subject, "keys such as 'cluster: prod'") {
-		if !d.checkKey(f, subject, bootstrapFileKeys) {
-			continue
-		}
-		switch seen[f.name] = true; f.name {
-		case "seeds":
-			b.Seeds = d.readSeeds(f)
-		case "secret_file":
-			b.SecretFile = d.readBootstrapPath(f)
-		case "configuration":
-			b.Configuration = d.readBootstrapPath(f)
-		case "witness":
-			var ok bool
-			if b.Witness, ok = d.readText(f, f.name, bootstrapFileExamples[f.name]); ok && checkWitness != nil {
-				if err := checkWitness(b.Witness); err != nil {
-					d.fail(f.val, "", "%s", err)
-				}
-			}
-		case "health":
-			health = f
-			d.readNodeField(&n, f)
-		default:
-			d.readNodeField(&n, f)
-		}
-	}
-	d.checkHealthPort(n, health)
+	r := machineReader{document: d, Node: defaultNode, checkWitness: checkWitness}
+	fields := d.knownFields(d.readMapping(root, subject, "keys such as 'cluster: prod'"), subject, bootstrapKeyAdvice.with(bootstrapFileKeys.Names()))
+	readKeys(d, bootstrapFileKeys, "", fields, &r)
+	b, n, seen := r.bootstrap, r.Node, fieldsByName(fields)
+	d.checkHealthPort(n, seen["health"])
 	for _, need := range []string{"cluster", "seeds", "secret_file"} {
-		if !seen[need] && len(d.errs) == 0 {
-			d.failAt(1, 1, "add it, with "+bootstrapFileExamples[need]+nodeFileExamples[need], "%s has no key '%s'", subject, need)
+		if seen[need].key == nil && len(d.errs) == 0 {
+			d.failAt(1, 1, "add it, with "+bootstrapFileExamples[need], "%s has no key '%s'", subject, need)
 		}
 	}
-	b.Omitted = slices.DeleteFunc([]string{"name", "role", "port", "watchdog"}, func(key string) bool { return seen[key] })
+	b.Omitted = slices.DeleteFunc([]string{"name", "role", "port", "watchdog"}, func(key string) bool { return seen[key].key != nil })
 	b.Cluster, b.Name, b.Role, b.Links, b.Port, b.Watchdog = n.Cluster, n.Name, n.Role, n.Links, n.Port, n.Watchdog
 	b.Health = n.Health
 	return b, d
+}
+
+func (r *machineReader) readWitness(f field) {
+	address, ok := r.readText(f, f.name, bootstrapFileExamples[f.name])
+	r.bootstrap.Witness = address
+	if ok && r.checkWitness != nil {
+		if err := r.checkWitness(address); err != nil {
+			r.fail(f.val, "", "%s", err)
+		}
+	}
 }
 
 // readBootstrapPath reads an absolute path. Its error does not quote the value, which may be the secret itself.
@@ -202,20 +187,4 @@ func (d *document) readSeeds(f field) []netip.Addr {
 	}
 	slices.SortFunc(out, netip.Addr.Compare)
 	return out
-}
-
-// adviceForMisplacedBootstrapKey returns the advice for a key of a bootstrap configuration that is valid elsewhere
-// in that file or in another file. It returns "" for any other key.
-func adviceForMisplacedBootstrapKey(key string) string {
-	switch {
-	case slices.Contains(bootstrapFileKeys.known, key):
-		return misplacedKeyAdvice["cluster"]
-	case slices.Contains(linkKeys.known, key):
-		return "it belongs to an entry of 'links:'"
-	case slices.Contains(nodeFileKeys.known, key):
-		return "move it to " + DefaultConfigPath + ", which picket bootstrap creates"
-	case misplacedKeyAdvice[key] != "":
-		return "move it to the cluster configuration, which 'configuration' names"
-	}
-	return ""
 }

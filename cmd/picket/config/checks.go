@@ -9,8 +9,10 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
 )
@@ -23,15 +25,13 @@ const (
 	checksHint   = "make it an entry of the group's 'checks:'"
 )
 
-// commonCheckKeys are the keys of a check that relate it to its group. The kinds read all other keys.
-var commonCheckKeys = []string{"name", "precondition", "clone", "on_fail", "service", "start_timeout"}
-
 // checkSyntax describes a mapping that configures one probe.
 type checkSyntax struct {
 	kinds []kind.Kind
 	// kindNames are the keys that select the kind, common are those that the kinds do not read, and keys are all keys.
-	kindNames, common []string
-	keys              keySet
+	kindNames []string
+	common    clusterfile.Specs
+	keys      keySet
 	// example and twoKindsAdvice appear in error messages.
 	example, twoKindsAdvice string
 }
@@ -50,32 +50,36 @@ var probeHints = map[string]string{
 	"host":       checkAddressHint, "address": checkAddressHint, "port": checkAddressHint, "path": checkAddressHint,
 }
 
-func newCheckSyntax(list []kind.Kind, common []string, example, twoKindsAdvice string, hints map[string]string) checkSyntax {
+func newCheckSyntax(list []kind.Kind, common clusterfile.Specs, example, twoKindsAdvice string, hints map[string]string) checkSyntax {
 	maps.Copy(hints, probeHints)
+	common = slices.Concat(kinds.CheckScheduleKeys.Specs(), common)
 	s := checkSyntax{kinds: list, common: common, keys: keySet{hints: hints}, example: example, twoKindsAdvice: twoKindsAdvice}
 	for _, k := range list {
 		s.kindNames = append(s.kindNames, k.Name)
-		s.keys.known = append(s.keys.known, k.Keys...)
+		s.keys.known = append(s.keys.known, k.Keys[1:].Names()...)
 	}
-	s.keys.known = slices.Concat(s.kindNames, slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.keys.known, common)))))
+	s.keys.known = slices.Concat(s.kindNames, slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.keys.known, common.Names())))))
 	return s
 }
 
+func (s checkSyntax) schema(noun string) *schema.Schema {
+	return entrySchema(noun, s.common, keysOfKinds(s.kinds)...)
+}
+
 // checkSyntaxOfEntries describes an entry of "checks".
-var checkSyntaxOfEntries = newCheckSyntax(kinds.Checks, commonCheckKeys, checkExample, "split it into two entries", map[string]string{
+var checkSyntaxOfEntries = newCheckSyntax(kinds.Checks, checkPolicyKeys.Specs(), checkExample, "split it into two entries", map[string]string{
 	"args":   "the arguments follow the program in the value of 'command'",
 	"grace":  "the key for the time that a service may take to become ready is 'start_timeout'",
 	"weight": "to keep the group running when the check fails on every node, give the check 'clone: true'",
 })
 
-// checkKindNames are the keys that select the kind of a check, and checkKeys are all keys of a check.
-var checkKindNames, checkKeys = checkSyntaxOfEntries.kindNames, checkSyntaxOfEntries.keys
-
 // checkOnlyKeys are the keys that indicate a check wherever they appear.
 var checkOnlyKeys = []string{"http", "tcp", "postgresql_login", "command", "method", "status", "headers", "send", "expect_regex", "redirects", "server_name",
 	"cert_file", "key_file", "rise", "fall", "precondition"}
 
-func isCheckKind(key string) bool { return slices.Contains(checkKindNames, key) }
+func isCheckKind(key string) bool {
+	return slices.ContainsFunc(kinds.Checks, func(k kind.Kind) bool { return k.Name == key })
+}
 
 // entryKeys returns the keys of a mapping, or of the first entry of a list.
 func entryKeys(n *yaml.Node) []string {
@@ -122,35 +126,39 @@ func (r *clusterReader) readChecks(g *state.GroupConfig, f field, valid bool) {
 	g.Resources = slices.Concat(before, g.Resources, after)
 }
 
-// readProbe lets the kind that the mapping n selects read its keys. It returns the keys in syntax.common unread, and
+// readProbe lets the kind that the mapping n selects read its keys. It reads the schedule, returns the other common keys, and
 // reports whether there was no error.
-func (r *clusterReader) readProbe(subject string, n *yaml.Node, syntax checkSyntax) (res state.ResourceConfig, common map[string]field, ok bool) {
+func (r *clusterReader) readProbe(subject string, n *yaml.Node, syntax checkSyntax) (res state.ResourceConfig, common []field, ok bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
 	failed := func() bool { return len(r.errs)+r.omittedErrs > errsBefore }
 	var chosen []kind.Kind
 	known := syntax.keys
 	for _, k := range syntax.kinds {
 		if slices.Contains(mappingKeys(n), k.Name) {
-			chosen, known.suggestable = append(chosen, k), slices.Concat([]string{k.Name}, k.Keys, syntax.common)
+			chosen, known.suggestable = append(chosen, k), slices.Concat(k.Keys.Names(), syntax.common.Names())
 		}
 	}
-	var own []field
-	common = map[string]field{}
+	var own, schedule []field
 	for _, f := range r.readMapping(n, subject, syntax.example) {
 		switch {
 		case !r.checkKey(f, subject, known):
-		case slices.Contains(syntax.common, f.name):
-			common[f.name] = f
+		case slices.Contains(kinds.CheckScheduleKeys.Names(), f.name):
+			schedule = append(schedule, f)
+		case slices.Contains(syntax.common.Names(), f.name):
+			common = append(common, f)
 		default:
 			own = append(own, f)
 		}
 	}
-	switch r.hasUnknownKey = failed(); {
+	r.hasUnknownKey = failed()
+	res.Check = &state.HealthCheck{}
+	readKeys(r.document, kinds.CheckScheduleKeys, "%s of "+subject, schedule, &res)
+	switch {
 	case len(chosen) > 1:
 		r.fail(n, syntax.twoKindsAdvice, "%s has two kinds, '%s' and '%s'", subject, chosen[0].Name, chosen[1].Name)
 	case len(chosen) == 1:
 		k := chosen[0]
-		k.Read(r.newKindEntry(subject, n, own, append([]string{k.Name}, k.Keys...), func(f field) {
+		k.Read(r.newKindEntry(subject, n, own, k.Keys.Names(), func(f field) {
 			r.fail(f.key, r.adviceToRemove(f), "'%s' is not allowed in %s of kind '%s'", f.name, subject, k.Name)
 		}), &res)
 	case !failed():
@@ -163,10 +171,11 @@ func (r *clusterReader) readProbe(subject string, n *yaml.Node, syntax checkSynt
 func (r *clusterReader) readCheck(g *state.GroupConfig, n *yaml.Node) (res state.ResourceConfig, ok bool) {
 	subject, errsBefore := "a check of group "+string(g.Name), len(r.errs)+r.omittedErrs
 	failed := func() bool { return len(r.errs)+r.omittedErrs > errsBefore }
-	res, common, ok := r.readProbe(subject, n, checkSyntaxOfEntries)
+	res, fields, ok := r.readProbe(subject, n, checkSyntaxOfEntries)
 	if !ok {
 		return res, false
 	}
+	common := fieldsByName(fields)
 	// The ID includes the group, because several groups may check the same target.
 	_, name, _ := strings.Cut(string(res.ID), ":")
 	addr, _ := netip.ParseAddr(state.TargetHost(name))
@@ -176,7 +185,7 @@ func (r *clusterReader) readCheck(g *state.GroupConfig, n *yaml.Node) (res state
 		}
 	}
 	res.ID = ids.Resource(res.Kind() + ":" + string(g.Name) + ":" + name)
-	r.readCheckPolicy(g, subject, common, &res)
+	r.readCheckPolicy(g, subject, fields, &res)
 	if !failed() && g.HasAddress(addr) && (res.Check.Precondition || res.RunsEverywhere()) {
 		// Such a check passes on every node while the group runs, so nothing else would reveal the mistake before a failover.
 		key := "precondition"
@@ -190,13 +199,11 @@ func (r *clusterReader) readCheck(g *state.GroupConfig, n *yaml.Node) (res state
 }
 
 // readCheckPolicy reads the keys that determine when a check runs and what its failure causes.
-func (r *clusterReader) readCheckPolicy(g *state.GroupConfig, subject string, keys map[string]field, res *state.ResourceConfig) {
-	isTrue := func(key string) bool {
-		f, set := keys[key]
-		return set && r.readBool(f, key+" of "+subject)
-	}
-	precondition, clone := isTrue("precondition"), isTrue("clone")
-	if clone {
+func (r *clusterReader) readCheckPolicy(g *state.GroupConfig, subject string, fields []field, res *state.ResourceConfig) {
+	var policy checkPolicy
+	readKeys(r.document, checkPolicyKeys, "%s of "+subject, fields, &policy)
+	keys, precondition := fieldsByName(fields), policy.isPrecondition
+	if policy.isClone {
 		res.Copies = state.Cloned
 		for _, key := range []string{"on_fail", "service", "start_timeout"} {
 			if f, set := keys[key]; set {
@@ -206,10 +213,7 @@ func (r *clusterReader) readCheckPolicy(g *state.GroupConfig, subject string, ke
 		}
 		return
 	}
-	res.Check.Precondition = precondition
-	if f, set := keys["start_timeout"]; set {
-		r.readCommonResourceKey(subject, f, res)
-	}
+	res.Check.Precondition, res.StartTimeout = precondition, policy.startTimeout
 	if f, set := keys["service"]; set && precondition {
 		r.fail(f.key, r.adviceToRemove(f), "a precondition runs before the group's resources, so it cannot check one of them")
 	} else if set {

@@ -20,7 +20,7 @@ const defaultClientCheckGrace = 30 * time.Second
 // nothing about the path to the service unless it contacts it, so only the kinds with an address are allowed.
 var clientCheckSyntax = newCheckSyntax(
 	slices.DeleteFunc(slices.Clone(kinds.Checks), func(k kind.Kind) bool { return k.Name == "command" }),
-	[]string{"grace"}, "'client_check: {http: http://192.168.60.200/health}'", "keep only one of them",
+	clientCheckKeys.Specs(), "'client_check: {http: http://192.168.60.200/health}'", "keep only one of them",
 	map[string]string{
 		"command":       "a client check can use only 'http', 'tcp' or 'postgresql_login'",
 		"on_fail":       "a failed client check always moves the group",
@@ -49,11 +49,9 @@ func (r *clusterReader) readClientCheck(group string, f field) *state.ClientChec
 	_, target, _ := strings.Cut(string(res.ID), ":")
 	c := &state.ClientCheck{
 		Probe: *res.Other, Target: target, Interval: res.Monitor, Timeout: res.MonitorTimeout,
-		Fall: res.Check.Fall, Rise: res.Check.Rise, Grace: defaultClientCheckGrace,
+		Fall: res.Check.Fall, Rise: res.Check.Rise,
 	}
-	if grace, set := common["grace"]; set {
-		c.Grace = r.readDuration(grace, "grace of "+subject, defaultClientCheckGrace, 0, state.MaxTimeout)
-	}
+	readKeys(r.document, clientCheckKeys, "%s of "+subject, common, c)
 	if host := c.Host(); isOwnAddress(host) {
 		r.fail(f.val, "write the address that clients use, such as the group's virtual IP",
 			"%s probes %s, at which each node would reach itself and not the active node", subject, host)

@@ -78,13 +78,11 @@ func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 var (
-	topKeys = keySet{
-		known:   []string{"cluster", "timing", "heartbeat", "single_node", "watchdog_evidence", "quarantine", "connectivity", "nodes", "groups", "alerts"},
+	topKeyAdvice = keySet{
 		planned: []string{"port"},
 		hints:   map[string]string{"watchdog": "a watchdog is a fencing method, so write 'fence: [{watchdog: {}}]' under the node"},
 	}
-	nodeKeys = keySet{
-		known:   []string{"fence", "max_groups"},
+	nodeKeyAdvice = keySet{
 		planned: []string{"role", "mode"},
 		hints:   map[string]string{"watchdog": "write 'fence: [{watchdog: {}}]'", "ipmitool": "write 'fence: [{ipmitool: ...}]'"},
 	}
@@ -143,7 +141,7 @@ func parseCluster(name string, data []byte, stored bool, storedLines map[string]
 
 // readCluster reads a whole file and returns the reader, which holds the configuration or the errors.
 func readCluster(d document, data []byte) *clusterReader {
-	d.names = redact.Names{}
+	d.names, d.vocabulary = redact.Names{}, allKeys
 	r := &clusterReader{
 		document:          &d,
 		nodeAt:            map[string]*yaml.Node{},
@@ -206,9 +204,6 @@ type clusterReader struct {
 	nodeAt map[string]*yaml.Node
 	// timingNodeAt holds the syntax nodes of the values under "timing" and "heartbeat", by key.
 	timingNodeAt map[string]*yaml.Node
-	// hasUnknownKey is set if the current resource has an unknown key. That key may be a misspelling of a
-	// required one, so missing keys are not reported.
-	hasUnknownKey bool
 	// hasGroupsValue is the opposite of Cluster.GroupsOmitted.
 	hasGroupsValue bool
 	// nodeRefs lists the nodes that groups refer to, in file order.
@@ -232,47 +227,19 @@ type nodeRef struct {
 }
 
 func (r *clusterReader) readTopLevel(root *yaml.Node) {
-	fields := r.readMapping(root, "the cluster configuration", "keys such as 'cluster: prod'")
-	byName := map[string]field{}
-	for _, f := range fields {
-		if r.checkKey(f, "the cluster configuration", topKeys) {
-			byName[f.name] = f
-		}
-	}
+	const subject = "the cluster configuration"
+	names := topKeys.Names()
+	fields := r.knownFields(r.readMapping(root, subject, "keys such as 'cluster: prod'"), subject, topKeyAdvice.with(names))
+	slices.SortFunc(fields, func(a, b field) int { return slices.Index(names, a.name) - slices.Index(names, b.name) })
+	byName := fieldsByName(fields)
 	for _, need := range []string{"cluster", "nodes"} {
 		if _, ok := byName[need]; !ok && len(r.errs) == 0 {
 			r.failAt(1, 1, map[string]string{"cluster": "add a line such as 'cluster: prod'",
-				"nodes": "add a section such as 'nodes: {node1: {}, node2: {}}'"}[need], "the cluster configuration has no key '%s'", need)
+				"nodes": "add a section such as 'nodes: {node1: {}, node2: {}}'"}[need], "%s has no key '%s'", subject, need)
 		}
-	}
-	if f, ok := byName["cluster"]; ok {
-		r.cfg.Cluster = r.readName(f, "the cluster's name", "a name such as prod")
-	}
-	if f, ok := byName["single_node"]; ok {
-		if s, ok := r.readText(f, "single_node", "accepted"); ok && s != "accepted" {
-			r.fail(f.val, "write 'single_node: accepted', or remove the line", "single_node is '%s', but the only valid value is accepted", clip(s))
-		}
-		r.cfg.SingleNode = true
-	}
-	if f, ok := byName["watchdog_evidence"]; ok {
-		r.readWatchdogEvidence(f)
-	}
-	if f, ok := byName["connectivity"]; ok {
-		r.readConnectivity(f)
-	}
-	if f, ok := byName["quarantine"]; ok {
-		r.cfg.Quarantine = r.readQuarantine(f)
 	}
 	r.readTiming(byName)
-	if f, ok := byName["nodes"]; ok {
-		r.readNodes(f)
-	}
-	if f, ok := byName["groups"]; ok {
-		r.readGroups(f)
-	}
-	if f, ok := byName["alerts"]; ok {
-		r.readAlerts(f)
-	}
+	readKeys(r.document, topKeys, "", fields, r)
 }
 
 func (r *clusterReader) readName(f field, subject, example string) string {
@@ -288,11 +255,11 @@ func (r *clusterReader) readName(f field, subject, example string) string {
 
 // rejectOutdentedKeys records an error if a key of a node or group (one of inner) is indented like the name
 // that it belongs under. It reports whether it found such a key.
-func (r *clusterReader) rejectOutdentedKeys(fields []field, inner keySet) bool {
+func (r *clusterReader) rejectOutdentedKeys(fields []field, inner []string) bool {
 	name := ""
 	for _, f := range fields {
 		_, text := scalarText(f.val)
-		if name != "" && slices.Contains(inner.known, f.name) && (isList(f.val) || text && !isNull(f.val)) {
+		if name != "" && slices.Contains(inner, f.name) && (isList(f.val) || text && !isNull(f.val)) {
 			r.fail(f.key, "indent it and its contents so that it is under "+clip(name),
 				"'%s' is indented like a name, but belongs under one", f.name)
 			return true
@@ -330,26 +297,19 @@ func (r *clusterReader) readNodes(f field) {
 		r.fail(f.key, "", "'nodes' lists %d nodes, but the maximum is %d", len(fields), MaxNodes)
 		return
 	}
-	if r.rejectOutdentedKeys(fields, nodeKeys) {
+	if r.rejectOutdentedKeys(fields, nodeKeys.Names()) {
 		return
 	}
 	for _, n := range fields {
 		if !r.checkNameKey(n, "node name") {
 			continue
 		}
-		node := state.NodeConfig{Name: ids.Node(n.name)}
+		node := nodeReader{r, state.NodeConfig{Name: ids.Node(n.name)}}
 		r.nodeAt["node/"+n.name] = n.key
 		subject := "node " + n.name
-		for _, k := range r.readMapping(n.val, subject, "{} or a mapping such as {max_groups: 2}") {
-			switch {
-			case !r.checkKey(k, subject, nodeKeys):
-			case k.name == "fence":
-				node.Fence, node.Watchdog = r.readFenceList(node.Name, k)
-			case k.name == "max_groups":
-				node.MaxGroups = r.readInt(k, "max_groups of "+subject, 1, MaxGroups)
-			}
-		}
-		r.cfg.Nodes = append(r.cfg.Nodes, node)
+		own := r.readMapping(n.val, subject, "{} or a mapping such as {max_groups: 2}")
+		readKeys(r.document, nodeKeys, "%s of "+subject, r.knownFields(own, subject, nodeKeyAdvice.with(nodeKeys.Names())), &node)
+		r.cfg.Nodes = append(r.cfg.Nodes, node.node)
 	}
 	sort.Slice(r.cfg.Nodes, func(i, j int) bool { return r.cfg.Nodes[i].Name < r.cfg.Nodes[j].Name })
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // Defaults for the "connectivity" section. With these values, a node detects a network failure after 0.4 to 0.6
@@ -24,34 +25,73 @@ const (
 	pingGroupExample = "{name: gw, any: [192.168.60.1, 192.168.60.2]}"
 )
 
-var (
-	connectivityKeys = keySet{known: []string{"ping", "interface", "interval", "timeout", "damping"}}
-	pingKeys         = keySet{known: []string{"name", "any"}}
-)
+type connectivityReader struct {
+	*clusterReader
+	state.Connectivity
+}
+
+var pingAddressesSchema = schema.Words(schema.AddressSyntax, "an IP address, such as 192.168.60.1")
+
+var connectivityKeys = clusterfile.Keys[connectivityReader]{
+	{
+		Name: "ping", Default: clusterfile.Required,
+		Doc: "A list of 1 to 16 hosts. A host is an IP address, or `{name: NAME, any: [ADDRESS, ...]}` with up to 8 addresses, " +
+			"of which at least one must reply.",
+		Value: custom(schema.Entries(pingKeys.Specs().Schema().OrText(pingAddressesSchema), 1, state.MaxPingTargets).OrText(pingAddressesSchema),
+			func(r *connectivityReader, f field) { r.Targets = r.readPingTargets(f) }),
+	},
+	{
+		Name: "interface", Default: "From the routing table",
+		Doc:   "The interface from which to send the pings. Use the one that clients connect through.",
+		Value: custom(schema.Interface, func(r *connectivityReader, f field) { r.Interface = r.readInterfaceName(f) }),
+	},
+	{
+		Name: "interval",
+		Doc:  "The time between pings to one address, {range}.",
+		Value: clusterfile.Duration(state.MinPingInterval, state.MaxPingInterval, DefaultPingInterval,
+			func(r *connectivityReader, v time.Duration) { r.Interval = v }),
+	},
+	{
+		Name: "timeout",
+		Doc: "The time after its last reply at which a host is considered unreachable, {range}. It must be at least twice " +
+			"`interval`.",
+		Value: clusterfile.Duration(2*state.MinPingInterval, state.MaxPingTimeout, DefaultPingTimeout,
+			func(r *connectivityReader, v time.Duration) { r.Timeout = v }),
+	},
+	{
+		Name: "damping",
+		Doc: "How long a difference must persist before a group moves, {range}. picket always waits for at least twice " +
+			"`interval`. If the difference began when an unreachable host started to reply again, it waits 2s longer.",
+		Value: clusterfile.Duration(0, state.MaxDamping, state.DefaultDamping, func(r *connectivityReader, v time.Duration) { r.Damping = v }),
+	},
+}
+
+type pingReader struct {
+	*clusterReader
+	state.PingTarget
+}
+
+var pingKeys = clusterfile.Keys[pingReader]{
+	{
+		Name: "name", Default: clusterfile.Required,
+		Doc:   "The name under which the status shows these addresses.",
+		Value: custom(schema.Name, func(r *pingReader, f field) { r.Name = r.readName(f, "ping target", "a name such as gw") }),
+	},
+	{
+		Name: "any", Default: clusterfile.Required,
+		Doc:   "The addresses, of which at least one must reply.",
+		Value: custom(schema.List(pingAddressesSchema, 1, state.MaxPingAddrs).OrText(pingAddressesSchema), (*pingReader).readAddresses),
+	},
+}
 
 // readConnectivity reads the "connectivity" section, which configures the ping targets.
 func (r *clusterReader) readConnectivity(f field) {
-	c := &state.Connectivity{Interval: DefaultPingInterval, Timeout: DefaultPingTimeout, Damping: state.DefaultDamping}
 	errsBefore := len(r.errs) + r.omittedErrs
-	at := map[string]*yaml.Node{"": f.key}
-	for _, k := range r.readMapping(f.val, "connectivity", "{"+pingExample+"}") {
-		if !r.checkKey(k, "connectivity", connectivityKeys) {
-			continue
-		}
-		at[k.name] = k.valueOrKey()
-		switch k.name {
-		case "ping":
-			c.Targets = r.readPingTargets(k)
-		case "interface":
-			c.Interface = r.readInterfaceName(k)
-		case "interval":
-			c.Interval = r.readDuration(k, "connectivity interval", DefaultPingInterval, state.MinPingInterval, state.MaxPingInterval)
-		case "timeout":
-			c.Timeout = r.readDuration(k, "connectivity timeout", DefaultPingTimeout, 2*state.MinPingInterval, state.MaxPingTimeout)
-		case "damping":
-			c.Damping = r.readDuration(k, "connectivity damping", state.DefaultDamping, 0, state.MaxDamping)
-		}
+	reader, at := connectivityReader{clusterReader: r}, map[string]*yaml.Node{"": f.key}
+	for name, k := range readMappingKeys(r.document, connectivityKeys, f.val, "connectivity", "{"+pingExample+"}", "connectivity %s", &reader) {
+		at[name] = k.valueOrKey()
 	}
+	c := &reader.Connectivity
 	if len(r.errs)+r.omittedErrs > errsBefore {
 		return
 	}
@@ -104,26 +144,9 @@ func (r *clusterReader) readPingTargets(f field) []state.PingTarget {
 // readPingGroup reads a named ping target with several addresses, which is reachable if any of them responds.
 func (r *clusterReader) readPingGroup(n *yaml.Node) (state.PingTarget, bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
-	var t state.PingTarget
-	for _, k := range r.readMapping(n, "a ping target", pingGroupExample) {
-		if !r.checkKey(k, "a ping target", pingKeys) {
-			continue
-		}
-		if k.name == "name" {
-			t.Name = r.readName(k, "ping target", "a name such as gw")
-			continue
-		}
-		items := r.readNames(k.val, "any", "[192.168.60.1, 192.168.60.2]", "an address")
-		if len(items) > state.MaxPingAddrs {
-			r.fail(k.key, "", "'any' lists %d addresses, but the maximum is %d", len(items), state.MaxPingAddrs)
-			continue
-		}
-		for _, it := range items {
-			if a, ok := r.parsePingAddr(it.at, it.text); ok {
-				t.Addrs = append(t.Addrs, a)
-			}
-		}
-	}
+	reader := pingReader{clusterReader: r}
+	readMappingKeys(r.document, pingKeys, n, "a ping target", pingGroupExample, "", &reader)
+	t := reader.PingTarget
 	if len(r.errs)+r.omittedErrs > errsBefore {
 		return t, false
 	}
@@ -132,6 +155,19 @@ func (r *clusterReader) readPingGroup(n *yaml.Node) (state.PingTarget, bool) {
 		return t, false
 	}
 	return t, true
+}
+
+func (r *pingReader) readAddresses(f field) {
+	items := r.readNames(f.val, "any", "[192.168.60.1, 192.168.60.2]", "an address")
+	if len(items) > state.MaxPingAddrs {
+		r.fail(f.key, "", "'any' lists %d addresses, but the maximum is %d", len(items), state.MaxPingAddrs)
+		return
+	}
+	for _, it := range items {
+		if a, ok := r.parsePingAddr(it.at, it.text); ok {
+			r.Addrs = append(r.Addrs, a)
+		}
+	}
 }
 
 func (r *clusterReader) parsePingAddr(n *yaml.Node, s string) (netip.Addr, bool) {

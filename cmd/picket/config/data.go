@@ -20,24 +20,6 @@ type declarations struct {
 	data        string
 }
 
-// readDeclaration reads f into d if f is "may_run_twice" or "data", and reports whether it is.
-func (r *clusterReader) readDeclaration(subject string, f field, d *declarations) bool {
-	switch f.name {
-	case "may_run_twice":
-		d.mayRunTwice = r.readBool(f, "may_run_twice of "+subject)
-	case "data":
-		const words = dataDisposable + " or " + dataExternal
-		s, ok := r.readText(f, "data of "+subject, words)
-		if ok && s != dataDisposable && s != dataExternal {
-			r.fail(f.val, "use "+words, "data of %s has the invalid value '%s'", subject, clip(s))
-		}
-		d.data = s
-	default:
-		return false
-	}
-	return true
-}
-
 // rejectDataThatStaysBehind refuses the programs that would start without their data after a failover.
 func (r *clusterReader) rejectDataThatStaysBehind() {
 	for i := range r.cfg.Groups {

@@ -22,7 +22,6 @@ func TestStorageStacks(t *testing.T) {
 		covered                  int
 	}{
 		{expiry, stack + "{systemd: postgresql}", "", 2},
-		{expiry + "deadline_covers: services, ", export + "directory: /srv/a}}", "", 3},
 		{expiry, export + "directory: /exports, fsid: 0}}", "", 2},
 		{expiry, unit + "implementation: lio-t, path: /dev/vg/b}}", "", 4},
 		{"", stack + "{ocf: 'heartbeat:ZFS'}", "", 0},

@@ -50,7 +50,7 @@ func readTable(t *testing.T, page string) map[string][]string {
 	return out
 }
 
-// TestTimingDocument checks the values of each timing profile, and the watchdog bounds that follow from them, against
+// TestTimingDocument checks the bounds that follow from each timing profile against
 // docs/reference/cluster-configuration.md and docs/timing.md.
 func TestTimingDocument(t *testing.T) {
 	rows := readTable(t, "reference/cluster-configuration.md")
@@ -68,15 +68,6 @@ func TestTimingDocument(t *testing.T) {
 			return rows[row][len(rows[row])-len(state.Profiles)+i]
 		}
 		p.AddressDeadline = p.EffectiveAddressDeadline()
-		tk, hk := timingKeys(&p)
-		for section, keys := range map[string]map[string]*time.Duration{"timing": tk, "heartbeat": hk} {
-			for key, v := range keys {
-				row := section + ": " + key
-				if d, err := time.ParseDuration(cell(row)); err != nil || d != *v {
-					t.Errorf("%s, %s: docs/reference/cluster-configuration.md says %s, the code %v", row, name, cell(row), *v)
-				}
-			}
-		}
 		c := state.Config{Timing: p, Nodes: []state.NodeConfig{{Name: "node1", Watchdog: &state.WatchdogConfig{}}}}
 		if err := state.CheckWatchdogs(&c); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -107,11 +98,8 @@ func TestTimingDocument(t *testing.T) {
 // TestTimingKeys checks that every duration in state.Timing can be set by a key of the cluster configuration.
 func TestTimingKeys(t *testing.T) {
 	var p state.Timing
-	tk, hk := timingKeys(&p)
-	for _, keys := range []map[string]*time.Duration{tk, hk} {
-		for _, v := range keys {
-			*v = time.Second
-		}
+	for _, k := range slices.Concat(timingKeys, heartbeatKeys) {
+		*k.field(&p) = time.Second
 	}
 	for _, w := range strings.Fields(strings.Trim(fmt.Sprintf("%+v", p), "{}"))[1:] {
 		if !strings.HasSuffix(w, ":1s") {

@@ -23,7 +23,6 @@ func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
 			"proof of %s is '%s', but the only valid values are expiry and replication", subject, clip(s))
 		return
 	}
-	r.nodeAt["proof/"+string(g)] = f.key
 	if r.proofs == nil {
 		r.proofs = map[ids.Group]string{}
 	}

@@ -8,10 +8,12 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/devices"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // ipmiExample returns an example fence list entry for node n, in which the user only has to fill in the BMC's
@@ -28,17 +30,37 @@ var deviceKindNames = func() (names []string) {
 	return names
 }()
 
+var commonFenceKeys = clusterfile.Keys[state.FenceDevice]{
+	{
+		Name: "level", Default: "The position in the list",
+		Doc: "The fencing level, {range}. Set it on all of a node's devices or on none. picket tries the levels in order. All " +
+			"devices of one level, such as the outlets of two power supplies, must be off.",
+		Value: clusterfile.Int(1, MaxLevel, 0, func(r *state.FenceDevice, v int) { r.Level = v }),
+	},
+}
+
+var fenceSchema = func() *schema.Schema {
+	types := schema.Properties{"watchdog": clusterfile.Specs{{
+		Name: "watchdog", Schema: watchdogKeys.Specs().Schema().OrEmpty(),
+		Doc: "The node's watchdog, which resets the node if it loses its lease. node.yaml selects the device.",
+	}}.Schema()}
+	for _, k := range devices.All {
+		types[k.Name] = slices.Concat(k.Keys, commonFenceKeys.Specs()).Schema()
+	}
+	return schema.TypedEntry("fence", types).Named("fence")
+}()
+
 // fenceKeys are the keys allowed in an entry of a fence list.
 var fenceKeys = func() keySet {
 	k := keySet{known: append(slices.Clone(deviceKindNames), "watchdog")}
 	for _, x := range devices.All {
-		for _, key := range x.Keys {
+		for _, key := range x.Keys.Names() {
 			if !slices.Contains(k.known, key) {
 				k.known = append(k.known, key)
 			}
 		}
 	}
-	k.known = append(k.known, "level")
+	k.known = append(k.known, commonFenceKeys.Names()...)
 	return k
 }()
 
@@ -107,19 +129,22 @@ func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n *yaml.Node) (d
 	kind, entryKeys, known := devices.All[0], mappingKeys(n), fenceKeys
 	if i := slices.IndexFunc(devices.All, func(k device.Kind) bool { return slices.Contains(entryKeys, k.Name) }); i >= 0 {
 		kind = devices.All[i]
-		known.suggestable = slices.Concat([]string{kind.Name}, kind.Keys, []string{"level"})
+		known.suggestable = r.vocabulary.byKind[kind.Name]
 	}
 	dev.ID = fmt.Sprintf("%s-%d", kind.ID, nth)
-	e := r.newKindEntry(subject, n, r.readMapping(n, subject, ipmiExample(name)), append([]string{kind.Name}, kind.Keys...), func(f field) {
+	var common []field
+	e := r.newKindEntry(subject, n, r.readMapping(n, subject, ipmiExample(name)), kind.Keys.Names(), func(f field) {
 		switch {
 		case !r.checkKey(f, subject, known):
-		case f.name == "level":
-			dev.Level, hasLevel = r.readInt(f, "level", 1, MaxLevel), true
+		case slices.Contains(commonFenceKeys.Names(), f.name):
+			common = append(common, f)
 		default:
 			r.failKeyOfOtherKind(subject, f, kind.Name)
 		}
 	})
 	inline := kind.Read(e, name, &dev)
+	readKeys(r.document, commonFenceKeys, "", common, &dev)
+	hasLevel = dev.Level != 0
 	if len(r.errs)+r.omittedErrs > errsBefore {
 		return dev, hasLevel, false
 	}

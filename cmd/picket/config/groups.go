@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 	"strings"
@@ -19,10 +20,7 @@ const (
 
 const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 
-var groupKeys = keySet{
-	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
-		"parallel", "restarts", "on_stop_fail", "on_quorum_loss", "connection_drain", "proof", "deadline_covers", "start",
-		"beside", "checks", "client_check", "replica_of", "prefer_apart", "recover_with", "async_nodes", "replay_delay"},
+var groupKeyAdvice = keySet{
 	planned: []string{"failure_limit", "managed"},
 	hints: map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint,
 		"max_lag": replicaOfHint, "spread": replicaOfHint},
@@ -38,7 +36,7 @@ func (r *clusterReader) readGroups(f field) {
 		r.fail(f.key, "", "'groups' lists %d groups, but the maximum is %d", len(fields), MaxGroups)
 		return
 	}
-	if r.rejectOutdentedKeys(fields, groupKeys) {
+	if r.rejectOutdentedKeys(fields, groupKeys.Names()) {
 		return
 	}
 	for _, g := range fields {
@@ -60,79 +58,35 @@ func (r *clusterReader) readGroups(f field) {
 
 func (r *clusterReader) readGroup(f field) {
 	subject := "group " + f.name
-	g := state.GroupConfig{Name: ids.Group(f.name), StartTimeout: DefaultStartTimeout, StopTimeout: DefaultStopTimeout}
-	seen := map[string]bool{}
-	var checks, asyncNodes, delays field
 	errsBefore := len(r.errs) + r.omittedErrs
+	var fields []field
 	for _, k := range r.readMapping(f.val, subject, "a mapping with the keys 'nodes' and 'resources'") {
-		if value, _ := scalarText(k.val); k.name == "fallback" && (value == "primary" || value == "none") { // Not a misspelled "failback".
+		switch value, _ := scalarText(k.val); {
+		case k.name == "fallback" && (value == "primary" || value == "none"): // Not a misspelled "failback".
 			r.fail(k.key, replicaOfHint, "unknown key 'fallback' in %s", subject)
-			continue
-		}
-		if !r.checkKey(k, subject, groupKeys) {
-			continue
-		}
-		seen[k.name] = true
-		switch k.name {
-		case "nodes":
-			g.Nodes = r.readGroupNodes(g.Name, k)
-		case "start":
-			g.Stopped = !r.readBool(k, "start of "+subject)
-		case "failback":
-			g.Failback = r.readBool(k, "failback of "+subject)
-		case "start_timeout":
-			g.StartTimeout = r.readDuration(k, "start_timeout of "+subject, DefaultStartTimeout, time.Second, time.Hour)
-		case "stop_timeout":
-			g.StopTimeout = r.readDuration(k, "stop_timeout of "+subject, DefaultStopTimeout, time.Second, time.Hour)
-		case "connection_drain":
-			g.ConnectionDrain = r.readDuration(k, "connection_drain of "+subject, 5*time.Second, 0, state.MaxConnectionDrain)
-		case "parallel":
-			g.Parallel = r.readBool(k, "parallel of "+subject)
-		case "connectivity":
-			if s, ok := r.readText(k, "connectivity of "+subject, state.ConnectivityIgnore); ok && s != state.ConnectivityIgnore {
-				r.fail(k.val, "write 'connectivity: ignore', or remove the line to let the ping targets affect placement",
-					"connectivity of %s is '%s', but the only valid value is ignore", subject, clip(s))
-			}
-			g.Connectivity = state.ConnectivityIgnore
-		case "restarts":
-			g.Restarts = r.readRateLimit("restarts of "+subject, k, state.MaxRestarts, state.MaxRestartWindow)
-		case "on_stop_fail":
-			g.OnStopFail = r.readOnStopFail(subject, k)
-		case "on_quorum_loss":
-			g.KeepWithoutQuorum = r.readOnQuorumLoss(subject, g.Name, k)
-		case "proof":
-			r.readProof(subject, g.Name, k)
-		case "deadline_covers":
-			r.readDeadlineCovers(subject, g.Name, k)
-		case "resources":
-			g.Resources = r.readResources(subject, k)
-		case "checks":
-			checks = k
-		case "client_check":
-			g.ClientCheck, r.nodeAt["client_check/"+f.name] = r.readClientCheck(subject, k), k.key
-		case "async_nodes":
-			asyncNodes = k
-		case "replay_delay":
-			delays = k
-		case "replica_of":
-			g.ReplicaOf = r.readReplicaOf(f.name, k)
-		case "with", "apart", "after", "beside", "prefer_apart", "recover_with":
-			r.readConstraint(&g, k)
+		case k.name == "deadline_covers":
+			r.readDeadlineCovers(ids.Group(f.name), k)
+		case r.checkKey(k, subject, groupKeyAdvice.with(groupKeys.Names())):
+			fields = append(fields, k)
+			r.nodeAt[k.name+"/"+f.name] = k.key
 		}
 	}
+	reader := groupReader{r, state.GroupConfig{Name: ids.Group(f.name), StartTimeout: DefaultStartTimeout, StopTimeout: DefaultStopTimeout}, subject}
+	readKeys(r.document, groupKeys, "%s of "+subject, fields, &reader)
+	g, byName := reader.group, fieldsByName(fields)
 	if len(r.errs)+r.omittedErrs == errsBefore {
-		if !seen["nodes"] {
+		if byName["nodes"].key == nil {
 			r.fail(f.key, "add 'nodes: "+r.formatAllNodes()+"' in order of preference", "%s has no key 'nodes'", subject)
 		}
-		if !seen["resources"] {
+		if byName["resources"].key == nil {
 			r.fail(f.key, "add its resources, for example 'resources: [{ip: 192.168.60.200/24, interface: eth0}]'", "%s has no key 'resources'", subject)
 		}
 	}
-	r.readAsyncNodes(&g, asyncNodes, delays)
-	if seen["checks"] {
+	r.readAsyncNodes(&g, byName["async_nodes"], byName["replay_delay"])
+	if checks, ok := byName["checks"]; ok {
 		r.readChecks(&g, checks, len(r.errs)+r.omittedErrs == errsBefore)
 	}
-	r.deriveGroupTimeouts(f.key, &g, seen)
+	r.deriveGroupTimeouts(f.key, &g, byName)
 	r.rejectSlowRise(&g)
 	if len(g.Nodes) == 1 && len(r.errs)+r.omittedErrs == errsBefore {
 		r.warn(f.key, "", "%s can run only on %s, so it cannot fail over", subject, g.Nodes[0])
@@ -183,15 +137,15 @@ func (r *clusterReader) readGroupNodes(group ids.Group, f field) []ids.Node {
 
 // readConstraint reads a constraint or a preference of a group, whose value is one group name or a
 // list of them.
-func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
-	subject := f.name + " of group " + string(g.Name)
+func (r *clusterReader) readConstraint(g ids.Group, f field) []ids.Group {
+	subject := f.name + " of group " + string(g)
 	items := r.readNames(f.val, subject, "a list of other groups in this file", "a group's name")
 	if len(items) > MaxGroups {
 		r.fail(f.key, "", "%s lists %d groups, but the maximum is %d", subject, len(items), MaxGroups)
-		return
+		return nil
 	}
 	if r.constraintRefs += len(items); r.constraintRefs > r.maxConstraintRefs {
-		return // Beyond the limit, names are only counted. readGroups reports the error.
+		return nil // Beyond the limit, names are only counted. readGroups reports the error.
 	}
 	var out []ids.Group
 	seen := make(map[string]bool, len(items))
@@ -207,25 +161,15 @@ func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 		out = append(out, ids.Group(it.text))
 	}
 	slices.Sort(out)
-	r.nodeAt[f.name+"/"+string(g.Name)] = f.key
-	switch f.name {
-	case "with":
-		g.With = out
-	case "apart":
-		g.Apart = out
-	case "beside":
-		g.Beside = out
-	case "prefer_apart":
-		g.PreferApart = out
-	case "recover_with":
-		if len(out) > 1 {
-			r.fail(f.key, "name only one group", "%s lists %d groups, which may be on different nodes", subject, len(out))
-		} else if len(out) == 1 {
-			g.RecoverWith = out[0]
-		}
-	default:
-		g.After = out
+	return out
+}
+
+func (r *clusterReader) readRecoverWith(g ids.Group, f field) ids.Group {
+	named := r.readConstraint(g, f)
+	if len(named) > 1 {
+		r.fail(f.key, "name only one group", "recover_with of group %s lists %d groups, which may be on different nodes", g, len(named))
 	}
+	return cmp.Or(named...)
 }
 
 // checkConstraints rejects contradictory constraints between groups.

@@ -16,9 +16,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/fencing/devices"
 	"github.com/picket-ha/picket/integration/tier"
-	"github.com/picket-ha/picket/resources/kinds"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 // TestJSONSchemaFiles checks that the committed schemas, which the packages install, are current.
@@ -36,70 +35,9 @@ func TestJSONSchemaFiles(t *testing.T) {
 	}
 }
 
-// TestJSONSchemaKeys checks that the schemas have exactly the mappings and keys that the parsers have, and that
-// every key has a description.
-func TestJSONSchemaKeys(t *testing.T) {
-	timing, heartbeat := timingKeys(&state.Timing{})
-	parsers := [][]string{
-		topKeys.known, nodeKeys.known, groupKeys.known, connectivityKeys.known, pingKeys.known, monitorKeys.known,
-		append(slices.Collect(maps.Keys(timing)), "profile"), slices.Collect(maps.Keys(heartbeat)), {"file"},
-		resourceKindNames, append(slices.Clone(deviceKindNames), "watchdog"), {"watchdog"}, watchdogKeys.known,
-		slices.Collect(maps.Keys(alertKinds)), mailKeys.known, webhookKeys.known,
-		nodeFileKeys.known, linkKeys.known, bootstrapFileKeys.known, replicaOfKeys.known,
-	}
-	for _, k := range kinds.All {
-		parsers = append(parsers, slices.Concat([]string{k.Name}, k.Keys, commonResourceKeys))
-	}
-	parsers = append(parsers, checkKindNames)
-	for _, k := range kinds.Checks {
-		parsers = append(parsers, slices.Concat([]string{k.Name}, k.Keys, commonCheckKeys))
-	}
-	parsers = append(parsers, clientCheckSyntax.kindNames)
-	for _, k := range clientCheckSyntax.kinds {
-		parsers = append(parsers, slices.Concat([]string{k.Name}, k.Keys, clientCheckSyntax.common))
-	}
-	for _, k := range devices.All {
-		parsers = append(parsers, slices.Concat([]string{k.Name, "level"}, k.Keys))
-	}
-	commonAlertKeys := slices.Clone(alertKeys.known)
-	for name, own := range alertKinds {
-		commonAlertKeys = slices.DeleteFunc(commonAlertKeys, func(k string) bool { return k == name || slices.Contains(own, k) })
-	}
-	for name, own := range alertKinds {
-		parsers = append(parsers, slices.Concat([]string{name}, own, commonAlertKeys))
-	}
-	inParser, inSchema := map[string]bool{}, map[string]bool{}
-	for _, keys := range parsers {
-		inParser[strings.Join(slices.Sorted(slices.Values(keys)), " ")] = true
-	}
-	for _, fileType := range FileTypes {
-		buildJSONSchema(fileType).walk(func(s *jsonSchema) {
-			if s.Properties == nil {
-				return
-			}
-			inSchema[strings.Join(slices.Sorted(maps.Keys(s.Properties)), " ")] = true
-			for key, value := range s.Properties {
-				if d := resolve(value).Description; !strings.HasSuffix(d, ".") || d[0] == ' ' || s.AdditionalProperties != false {
-					t.Errorf("the key %s has no description, or its mapping allows unknown keys", key)
-				}
-			}
-		})
-	}
-	for keys := range inParser {
-		if !inSchema[keys] {
-			t.Errorf("a parser accepts these keys, but no mapping in json_schema_*.go has them: %s", keys)
-		}
-	}
-	for keys := range inSchema {
-		if !inParser[keys] {
-			t.Errorf("a mapping in json_schema_*.go has these keys, but no parser accepts them: %s", keys)
-		}
-	}
-}
-
-func resolve(s *jsonSchema) *jsonSchema {
-	if s.target != nil {
-		return s.target
+func resolve(s *schema.Schema) *schema.Schema {
+	if s.Target != nil {
+		return s.Target
 	}
 	return s
 }
@@ -122,12 +60,12 @@ func compileJSONSchemas(t *testing.T) map[FileType]*jsonschema.Schema {
 	return all
 }
 
-func validateYAML(schema *jsonschema.Schema, text string) error {
+func validateYAML(s *jsonschema.Schema, text string) error {
 	var value any
 	if err := yaml.Unmarshal([]byte(text), &value); err != nil {
 		return err
 	}
-	return schema.Validate(value)
+	return s.Validate(value)
 }
 
 // parseAs parses a file without computing advice, and returns its meaning.
@@ -217,7 +155,7 @@ func firstErrorText(err error) string {
 }
 
 // forEachMapping calls visit with each mapping in value, and with the schema that describes it.
-func forEachMapping(s *jsonSchema, value any, visit func(s *jsonSchema, mapping map[string]any)) {
+func forEachMapping(s *schema.Schema, value any, visit func(s *schema.Schema, mapping map[string]any)) {
 	if s == nil {
 		return
 	}
@@ -240,7 +178,7 @@ func forEachMapping(s *jsonSchema, value any, visit func(s *jsonSchema, mapping 
 		if s.Properties != nil {
 			visit(s, v)
 		}
-		anyKey, _ := s.AdditionalProperties.(*jsonSchema)
+		anyKey, _ := s.AdditionalProperties.(*schema.Schema)
 		for key, child := range v {
 			forEachMapping(s.Properties[key], child, visit)
 			forEachMapping(anyKey, child, visit)
@@ -249,8 +187,8 @@ func forEachMapping(s *jsonSchema, value any, visit func(s *jsonSchema, mapping 
 }
 
 // alternatives returns s and, recursively, the schemas under its "anyOf".
-func alternatives(s *jsonSchema) []*jsonSchema {
-	all := []*jsonSchema{s}
+func alternatives(s *schema.Schema) []*schema.Schema {
+	all := []*schema.Schema{s}
 	for _, a := range s.AnyOf {
 		all = append(all, alternatives(a)...)
 	}
@@ -272,8 +210,8 @@ func TestJSONSchemaValues(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(text), &file); err != nil {
 			t.Fatal(err)
 		}
-		forEachMapping(buildJSONSchema(fileType), file, func(schema *jsonSchema, mapping map[string]any) {
-			for key, property := range schema.Properties {
+		forEachMapping(buildJSONSchema(fileType), file, func(s *schema.Schema, mapping map[string]any) {
+			for key, property := range s.Properties {
 				parseWith := func(value any) (any, error) {
 					original := maps.Clone(mapping)
 					defer func() { clear(mapping); maps.Copy(mapping, original) }()
@@ -301,7 +239,7 @@ func TestJSONSchemaValues(t *testing.T) {
 					}
 				}
 				if _, err := parseWith("1000h"); err != nil && property.Properties == nil {
-					if m := rangeInError.FindStringSubmatch(firstErrorText(err)); m != nil && !strings.Contains(property.Description, "from "+m[1]+" to "+m[2]+".") {
+					if m := rangeInError.FindStringSubmatch(firstErrorText(err)); m != nil && !isTiming(key) && !strings.Contains(property.Description, "from "+m[1]+" to "+m[2]) {
 						t.Errorf("%s can be from %s to %s, but its description is: %s", key, m[1], m[2], property.Description)
 					}
 				}
@@ -410,4 +348,9 @@ func TestDetectFileType(t *testing.T) {
 			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 	}
+}
+
+// isTiming reports whether the limits of a key follow from the other timing values.
+func isTiming(key string) bool {
+	return slices.ContainsFunc(slices.Concat(timingKeys, heartbeatKeys), func(k durationKey) bool { return k.name == key })
 }

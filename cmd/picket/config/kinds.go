@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/postgresql"
@@ -96,28 +97,28 @@ func (v fileAdapter) Known(f clusterfile.Field, subject string, known ...string)
 
 // newKindEntry wraps a list entry for the package that implements its kind. That package iterates over the
 // fields whose keys are in own, and during the iteration every other field is passed to other.
-func (r *clusterReader) newKindEntry(subject string, n *yaml.Node, all []field, own []string,
+func (d *document) newKindEntry(subject string, n *yaml.Node, all []field, own []string,
 	other func(field)) *clusterfile.Entry {
-	errsBefore := len(r.errs) + r.omittedErrs
+	errsBefore := len(d.errs) + d.omittedErrs
 	return &clusterfile.Entry{
-		File:   fileAdapter{r.document},
+		File:   fileAdapter{d},
 		What:   subject,
 		At:     n,
-		Unsure: r.hasUnknownKey,
-		Bad:    func() bool { return len(r.errs)+r.omittedErrs > errsBefore },
-		Int:    func(f clusterfile.Field, what string, lo, hi int) int { return r.readInt(fromField(f), what, lo, hi) },
+		Unsure: d.hasUnknownKey,
+		Bad:    func() bool { return len(d.errs)+d.omittedErrs > errsBefore },
+		Int:    func(f clusterfile.Field, what string, lo, hi int) int { return d.readInt(fromField(f), what, lo, hi) },
 		IsList: func(f clusterfile.Field) bool {
-			return isList(toNode(f.Val)) || isMeantAsList(toNode(f.Val))
+			return isList(toNode(f.Val)) || d.isMeantAsList(toNode(f.Val))
 		},
 		Arguments: func(f clusterfile.Field, what, example, each string) ([]string, []int) {
-			return r.readArguments(toNode(f.Val), what, example, each)
+			return d.readArguments(toNode(f.Val), what, example, each)
 		},
-		IsLiteral: func(at clusterfile.Position) bool { return r.isLiteral(toNode(at)) },
+		IsLiteral: func(at clusterfile.Position) bool { return d.isLiteral(toNode(at)) },
 		RawText: func(f clusterfile.Field, what, example string) (string, bool) {
 			if n := toNode(f.Val); isScalar(n) {
 				return n.Value, true
 			}
-			return r.readText(fromField(f), what, example)
+			return d.readText(fromField(f), what, example)
 		},
 		Own: func(yield func(clusterfile.Field) bool) {
 			for _, f := range all {
@@ -129,6 +130,31 @@ func (r *clusterReader) newKindEntry(subject string, n *yaml.Node, all []field, 
 			}
 		},
 	}
+}
+
+// readKeys reads fields, which must all be among keys, into t. labelFormat is that of clusterfile.Entry.
+func readKeys[T any](d *document, keys clusterfile.Keys[T], labelFormat string, fields []field, t *T) {
+	e := d.newKindEntry("", nil, fields, keys.Names(), nil)
+	e.LabelFormat = labelFormat
+	keys.Read(e, t)
+}
+
+// readMappingKeys reads the mapping n into t, and returns its fields. subject and example are those of readMapping.
+func readMappingKeys[T any](d *document, keys clusterfile.Keys[T], n *yaml.Node, subject, example, labelFormat string, t *T) map[string]field {
+	fields := d.knownFields(d.readMapping(n, subject, example), subject, keySet{known: keys.Names()})
+	readKeys(d, keys, labelFormat, fields, t)
+	return fieldsByName(fields)
+}
+
+// custom is clusterfile.Custom for the readers of this package.
+func custom[T any](s *schema.Schema, read func(*T, field)) clusterfile.Value[T] {
+	return clusterfile.Custom(s, func(_ *clusterfile.Entry, f clusterfile.Field, t *T) {
+		own := fromField(f)
+		if own.val == nil { // An error about the missing value must have the position of the key.
+			own.val = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Line: own.key.Line, Column: own.key.Column}
+		}
+		read(t, own)
+	})
 }
 
 // failKeyOfOtherKind records an error for a key that is valid only for a different kind of resource or fence
@@ -172,9 +198,9 @@ var resourceKindNames = func() (names []string) {
 // resourceKeys are the keys of all resource kinds, plus commonResourceKeys.
 var resourceKeys = func() (k keySet) {
 	for _, x := range kinds.All {
-		k.known = append(append(k.known, x.Name), x.Keys...)
+		k.known = append(k.known, x.Keys.Names()...)
 	}
-	k.known = append(k.known, commonResourceKeys...)
+	k.known = append(k.known, commonResourceKeys.Names()...)
 	k.hints = map[string]string{"http": checksHint, "tcp": checksHint}
 	return k
 }()

@@ -118,7 +118,7 @@ var documentedLimits = []struct {
 	{"pings to one address, from 50ms to %ds", int(state.MaxPingInterval / time.Second), "top", func(n int) string {
 		return fmt.Sprintf("connectivity: {ping: 10.9.9.9, interval: %ds, timeout: 1m}", n)
 	}},
-	{"at least twice `interval`, and at most %dm", int(state.MaxPingTimeout / time.Minute), "top", func(n int) string {
+	{"considered unreachable, from 100ms to %dm", int(state.MaxPingTimeout / time.Minute), "top", func(n int) string {
 		return fmt.Sprintf("connectivity: {ping: 10.9.9.9, timeout: %dm}", n)
 	}},
 	{"before a group moves, from 0s to %dm", int(state.MaxDamping / time.Minute), "top", func(n int) string {

@@ -14,9 +14,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/clusterfile"
-	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/internal/display"
 )
 
 // MaxNodeFile is the maximum size of a node configuration file, in bytes.
@@ -81,23 +79,6 @@ var watchdogPathPattern = lazyregexp.New(`^/dev/[A-Za-z0-9][A-Za-z0-9_./-]{0,63}
 // path.
 var watchdogNamePattern = lazyregexp.New(`^(dev/)?watchdog[0-9]*$`)
 
-var nodeFileKeys = keySet{
-	known: []string{"cluster", "cluster_id", "name", "role", "links", "port", "group", "operators", "log_level",
-		"realtime", "watchdog", "metrics", "web", "health", "peers"},
-}
-
-// nodeFileExamples holds, for each key, the advice on what to write if its value is missing or is not text.
-var nodeFileExamples = map[string]string{
-	"cluster": "the cluster's name, such as prod", "cluster_id": "the cluster ID that the other nodes have",
-	"name": "this node's name, such as node1", "role": "member, witness or replica", "group": "a Unix group, such as " + DefaultGroup,
-	"operators": "a Unix group, such as " + DefaultOperators, "log_level": display.Or(logLevels), "realtime": "auto or off",
-	"watchdog": "auto, off or a device such as /dev/watchdog0", "metrics": "an address and a port, such as 127.0.0.1:6941",
-	"web": "an address of this node, such as 192.168.60.11", "interface": "the name of a network interface, such as eth0",
-	"address": "an address of this node, such as 192.168.60.11", "health": "an address of this node, such as 192.168.60.11",
-}
-
-var linkKeys = keySet{known: []string{"interface", "address"}}
-
 // ReadNode reads and parses the node configuration at path. If the file does not exist, the error wraps
 // [os.ErrNotExist] and tells the user to run init, join or bootstrap.
 func ReadNode(path string) (Node, error) {
@@ -137,28 +118,14 @@ func ParseNode(name string, data []byte) (Node, error) {
 
 // readNode parses a node configuration and returns it together with the document, which holds any errors.
 func readNode(d *document, data []byte) (Node, *document) {
-	d.isNodeFile = true
+	d.isNodeFile, d.vocabulary = true, allKeys
 	_, root := d.parse(data, MaxNodeFile)
 	if len(d.errs) > 0 {
 		return Node{}, d
 	}
-	n := Node{
-		Role:      RoleMember,
-		Port:      DefaultPort,
-		Group:     DefaultGroup,
-		Operators: DefaultOperators,
-		LogLevel:  "info",
-		Realtime:  RealtimeAuto,
-		Watchdog:  WatchdogAuto,
-	}
-	seen := map[string]field{}
-	for _, f := range d.readMapping(root, "the node configuration", "keys such as 'name: node1'") {
-		if !d.checkKey(f, "the node configuration", nodeFileKeys) {
-			continue
-		}
-		seen[f.name] = f
-		d.readNodeField(&n, f)
-	}
+	r := machineReader{document: d, Node: defaultNode}
+	seen := readMappingKeys(d, nodeFileKeys, root, "the node configuration", "keys such as 'name: node1'", "", &r)
+	n := r.Node
 	d.checkHealthPort(n, seen["health"])
 	for _, need := range []string{"cluster", "cluster_id", "name", "links"} {
 		if _, ok := seen[need]; !ok && len(d.errs) == 0 {
@@ -168,92 +135,41 @@ func readNode(d *document, data []byte) (Node, *document) {
 	return n, d
 }
 
-func (d *document) readNodeField(n *Node, f field) {
-	if f.name == "links" {
-		n.Links = d.readLinks(f)
-		return
-	}
-	if f.name == "peers" {
-		n.Peers = d.readPeers(f)
-		return
-	}
-	if f.name == "port" {
-		n.Port = d.readInt(f, "port", 1, 65535)
-		return
-	}
-	s, ok := d.readText(f, f.name, nodeFileExamples[f.name])
-	if !ok {
-		return
-	}
-	switch f.name {
-	case "metrics":
-		n.Metrics, _ = netip.ParseAddrPort(s)
-	case "web":
-		n.Web, _ = parseListenAddr(s, DefaultWebPort)
-	case "health":
-		n.Health, _ = parseListenAddr(s, DefaultHealthPort)
-	default:
-		*map[string]*string{
-			"cluster":    &n.Cluster,
-			"cluster_id": &n.ClusterID,
-			"name":       &n.Name,
-			"role":       &n.Role,
-			"group":      &n.Group,
-			"operators":  &n.Operators,
-			"log_level":  &n.LogLevel,
-			"realtime":   &n.Realtime,
-			"watchdog":   &n.Watchdog,
-		}[f.name] = s
-	}
-	if err := checkNodeValue(f.name, s); err != nil {
-		d.fail(f.val, "", "%s", err)
-	}
-}
-
-func checkNodeValue(key, s string) error {
-	switch key {
-	case "cluster":
-		return ids.CheckName("the cluster's name", s)
-	case "name":
-		return ids.CheckName("the node's name", s)
-	case "cluster_id":
-		raw := strings.ReplaceAll(s, "-", "")
-		if _, err := hex.DecodeString(raw); err != nil || len(raw) < 8 || len(s) > 64 || strings.ToLower(s) != s {
-			return fmt.Errorf("invalid cluster_id '%s': expected 8 to 64 lowercase hexadecimal digits", clip(s))
-		}
-	case "role":
-		if s != RoleMember && s != RoleWitness && s != RoleReplica {
-			return fmt.Errorf("invalid role '%s': use member, witness or replica", clip(s))
-		}
-	case "group", "operators":
-		if !unixGroupPattern.MatchString(s) {
-			return fmt.Errorf(key+" '%s' is not a valid Unix group name", clip(s))
-		}
-	case "metrics":
-		if a, err := netip.ParseAddrPort(s); err != nil || a.Port() == 0 || a.Addr().Zone() != "" {
-			return fmt.Errorf("invalid metrics address '%s': write an address of this node with a port, such as 127.0.0.1:%d", clip(s), DefaultMetricsPort)
-		}
-	case "web", "health":
-		port := map[string]uint16{"web": DefaultWebPort, "health": DefaultHealthPort}[key]
-		if _, err := parseListenAddr(s, port); err != nil {
-			return fmt.Errorf("invalid %s address '%s': write an address of this node, such as 192.168.60.11, or ADDRESS:PORT (the default port is %d)",
-				key, clip(s), port)
-		}
-	case "realtime":
-		if s != RealtimeAuto && s != RealtimeOff {
-			return fmt.Errorf("invalid realtime setting '%s': use auto or off", clip(s))
-		}
-	case "watchdog":
-		return CheckWatchdogSetting(s)
-	case "log_level":
-		for _, l := range logLevels {
-			if l == s {
-				return nil
-			}
-		}
-		return fmt.Errorf("invalid log_level '%s': use %s", clip(s), strings.Join(logLevels, ", "))
+func checkClusterID(s string) error {
+	raw := strings.ReplaceAll(s, "-", "")
+	if _, err := hex.DecodeString(raw); err != nil || len(raw) < 8 || len(s) > 64 || strings.ToLower(s) != s {
+		return fmt.Errorf("invalid cluster_id '%s': expected 8 to 64 lowercase hexadecimal digits", clip(s))
 	}
 	return nil
+}
+
+const ownAddressExample = "an address of this node, such as 192.168.60.11"
+
+func (r *machineReader) readMetricsAddress(f field) {
+	s, ok := r.readText(f, f.name, "an address and a port, such as 127.0.0.1:6941")
+	a, err := netip.ParseAddrPort(s)
+	if ok && (err != nil || a.Port() == 0 || a.Addr().Zone() != "") {
+		r.fail(f.val, "", "invalid metrics address '%s': write an address of this node with a port, such as 127.0.0.1:%d", clip(s), DefaultMetricsPort)
+	}
+	r.Metrics = a
+}
+
+func (d *document) readListenAddress(f field, defaultPort uint16) netip.AddrPort {
+	s, ok := d.readText(f, f.name, ownAddressExample)
+	a, err := parseListenAddr(s, defaultPort)
+	if ok && err != nil {
+		d.fail(f.val, "", "invalid %s address '%s': write %s, or ADDRESS:PORT (the default port is %d)", f.name, clip(s), ownAddressExample, defaultPort)
+	}
+	return a
+}
+
+func (r *linkReader) readAddress(f field) {
+	s, ok := r.readText(f, f.name, ownAddressExample)
+	a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
+	if ok && err != nil {
+		r.fail(f.val, clusterfile.SuggestAddrFix(s, "write the address without a prefix length, such as 192.168.60.11"), "'%s' is not an IP address", clip(s))
+	}
+	r.Addr = a.Unmap()
 }
 
 // WebURL returns the URL of this node's web UI, or "" if the web UI is disabled. If the node listens on all
@@ -314,7 +230,6 @@ func (d *document) readLinks(f field) []Link {
 		return nil
 	}
 	for _, it := range items {
-		var l Link
 		if s, ok := scalarText(it); ok {
 			if l, err := ParseLink(s); err == nil { // The entry uses the syntax of the --link flag.
 				fix := fmt.Sprintf("write {interface: %s, address: %q}", l.Interface, l.Addr.String())
@@ -322,26 +237,9 @@ func (d *document) readLinks(f field) []Link {
 				continue
 			}
 		}
-		for _, k := range d.readMapping(it, "a link", "{interface: eth0, address: 192.168.60.11}") {
-			if !d.checkKey(k, "a link", linkKeys) {
-				continue
-			}
-			s, ok := d.readText(k, k.name, nodeFileExamples[k.name])
-			if !ok {
-				continue
-			}
-			if k.name == "interface" {
-				l.Interface = d.readInterfaceName(k)
-				continue
-			}
-			a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
-			if err != nil {
-				d.fail(k.val, clusterfile.SuggestAddrFix(s, "write the address without a prefix length, such as 192.168.60.11"), "'%s' is not an IP address",
-					clip(s))
-				continue
-			}
-			l.Addr = a.Unmap()
-		}
+		reader := linkReader{document: d}
+		readMappingKeys(d, linkKeys, it, "a link", "{interface: eth0, address: 192.168.60.11}", "", &reader)
+		l := reader.Link
 		out = append(out, l)
 		if len(d.errs) == errsBefore && l.Interface == "" {
 			d.fail(it, "add the network interface, such as 'interface: eth0'", "the link has no interface")
@@ -379,29 +277,10 @@ func CheckWatchdogSetting(s string) error {
 
 // Check validates n and returns the first error that it finds.
 func (n Node) Check() error {
-	for _, kv := range [][2]string{
-		{"cluster", n.Cluster},
-		{"cluster_id", n.ClusterID},
-		{"name", n.Name},
-		{"role", n.Role},
-		{"group", n.Group},
-		{"log_level", n.LogLevel},
-		{"realtime", n.Realtime},
-		{"watchdog", n.Watchdog},
-	} {
-		if err := checkNodeValue(kv[0], kv[1]); err != nil {
-			return err
-		}
+	if _, d := readNode(&document{}, n.Encode()); len(d.errs) > 0 {
+		return errors.New(d.errs[0].Text)
 	}
-	if err := CheckPort(n.Port); err != nil {
-		return err
-	}
-	for _, a := range n.Peers {
-		if err := CheckPeerAddr(a); err != nil {
-			return fmt.Errorf("peers: %w", err)
-		}
-	}
-	return CheckLinks(n.Links)
+	return nil
 }
 
 // Encode returns n as a YAML file with explanatory comments. Passing the result to [ParseNode] yields the same

@@ -5,9 +5,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 const (
@@ -20,45 +22,68 @@ const (
 	replicaOfHint    = "it belongs under 'replica_of', as in " + replicaOfExample
 )
 
-var (
-	maxLagPattern = lazyregexp.New(maxLagSyntax)
-	replicaOfKeys = keySet{known: []string{"group", "max_lag", "fallback", "spread"}}
-)
+var maxLagPattern = lazyregexp.New(maxLagSyntax)
+
+type replicaOfReader struct {
+	*clusterReader
+	group string
+	of    state.ReplicaOf
+}
+
+var replicaOfKeys = clusterfile.Keys[replicaOfReader]{
+	{
+		Name: "group", Default: clusterfile.Required,
+		Doc:   "A group with a `postgresql` resource or a promotable OCF agent. It must list every node of the read group.",
+		Value: custom(schema.Name, (*replicaOfReader).readSource),
+	},
+	{
+		Name: "max_lag", Default: "`16MB` for PostgreSQL",
+		Doc: "The amount of WAL by which a standby may lag, in `kB`, `MB` or `GB`, which are multiples of 1024. OCF agents " +
+			"report no lag, so it cannot be set for them.",
+		Value: custom(schema.Pattern(maxLagSyntax, "a size such as 16MB"),
+			func(r *replicaOfReader, f field) {
+				r.of.MaxLag, r.nodeAt["max_lag/"+r.group] = r.readMaxLag(f, "max_lag of group "+r.group), f.key
+			}),
+	},
+	{
+		Name:  "fallback",
+		Doc:   "What happens while no replica qualifies. `primary` runs the group on the primary, and `none` stops it.",
+		Value: custom(schema.Enum("primary", "none").WithDefault("none"), (*replicaOfReader).readFallback),
+	},
+	{
+		Name:  "spread",
+		Doc:   "`true` keeps the read groups of one database that have this setting on different replicas whenever possible.",
+		Value: clusterfile.Bool(false, func(r *replicaOfReader, v bool) { r.of.Spread = v }),
+	},
+}
+
+func (r *replicaOfReader) readSource(f field) {
+	subject := "replica_of of group " + r.group
+	if s, ok := r.readText(f, subject, "the name of the database's group"); ok && r.checkName(f.val, subject+": ", "group name", s) {
+		r.of.Group, r.nodeAt["replica_of/"+r.group] = ids.Group(s), f.val
+	}
+}
+
+func (r *replicaOfReader) readFallback(f field) {
+	subject := "fallback of group " + r.group
+	s, ok := r.readText(f, subject, "primary or none")
+	r.of.Fallback = s == "primary"
+	if ok && s != "primary" && s != "none" {
+		r.fail(f.val, "write 'fallback: primary' to use the primary while no replica qualifies, or 'fallback: none' to stop the group",
+			"%s is '%s', but must be primary or none", subject, clip(s))
+	}
+}
 
 // readReplicaOf reads a group's "replica_of", which is a group's name or a mapping. It returns nil if that is invalid.
 func (r *clusterReader) readReplicaOf(group string, f field) *state.ReplicaOf {
 	subject, errsBefore := "replica_of of group "+group, len(r.errs)+r.omittedErrs
-	of := &state.ReplicaOf{}
-	readSource := func(f field) {
-		if s, ok := r.readText(f, subject, "the name of the database's group"); ok && r.checkName(f.val, subject+": ", "group name", s) {
-			of.Group, r.nodeAt["replica_of/"+group] = ids.Group(s), f.val
-		}
-	}
-	var fields []field
-	if _, isName := scalarText(f.val); isName {
-		readSource(f)
+	reader := replicaOfReader{clusterReader: r, group: group}
+	if isMapping(f.val) || isList(f.val) {
+		readMappingKeys(r.document, replicaOfKeys, f.val, subject, replicaOfExample, "%s of group "+group, &reader)
 	} else {
-		fields = r.readMapping(f.val, subject, replicaOfExample)
+		reader.readSource(f)
 	}
-	for _, k := range fields {
-		if !r.checkKey(k, subject, replicaOfKeys) {
-			continue
-		}
-		switch what := k.name + " of group " + group; k.name {
-		case "group":
-			readSource(k)
-		case "max_lag":
-			of.MaxLag, r.nodeAt["max_lag/"+group] = r.readMaxLag(k, what), k.key
-		case "spread":
-			of.Spread = r.readBool(k, what)
-		case "fallback":
-			s, ok := r.readText(k, what, "primary or none")
-			if of.Fallback = s == "primary"; ok && !of.Fallback && s != "none" {
-				r.fail(k.val, "write 'fallback: primary' to use the primary while no replica qualifies, or 'fallback: none' to stop the group",
-					"%s is '%s', but must be primary or none", what, clip(s))
-			}
-		}
-	}
+	of := &reader.of
 	if len(r.errs)+r.omittedErrs > errsBefore {
 		return nil
 	}
@@ -123,13 +148,4 @@ func (r *clusterReader) checkReplicaOf(g *state.GroupConfig) {
 		r.warn(at, "add 'fallback: primary' to 'replica_of', unless reads must never reach the primary",
 			"group %s is down whenever a node of %s is, because no replica is left", g.Name, of.Group)
 	}
-}
-
-func replicaOfJSONSchema() *jsonSchema {
-	return jsonMapping("This group runs on a node that has a healthy replica of the named group.", jsonProperties{
-		"group":    jsonName("The group that has the replicated resource."),
-		"max_lag":  jsonPattern("The amount of WAL by which a PostgreSQL standby may lag.", maxLagSyntax, "a size such as 16MB").withDefault("16MB"),
-		"fallback": jsonEnum("'primary' runs the group on the primary while no replica qualifies.", "primary", "none").withDefault("none"),
-		"spread":   jsonBool("true keeps the groups that have this setting on different replicas whenever possible.", false),
-	}, "group").orText(jsonName(""))
 }

@@ -55,7 +55,7 @@ func (r *clusterReader) readResources(subject string, f field) []state.ResourceC
 func keysOfResource(present []string) []string {
 	for _, key := range slices.Backward(present) {
 		if k, ok := kinds.Lookup(key); ok && slices.Contains(resourceKindNames, key) {
-			return slices.Concat([]string{k.Name}, k.Keys, commonResourceKeys)
+			return slices.Concat(k.Keys.Names(), commonResourceKeys.Names())
 		}
 	}
 	return resourceKeys.known
@@ -65,10 +65,8 @@ func keysOfResource(present []string) []string {
 // keys itself and passes the others to the package that implements the resource's kind.
 func (r *clusterReader) readResource(subject string, n *yaml.Node) (state.ResourceConfig, bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
-	var res state.ResourceConfig
-	var kindFields []field
-	var clone *field
-	var declared declarations
+	common := resourceReader{clusterReader: r, subject: subject}
+	var kindFields, commonFields []field
 	kind, mixed := "", false
 	known := resourceKeys
 	known.suggestable = keysOfResource(mappingKeys(n))
@@ -77,18 +75,17 @@ func (r *clusterReader) readResource(subject string, n *yaml.Node) (state.Resour
 	}
 	if s, _ := scalarText(n); strings.HasSuffix(s, ".service") && !strings.ContainsAny(s, " :=;") {
 		r.fail(n, adviceToWrite("systemd", s), "%s does not specify its kind", subject)
-		return res, false
+		return state.ResourceConfig{}, false
 	}
 	fields := r.readMapping(n, subject, ipResourceExample+" or "+filesystemResourceExample)
 	if r.rejectMisusedFilesystemKey(fields) {
-		return res, false
+		return state.ResourceConfig{}, false
 	}
 	for _, f := range fields {
 		switch {
 		case !r.checkKey(f, subject, known):
-		case f.name == "clone":
-			clone = &f
-		case r.readCommonResourceKey(subject, f, &res), r.readDeclaration(subject, f, &declared):
+		case slices.Contains(commonResourceKeys.Names(), f.name):
+			commonFields = append(commonFields, f)
 		default:
 			if slices.Contains(resourceKindNames, f.name) {
 				if kind != "" {
@@ -104,18 +101,20 @@ func (r *clusterReader) readResource(subject string, n *yaml.Node) (state.Resour
 			kindFields = append(kindFields, f)
 		}
 	}
+	readKeys(r.document, commonResourceKeys, "%s of "+subject, commonFields, &common)
+	res := common.resource
 	r.hasUnknownKey = len(r.errs)+r.omittedErrs > errsBefore
 	k, ok := kinds.Lookup(kind)
 	switch {
 	case mixed:
 	case ok:
-		e := r.newKindEntry(subject, n, kindFields, append([]string{kind}, k.Keys...), func(f field) { r.failKeyOfOtherKind(subject, f, kind) })
+		e := r.newKindEntry(subject, n, kindFields, k.Keys.Names(), func(f field) { r.failKeyOfOtherKind(subject, f, kind) })
 		k.Read(e, &res)
 		if !e.Bad() && len(res.Deep) > 0 && !k.Deep {
 			r.fail(n, "remove 'depth' from its monitor", "%s is of kind '%s', which does not support deep health checks", subject, kind)
 		}
-		if !e.Bad() && clone != nil {
-			r.readClone(*clone, &res)
+		if clone, ok := fieldsByName(commonFields)["clone"]; ok && !e.Bad() {
+			r.readClone(clone, &res)
 		}
 		if !e.Bad() && res.RunsEverywhere() {
 			r.rejectIneffectiveKeys(fields, &res)
@@ -124,7 +123,7 @@ func (r *clusterReader) readResource(subject string, n *yaml.Node) (state.Resour
 		r.fail(n, "write "+ipResourceExample+" or "+filesystemResourceExample, "%s does not specify its kind with one of the keys %s", subject,
 			strings.Join(resourceKindNames, ", "))
 	}
-	r.declarations[res.ID] = declared
+	r.declarations[res.ID] = common.declared
 	return res, len(r.errs)+r.omittedErrs == errsBefore
 }
 
@@ -161,33 +160,9 @@ func (r *clusterReader) rejectMisusedFilesystemKey(fields []field) bool {
 // minMonitorInterval is the minimum interval between two health checks of a resource.
 const minMonitorInterval = 200 * time.Millisecond
 
-// commonResourceKeys are the keys that every kind of resource accepts.
-var commonResourceKeys = []string{"monitor", "start_timeout", "stop_timeout", "on_fail", "clone", "may_run_twice", "data"}
-
 const onFailChoices = "restart, move, stop, fence or ignore"
 
-// monitorKeys are the keys of a "monitor" mapping and of each of its deep checks.
-var monitorKeys = keySet{known: []string{"interval", "timeout", "depth"}}
-
 const monitorExample = "{interval: 10s, timeout: 5s}"
-
-// readCommonResourceKey reads f into res if f sets a timeout, the health check or the response to a failure, and reports
-// whether it does.
-func (r *clusterReader) readCommonResourceKey(subject string, f field, res *state.ResourceConfig) bool {
-	switch f.name {
-	case "monitor":
-		r.readMonitor("monitor of "+subject, f, res)
-	case "start_timeout":
-		res.StartTimeout = r.readDuration(f, "start_timeout of "+subject, 0, 100*time.Millisecond, time.Hour)
-	case "stop_timeout":
-		res.StopTimeout = r.readDuration(f, "stop_timeout of "+subject, 0, 100*time.Millisecond, time.Hour)
-	case "on_fail":
-		res.OnFail = r.readOnFail(f)
-	default:
-		return false
-	}
-	return true
-}
 
 // readOnFail reads the action to take when a health check fails. It returns "" for the default action, restart.
 func (r *clusterReader) readOnFail(f field) string {
@@ -232,26 +207,13 @@ func (r *clusterReader) readRateLimit(subject string, f field, maxCount int, max
 	return &state.Limit{Count: n, Window: d}
 }
 
-func (r *clusterReader) readMonitor(subject string, f field, res *state.ResourceConfig) {
-	var fields []field
-	if _, ok := scalarText(f.val); ok && !isNull(f.val) { // A scalar value is shorthand for the interval.
-		fields = []field{{name: "interval", key: f.key, val: f.val}}
-	} else {
-		fields = r.readMapping(f.val, "monitor", monitorExample)
+func (r *resourceReader) readMonitor(f field) {
+	subject := "monitor of " + r.subject
+	fields := []field{{name: "interval", key: f.key, val: f.val}} // A scalar value is shorthand for the interval.
+	if _, isText := scalarText(f.val); !isText || isNull(f.val) {
+		fields = r.knownFields(r.readMapping(f.val, "monitor", monitorExample), subject, keySet{known: monitorKeys.Names()})
 	}
-	for _, k := range fields {
-		if !r.checkKey(k, subject, monitorKeys) {
-			continue
-		}
-		switch k.name {
-		case "interval":
-			res.Monitor = r.readDuration(k, "monitor interval", DefaultMonitor, minMonitorInterval, time.Hour)
-		case "timeout":
-			res.MonitorTimeout = r.readDuration(k, "monitor timeout", 0, 100*time.Millisecond, time.Hour)
-		case "depth":
-			res.Deep = r.readDeepMonitors(subject, k)
-		}
-	}
+	readKeys(r.document, monitorKeys, "monitor %s", fields, r)
 }
 
 // readDeepMonitors reads a monitor's deep checks and returns them sorted by increasing depth.
@@ -262,20 +224,8 @@ func (r *clusterReader) readDeepMonitors(subject string, f field) []state.DeepMo
 	)
 	var out []state.DeepMonitor
 	for _, it := range r.readList(f.val, "depth of "+subject, example) {
-		d, errsBefore := state.DeepMonitor{Interval: time.Minute}, len(r.errs)+r.omittedErrs
-		for _, k := range r.readMapping(it, "depth of "+subject, entry) {
-			if !r.checkKey(k, "depth of "+subject, monitorKeys) {
-				continue
-			}
-			switch k.name {
-			case "depth":
-				d.Depth = r.readInt(k, "depth of "+subject, 1, state.MaxMonitorDepth)
-			case "interval":
-				d.Interval = r.readDuration(k, "interval of a deep check in the "+subject, time.Minute, 200*time.Millisecond, time.Hour)
-			case "timeout":
-				d.Timeout = r.readDuration(k, "timeout of a deep check in the "+subject, 0, 100*time.Millisecond, time.Hour)
-			}
-		}
+		d, errsBefore := state.DeepMonitor{}, len(r.errs)+r.omittedErrs
+		readMappingKeys(r.document, deepCheckKeys, it, "depth of "+subject, entry, "%s of a deep check in the "+subject, &d)
 		if len(r.errs)+r.omittedErrs > errsBefore {
 			return nil
 		}

@@ -45,12 +45,12 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 		"header_file":      {"/canary"},
 		"routing_key_file": {"/canary"},
 	}
-	all := slices.Concat(alertKeys.known, mailKeys.known, webhookKeys.known, nodeFileKeys.known)
+	all := slices.Concat(alertKeys.known, mailKeys.Names(), webhookKeys.Names(), nodeFileKeys.Names())
 	for _, k := range devices.All {
-		all = append(append(all, k.Name), k.Keys...)
+		all = append(all, k.Keys.Names()...)
 	}
 	for _, k := range slices.Concat(kinds.All, kinds.Checks) {
-		all = append(append(all, k.Name), k.Keys...)
+		all = append(all, k.Keys.Names()...)
 	}
 	for _, key := range all {
 		if len(examples[key]) == 0 && !slices.Contains(harmless, key) {

@@ -7,20 +7,19 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// The values of a group's key "deadline_covers". The second is the default, and the first is unsafe.
+// The values of the key "deadline_covers", which only stored revisions have.
 const (
 	coversAddresses = "addresses"
 	coversServices  = "services"
 )
 
 // readDeadlineCovers records the position of "deadline_covers" under its value, which applyServiceDeadline applies later.
-func (r *clusterReader) readDeadlineCovers(subject string, g ids.Group, f field) {
-	switch s, ok := r.readText(f, "deadline_covers of "+subject, coversServices); {
-	case s == coversServices, s == coversAddresses:
-		r.nodeAt["deadline_covers/"+s+"/"+string(g)] = f.key
-	case ok:
-		r.fail(f.val, "use "+coversServices, "deadline_covers of %s has the invalid value '%s'", subject, clip(s))
+func (r *clusterReader) readDeadlineCovers(g ids.Group, f field) {
+	if !r.isStored() {
+		r.fail(f.key, r.adviceToRemove(f)+", because the service deadline applies without it", "unknown key 'deadline_covers' in group %s", g)
 	}
+	value, _ := scalarText(f.val)
+	r.nodeAt["deadline_covers/"+value+"/"+string(g)] = f.key
 }
 
 // applyServiceDeadline gives the services of a group with a "proof" key their deadline.

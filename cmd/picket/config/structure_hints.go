@@ -6,20 +6,17 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
-
-	"github.com/picket-ha/picket/fencing/devices"
-	"github.com/picket-ha/picket/resources/kinds"
 )
 
 // isMeantAsList reports whether n is a mapping in braces that was probably meant as a list, because it holds
 // only words without values or only several complete entries.
-func isMeantAsList(n *yaml.Node) bool {
+func (d *document) isMeantAsList(n *yaml.Node) bool {
 	words, heads := 0, 0
 	for _, p := range mappingPairs(n) {
 		switch key, _ := scalarText(p.Key); {
 		case isKindKey(key):
 			heads++
-		case isNull(p.Value) && misplacedKeyAdvice[key] == "":
+		case isNull(p.Value) && d.vocabulary.places[key] == "":
 			words++
 		}
 	}
@@ -75,7 +72,7 @@ func (d *document) rejectNamedEntry(entry *yaml.Node) (rejected bool) {
 	}
 	for _, p := range mappingPairs(entry) {
 		name, _ := scalarText(p.Key)
-		if misplacedKeyAdvice[name] != "" || isFlowMapping(entry) || !slices.ContainsFunc(mappingKeys(p.Value), isKindKey) {
+		if d.vocabulary.places[name] != "" || isFlowMapping(entry) || !slices.ContainsFunc(mappingKeys(p.Value), isKindKey) {
 			continue
 		}
 		fix := "replace the name and its colon with '-'"
@@ -97,7 +94,7 @@ func (d *document) rejectStrayEntries(items []*yaml.Node) []*yaml.Node {
 			continue
 		}
 		above := len(out) - 1
-		if own := mappingKeys(it); above >= 0 && !isFlowMapping(it) && !isFlowMapping(out[above]) && canContinueEntry(own, mappingKeys(out[above])) {
+		if own := mappingKeys(it); above >= 0 && !isFlowMapping(it) && !isFlowMapping(out[above]) && d.canContinueEntry(own, mappingKeys(out[above])) {
 			d.fail(it, "replace its dash with a space", "'%s' starts a new entry, but belongs to the previous one", own[0])
 			out = out[:above] // Drop the previous entry too, so that the keys split from it are not reported as missing.
 			continue
@@ -109,21 +106,11 @@ func (d *document) rejectStrayEntries(items []*yaml.Node) []*yaml.Node {
 
 // canContinueEntry reports whether all keys in own could be added to the previous entry, whose keys are in
 // above.
-func canContinueEntry(own, above []string) bool {
+func (d *document) canContinueEntry(own, above []string) bool {
 	for _, k := range above {
-		var allowed []string
-		if r, is := kinds.Lookup(k); is && isCheckKind(k) {
-			allowed = slices.Concat(r.Keys, commonCheckKeys)
-		} else if is {
-			allowed = slices.Concat(r.Keys, commonResourceKeys)
-		} else if i := slices.Index(deviceKindNames, k); i >= 0 {
-			allowed = append(slices.Clone(devices.All[i].Keys), "level")
-		} else {
-			continue
+		if allowed, isKind := d.vocabulary.byKind[k]; isKind {
+			return len(own) > 0 && !slices.ContainsFunc(own, func(s string) bool { return slices.Contains(above, s) || !slices.Contains(allowed, s) })
 		}
-		return len(own) > 0 && !slices.ContainsFunc(own, func(s string) bool {
-			return slices.Contains(above, s) || !slices.Contains(allowed, s)
-		})
 	}
 	return false
 }

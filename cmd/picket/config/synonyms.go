@@ -59,7 +59,7 @@ const customCheckAdvice = "a custom health check is an entry of the group's 'che
 
 // isCustomHealthCheck reports whether f tries to define a custom health check, as other programs allow, rather than
 // to set the timing of the built-in check.
-func isCustomHealthCheck(f field) bool {
+func (d *document) isCustomHealthCheck(f field) bool {
 	if !slices.Contains([]string{"check", "checks", "health_check", "healthcheck"}, normalizeKey(f.name)) {
 		return false
 	}
@@ -67,8 +67,8 @@ func isCustomHealthCheck(f field) bool {
 		_, err := time.ParseDuration(s)
 		return err != nil && !quantityPattern.MatchString(s)
 	}
-	return !slices.ContainsFunc(mappingKeys(f.val), func(k string) bool { return slices.Contains(monitorKeys.known, k) }) ||
-		slices.ContainsFunc(mappingKeys(f.val), func(k string) bool { return closestWord(k, monitorKeys.known) == "" })
+	return !slices.ContainsFunc(mappingKeys(f.val), func(k string) bool { return slices.Contains(d.vocabulary.monitor, k) }) ||
+		slices.ContainsFunc(mappingKeys(f.val), func(k string) bool { return closestWord(k, d.vocabulary.monitor) == "" })
 }
 
 // normalizeKey converts word to the style of picket's keys: lowercase, with underscores instead of hyphens.

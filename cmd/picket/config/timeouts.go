@@ -142,12 +142,11 @@ func RemoveKillMargin(d time.Duration) time.Duration { return d - min(d/4, maxKi
 
 // deriveGroupTimeouts raises each timeout that the group does not specify to the sum of its resources'
 // timeouts, or to the longest of them for a parallel group. It applies the default monitor interval, and
-// rejects a group timeout that is shorter than that of one resource. seen holds the keys that the group
+// rejects a group timeout that is shorter than that of one resource. fields holds the keys that the group
 // specifies.
 //
-// A derived stop timeout is also at least twice the longest health check timeout, because nodes that do not
-// support log format 8 reject a shorter one.
-func (r *clusterReader) deriveGroupTimeouts(at *yaml.Node, g *state.GroupConfig, seen map[string]bool) {
+// A derived stop timeout is also at least twice the longest health check timeout, because a stop may wait for a check.
+func (r *clusterReader) deriveGroupTimeouts(at *yaml.Node, g *state.GroupConfig, fields map[string]field) {
 	add := func(sum *time.Duration, d time.Duration) {
 		if g.Parallel {
 			*sum = max(*sum, d)
@@ -156,7 +155,7 @@ func (r *clusterReader) deriveGroupTimeouts(at *yaml.Node, g *state.GroupConfig,
 		}
 	}
 	var stop, check time.Duration
-	unset := unsetTimeouts{start: !seen["start_timeout"], stop: !seen["stop_timeout"]}
+	unset := unsetTimeouts{start: fields["start_timeout"].key == nil, stop: fields["stop_timeout"].key == nil}
 	for i := range g.Resources {
 		res := &g.Resources[i]
 		if res.Monitor == 0 {
@@ -169,10 +168,10 @@ func (r *clusterReader) deriveGroupTimeouts(at *yaml.Node, g *state.GroupConfig,
 		}
 	}
 	r.unsetTimeouts[g.Name] = unset
-	if !seen["start_timeout"] {
+	if unset.start {
 		g.StartTimeout = max(g.StartTimeout, min(startTimeOf(g), time.Hour))
 	}
-	if !seen["stop_timeout"] {
+	if unset.stop {
 		g.StopTimeout = max(g.StopTimeout, min(max(stop, 2*check), time.Hour))
 	}
 	failIfTooShort := func(key string, have, need time.Duration, why string) {

@@ -1,23 +1,137 @@
 package config
 
 import (
+	"slices"
 	"sort"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
-// timingKeys maps the keys of the "timing" and "heartbeat" sections to the corresponding fields of t.
-func timingKeys(t *state.Timing) (timing, heartbeat map[string]*time.Duration) {
-	return map[string]*time.Duration{"renew": &t.Renew, "lease": &t.Lease, "stop_budget": &t.StopBudget,
-			"restart_grace": &t.RestartGrace, "drain": &t.Drain, "raft_heartbeat": &t.RaftHeartbeat, "raft_election": &t.RaftElection,
-			"raft_lease": &t.RaftLease, "disk_stall": &t.DiskStall, "grant_latency": &t.GrantLatency, "retry": &t.Retry,
-			"watchdog": &t.Watchdog, "watchdog_margin": &t.WatchdogMargin, "address_deadline": &t.AddressDeadline},
-		map[string]*time.Duration{"interval": &t.Interval, "warn": &t.Warn, "dead": &t.Dead, "initial_dead": &t.InitialDead}
+// durationKey is a key of the section "timing" or "heartbeat". The profile supplies its default.
+type durationKey struct {
+	name  string
+	field func(*state.Timing) *time.Duration
+	doc   string
 }
+
+type durationKeys []durationKey
+
+var heartbeatKeys = durationKeys{
+	{
+		"interval", func(t *state.Timing) *time.Duration { return &t.Interval },
+		"The time between heartbeats.",
+	},
+	{
+		"warn", func(t *state.Timing) *time.Duration { return &t.Warn },
+		"The time without a heartbeat after which a link is reported as late.",
+	},
+	{
+		"dead", func(t *state.Timing) *time.Duration { return &t.Dead },
+		"The time after which a link is declared dead. A node is unreachable when all of its links are dead.",
+	},
+	{
+		"initial_dead", func(t *state.Timing) *time.Duration { return &t.InitialDead },
+		"The time to wait after startup for a node that has not sent any heartbeat.",
+	},
+}
+
+var timingKeys = durationKeys{
+	{
+		"restart_grace", func(t *state.Timing) *time.Duration { return &t.RestartGrace },
+		"The time to wait for a daemon to restart while its machine still responds.",
+	},
+	{
+		"lease", func(t *state.Timing) *time.Duration { return &t.Lease },
+		"How long a node can run its groups without renewing its lease.",
+	},
+	{
+		"renew", func(t *state.Timing) *time.Duration { return &t.Renew },
+		"The time between lease renewals.",
+	},
+	{
+		"retry", func(t *state.Timing) *time.Duration { return &t.Retry },
+		"The time after which an unanswered renewal is sent again.",
+	},
+	{
+		"grant_latency", func(t *state.Timing) *time.Duration { return &t.GrantLatency },
+		"The time allowed for the response to a renewal.",
+	},
+	{
+		"stop_budget", func(t *state.Timing) *time.Duration { return &t.StopBudget },
+		"The final part of the lease, which is reserved for stopping resources on a node with a watchdog.",
+	},
+	{
+		"drain", func(t *state.Timing) *time.Duration { return &t.Drain },
+		"How long a fenced node's outstanding writes can still reach shared storage.",
+	},
+	{
+		"disk_stall", func(t *state.Timing) *time.Duration { return &t.DiskStall },
+		"How long the leader's disk can hang before the leader gives up leadership.",
+	},
+	{
+		"raft_heartbeat", func(t *state.Timing) *time.Duration { return &t.RaftHeartbeat },
+		"A follower that has no leader starts an election after 1 to 3 times this value.",
+	},
+	{
+		"raft_election", func(t *state.Timing) *time.Duration { return &t.RaftElection },
+		"A candidate retries after 1 to 2 times this value.",
+	},
+	{
+		"raft_lease", func(t *state.Timing) *time.Duration { return &t.RaftLease },
+		"The time after which a leader without quorum steps down. picket uses at least three quarters of `raft_heartbeat`. A " +
+			"change takes effect when the daemon is restarted or reloaded.",
+	},
+	{
+		"address_deadline", func(t *state.Timing) *time.Duration { return &t.AddressDeadline },
+		"How long after the last lease renewal the kernel stops answering for a virtual IP that expires, or `off`. Unless you set " +
+			"it, it [follows from the other values](../concepts/address-deadline.md#choose-the-deadline).",
+	},
+	{
+		"watchdog", func(t *state.Timing) *time.Duration { return &t.Watchdog },
+		"The timeout of every node's watchdog, in whole seconds from 1s to 10m.",
+	},
+	{
+		"watchdog_margin", func(t *state.Timing) *time.Duration { return &t.WatchdogMargin },
+		"How much later than its timeout a watchdog can fire.",
+	},
+}
+
+// defaults returns the value of k in each of state.Profiles.
+func (k durationKey) defaults() (values []string) {
+	for _, name := range state.Profiles {
+		p, _ := state.Profile(name)
+		p.AddressDeadline = p.EffectiveAddressDeadline()
+		values = append(values, display.Duration(*k.field(&p)))
+	}
+	return values
+}
+
+func (keys durationKeys) specs() (specs clusterfile.Specs) {
+	for _, k := range keys {
+		syntax := schema.DurationOrZero
+		if k.name == "address_deadline" {
+			syntax = &schema.Schema{AnyOf: []*schema.Schema{schema.Duration, {Enum: []any{"off", false}}}}
+		} else if k.name != "drain" {
+			syntax = schema.Duration
+		}
+		defaults := display.And(k.defaults()) + " in the profiles " + display.And(state.Profiles)
+		specs = append(specs, clusterfile.Spec{Name: k.name, Doc: k.doc, Default: defaults, Schema: syntax})
+	}
+	return specs
+}
+
+var timingSchema = func() *schema.Schema {
+	profiles := schema.EnumOrBlank(state.Profiles...)
+	profile := clusterfile.Spec{Name: "profile", Doc: "The profile that supplies the values that are not given.", Schema: profiles.WithDefault("default")}
+	return &schema.Schema{AnyOf: []*schema.Schema{profiles, append(timingKeys.specs(), profile).Schema()}}
+}()
 
 // readTiming reads the "timing" and "heartbeat" sections. It starts from a profile, applies the individual
 // values, and checks that the result is consistent.
@@ -48,11 +162,10 @@ func (r *clusterReader) readTiming(top map[string]field) {
 		base, _ = state.Profile("default")
 	}
 	r.cfg.Timing = base
-	tk, hk := timingKeys(&r.cfg.Timing)
-	r.readDurations(fields, "timing", tk, at)
+	r.readDurations(fields, "timing", timingKeys, at)
 	if hasHeartbeat {
 		at["heartbeat"] = h.key
-		r.readDurations(r.readMapping(h.val, "heartbeat", "keys such as {interval: 200ms, dead: 1s}"), "heartbeat", hk, at)
+		r.readDurations(r.readMapping(h.val, "heartbeat", "keys such as {interval: 200ms, dead: 1s}"), "heartbeat", heartbeatKeys, at)
 	}
 	if r.cfg.Timing != base {
 		r.cfg.Timing.Profile = "custom"
@@ -65,32 +178,29 @@ func (r *clusterReader) readTiming(top map[string]field) {
 	}
 }
 
-// readDurations stores the value of each field through the matching pointer in m, and records its syntax node
-// in at.
-func (r *clusterReader) readDurations(fields []field, subject string, m map[string]*time.Duration, at map[string]*yaml.Node) {
-	names := []string{"profile"}
-	if subject == "heartbeat" {
-		names = nil
+// readDurations stores the value of each field in r.cfg.Timing, and records its syntax node in at.
+func (r *clusterReader) readDurations(fields []field, subject string, keys durationKeys, at map[string]*yaml.Node) {
+	var names []string
+	for _, k := range keys {
+		names = append(names, k.name)
 	}
-	var rest []string
-	for n := range m {
-		rest = append(rest, n)
+	if subject == "timing" {
+		names = append(names, "profile")
 	}
-	sort.Strings(rest)
-	for _, f := range fields {
-		if !r.checkKey(f, subject, keySet{known: append(names, rest...)}) || f.name == "profile" {
+	for _, f := range r.knownFields(fields, subject, keySet{known: names}) {
+		if f.name == "profile" {
 			continue
 		}
-		lo := time.Millisecond
-		if f.name == "drain" {
-			lo = 0
-		}
-		if s, _ := scalarText(f.val); f.name == "address_deadline" && (strings.EqualFold(s, "off") || strings.EqualFold(s, "false")) {
-			*m[f.name] = state.AddressDeadlineOff // Tools that read YAML 1.1 rewrite off as false.
-		} else if f.name == "watchdog" {
-			*m[f.name] = r.readWatchdogSeconds(f, "timing watchdog", *m[f.name])
-		} else {
-			*m[f.name] = r.readDuration(f, subject+" "+f.name, *m[f.name], lo, time.Hour)
+		value := keys[slices.Index(names, f.name)].field(&r.cfg.Timing)
+		switch s, _ := scalarText(f.val); {
+		case f.name == "address_deadline" && (strings.EqualFold(s, "off") || strings.EqualFold(s, "false")):
+			*value = state.AddressDeadlineOff // Tools that read YAML 1.1 rewrite off as false.
+		case f.name == "watchdog":
+			*value = r.readWatchdogSeconds(f, "timing watchdog", *value)
+		case f.name == "drain":
+			*value = r.readDuration(f, "timing drain", *value, 0, time.Hour)
+		default:
+			*value = r.readDuration(f, subject+" "+f.name, *value, time.Millisecond, time.Hour)
 		}
 		at[f.name] = f.valueOrKey()
 	}

@@ -91,7 +91,7 @@ var typos = []typo{
 	}},
 	{"letters swapped", func(p lineParts) string {
 		k := p.key
-		if misplacedKeyAdvice[k] == "" || len(k) < 5 {
+		if allKeys.places[k] == "" || len(k) < 5 {
 			return ""
 		}
 		return p.indent + p.dash + k[:2] + k[3:4] + k[2:3] + k[4:] + ":" + p.rest

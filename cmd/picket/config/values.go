@@ -46,6 +46,29 @@ type keySet struct {
 	fallbackAdvice string
 }
 
+// with returns k for a mapping that has the given keys.
+func (k keySet) with(known []string) keySet {
+	k.known = known
+	return k
+}
+
+// knownFields returns the fields whose keys are in k.known, and records an error for each of the others.
+func (d *document) knownFields(fields []field, subject string, k keySet) []field {
+	return slices.DeleteFunc(fields, func(f field) bool { return !d.checkKey(f, subject, k) })
+}
+
+func fieldsAmong(fields []field, names []string) []field {
+	return slices.DeleteFunc(slices.Clone(fields), func(f field) bool { return !slices.Contains(names, f.name) })
+}
+
+func fieldsByName(fields []field) map[string]field {
+	byName := make(map[string]field, len(fields))
+	for _, f := range fields {
+		byName[f.name] = f
+	}
+	return byName
+}
+
 // readMapping returns the fields of a mapping in file order. An empty value has no fields. It records an error
 // for any other kind of value, and for a duplicate key.
 //
@@ -120,7 +143,7 @@ func (d *document) checkKey(f field, subject string, k keySet) bool {
 	unknown := fmt.Sprintf("unknown key '%s' in %s", redactAndClip(f.name), subject)
 	setting, kind, intended := findOtherManagerSetting(f.name), guessKindFromKeys(f.val), resolveSynonym(f.name, suggestable)
 	switch {
-	case !d.isNodeFile && isCustomHealthCheck(f) && (intended != "checks" || !slices.ContainsFunc(entryKeys(f.val), isCheckKind)):
+	case !d.isNodeFile && d.isCustomHealthCheck(f) && (intended != "checks" || !slices.ContainsFunc(entryKeys(f.val), isCheckKind)):
 		d.fail(f.key, d.adviceToRemove(f)+": "+customCheckAdvice, "%s", unknown)
 	case intended != "":
 		d.failMisnamedKey(f, intended, "write '%s' instead", unknown)
@@ -180,7 +203,7 @@ func (d *document) readList(n *yaml.Node, subject, example string) []*yaml.Node 
 	switch {
 	case isList(n):
 		return n.Content
-	case isMeantAsList(n):
+	case d.isMeantAsList(n):
 		d.fail(n, "replace { and } with [ and ]", "%s must be a list, not a mapping", subject)
 		return nil
 	case isMapping(n): // This is a single entry without its dash.
@@ -418,4 +441,14 @@ func parseRateLimit(s string) (count int, window time.Duration, ok bool) {
 	count, err1 := strconv.Atoi(w[0])
 	window, err2 := time.ParseDuration(w[2])
 	return count, window, err1 == nil && err2 == nil
+}
+
+// readOnlyValue reads a key that has a single valid value, and reports whether it has that value. without says what
+// removing the key achieves.
+func (d *document) readOnlyValue(f field, subject, value, without string) bool {
+	s, ok := d.readText(f, subject, value)
+	if ok && s != value {
+		d.fail(f.val, "write '"+f.name+": "+value+"', or remove the line"+without, "%s is '%s', but the only valid value is %s", subject, clip(s), value)
+	}
+	return s == value
 }

@@ -7,9 +7,11 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/schema"
 )
 
 const watchdogExample = "'- watchdog: {}', or '- watchdog: {timeout: 10s}'"
@@ -46,9 +48,31 @@ func (r *clusterReader) readWatchdogEntry(node ids.Node, n *yaml.Node) (w *state
 	return w, true
 }
 
-var watchdogKeys = keySet{known: []string{"timeout", "pretimeout"}}
+type watchdogReader struct {
+	*clusterReader
+	*state.WatchdogConfig
+	subject string
+}
 
-var watchdogExamples = map[string]time.Duration{"timeout": 10 * time.Second, "pretimeout": 2 * time.Second}
+var watchdogKeys = clusterfile.Keys[watchdogReader]{
+	{
+		Name: "timeout", Default: "[`timing: watchdog`](cluster-configuration.md#timing-and-heartbeat)",
+		Doc: "This node's watchdog timeout, in whole seconds from 1s to 10m. It cannot be shorter than [`timing: " +
+			"lease`](cluster-configuration.md#timing-and-heartbeat).",
+		Value: custom(schema.Duration, func(r *watchdogReader, f field) {
+			r.Timeout = r.readWatchdogSeconds(f, r.subject+": timeout", 10*time.Second)
+		}),
+	},
+	{
+		Name: "pretimeout",
+		Doc: "How long before the reset the kernel should panic, if the driver supports this. It can be " +
+			"from 1s to 10m, and must be shorter than `timeout`.",
+		Value: custom(schema.Duration,
+			func(r *watchdogReader, f field) {
+				r.Pretimeout = r.readWatchdogSeconds(f, r.subject+": pretimeout", 2*time.Second)
+			}),
+	},
+}
 
 // readWatchdogOptions reads the value of the key "watchdog" into w. An empty value is equivalent to {}.
 func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.WatchdogConfig) {
@@ -58,6 +82,7 @@ func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.Wat
 		r.fail(f.val, "remove it; a node without this entry uses no watchdog", "the %s cannot be set to '%s'", subject, clip(s))
 		return
 	}
+	var fields []field
 	for _, k := range r.readMapping(f.val, "the "+subject, "{}, or {timeout: 10s}") {
 		if k.name == "device" {
 			r.fail(k.key,
@@ -65,16 +90,12 @@ func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.Wat
 				"the watchdog device of %s belongs in its node configuration, not in the cluster configuration", node)
 			continue
 		}
-		if !r.checkKey(k, "the "+subject, watchdogKeys) {
-			continue
-		}
-		v := r.readWatchdogSeconds(k, subject+": "+k.name, watchdogExamples[k.name])
-		if r.nodeAt["watchdog/"+string(node)+"/"+k.name] = k.valueOrKey(); k.name == "timeout" {
-			w.Timeout = v
-		} else {
-			w.Pretimeout = v
+		if r.checkKey(k, "the "+subject, keySet{known: watchdogKeys.Names()}) {
+			fields = append(fields, k)
+			r.nodeAt["watchdog/"+string(node)+"/"+k.name] = k.valueOrKey()
 		}
 	}
+	readKeys(r.document, watchdogKeys, "", fields, &watchdogReader{r, w, subject})
 }
 
 // readWatchdogSeconds reads a duration that must be a whole number of seconds, because watchdog drivers accept
@@ -91,20 +112,6 @@ func (r *clusterReader) readWatchdogSeconds(f field, subject string, def time.Du
 		return def
 	}
 	return v
-}
-
-func (r *clusterReader) readWatchdogEvidence(f field) {
-	s, ok := r.readText(f, "watchdog_evidence", state.EvidenceAny)
-	if !ok {
-		return
-	}
-	if s != state.EvidenceAny {
-		r.fail(f.val,
-			"write 'watchdog_evidence: any', or remove the line to trust only hardware watchdogs on physical machines",
-			"watchdog_evidence is '%s', but the only valid value is any", clip(s))
-		return
-	}
-	r.cfg.WatchdogEvidence = s
 }
 
 // checkWatchdogs checks each node's watchdog timeout against the timing settings, and warns about nodes that

@@ -27,6 +27,11 @@ type document struct {
 	hasInlineSecrets bool
 	// names holds the displayed names of the resources that have been read.
 	names redact.Names
+	// vocabulary supplies the advice for keys that belong elsewhere.
+	vocabulary vocabulary
+	// hasUnknownKey is set if the current entry has an unknown key. That key may be a misspelling of a required one,
+	// so missing keys are not reported.
+	hasUnknownKey bool
 	// number of errors beyond maxErrors
 	omittedErrs int
 	// isNodeFile is set for a node configuration, as opposed to a cluster configuration.

@@ -40,13 +40,16 @@ var (
 	plainWordPattern = lazyregexp.New(`^[\w/.+@-]{1,200}$`)
 )
 
-func (o *commandOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
+func readCommandUser(e *clusterfile.Entry, f clusterfile.Field, o *commandOptions) {
+	s, ok := e.Text(f, "user", "a user name, such as postgres")
+	o.User = s
+	if ok && !userPattern.MatchString(s) {
+		e.Fail(f.Val, "write a name such as postgres", "'user' must be USER or USER:GROUP")
+	}
+}
+
+func readCommand(e *clusterfile.Entry, f clusterfile.Field, o *commandOptions) {
 	switch {
-	case f.Name == "user":
-		var ok bool
-		if o.User, ok = e.Text(f, "user", "a user name, such as postgres"); ok && !userPattern.MatchString(o.User) {
-			e.Fail(f.Val, "write a name such as postgres", "'user' must be USER or USER:GROUP")
-		}
 	case e.IsList(f):
 		o.Args, o.FileArgs = e.Arguments(f, "command", commandExample, "an argument")
 		switch {

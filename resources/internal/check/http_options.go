@@ -65,43 +65,26 @@ var (
 	secretHeaderPattern = lazyregexp.New(`(?i)authorization|cookie|token|secret|password|api-?key`)
 )
 
-func (o *httpOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
-	switch f.Name {
-	case "http":
-		if s, ok := e.Text(f, "http", urlExample); ok {
-			o.URL = s
-			e.FailIfError(f.Val, checkURL(s))
-		}
-	case "method":
-		s, ok := e.Text(f, "method", "a method such as GET")
-		if o.Method = strings.ToUpper(s); ok && (!tokenPattern.MatchString(s) || o.Method == http.MethodConnect) {
-			e.Fail(f.Val, "write a method such as GET", "'%s' is not a valid HTTP method for a check", clusterfile.Clip(s))
-		}
-	case "status":
-		o.Status = readStatus(e, f)
-	case "headers":
-		o.Headers = readHeaders(e, f)
-	case "user":
-		var ok bool
-		if o.User, ok = e.Text(f, "user", "the user name for basic authentication, such as monitor"); ok && (o.User == "" || strings.Contains(o.User, ":")) {
-			e.Fail(f.Key, "write only the name, such as monitor", "'user' must be a name without a colon; the password belongs in 'password_file'")
-		}
-	case "password_file":
-		o.PasswordFile = readPath(e, f, "/etc/picket/web.password")
-	case "redirects":
-		o.Redirects = e.Bool(f, "redirects")
-	case "ca_file":
-		o.CAFile = readPath(e, f, "/etc/picket/web-ca.pem")
-	case "server_name":
-		o.ServerName = readServerName(e, f)
-	case "cert_file":
-		o.CertFile = readPath(e, f, "/etc/picket/client.pem")
-	case "key_file":
-		o.KeyFile = readPath(e, f, "/etc/picket/client.key")
-	case "insecure":
-		o.Insecure = e.Bool(f, "insecure")
-	default:
-		o.exchange.readField(e, f)
+func readURL(e *clusterfile.Entry, f clusterfile.Field, o *httpOptions) {
+	if s, ok := e.Text(f, "http", urlExample); ok {
+		o.URL = s
+		e.FailIfError(f.Val, checkURL(s))
+	}
+}
+
+func readMethod(e *clusterfile.Entry, f clusterfile.Field, o *httpOptions) {
+	s, ok := e.Text(f, "method", "a method such as GET")
+	o.Method = strings.ToUpper(s)
+	if ok && (!tokenPattern.MatchString(s) || o.Method == http.MethodConnect) {
+		e.Fail(f.Val, "write a method such as GET", "'%s' is not a valid HTTP method for a check", clusterfile.Clip(s))
+	}
+}
+
+func readBasicUser(e *clusterfile.Entry, f clusterfile.Field, o *httpOptions) {
+	s, ok := e.Text(f, "user", "the user name for basic authentication, such as monitor")
+	o.User = s
+	if ok && (s == "" || strings.Contains(s, ":")) {
+		e.Fail(f.Key, "write only the name, such as monitor", "'user' must be a name without a colon; the password belongs in 'password_file'")
 	}
 }
 

@@ -3,7 +3,6 @@ package check
 import (
 	"context"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
@@ -26,19 +25,11 @@ const maxTextBytes = 4096
 
 // Kinds lists the kinds of checks. Their Read functions set the ID to KIND:TARGET, in which the target contains no
 // secret.
-var Kinds = []kind.Kind{
-	newKind[httpOptions]("http", "method", "status", "headers", "send", "expect", "expect_regex", "user", "password_file", "redirects",
-		"ca_file", "server_name", "cert_file", "key_file", "insecure"),
-	newKind[tcpOptions]("tcp", "send", "expect", "expect_regex"),
-	newKind[loginOptions](loginKind, "user", "password_file", "database", "query", "expect", "expect_regex", "ca_file", "server_name"),
-	newKind[commandOptions]("command", "user"),
-}
+var Kinds = []kind.Kind{newKind(httpKeys), newKind(tcpKeys), newKind(loginKeys), newKind(commandKeys)}
 
 // options is a pointer to the settings of one kind of check, which the Raft log stores as JSON.
 type options[T any] interface {
 	*T
-	// readField reads one key of the entry.
-	readField(e *clusterfile.Entry, f clusterfile.Field)
 	// crossCheck reports keys that contradict each other. at holds the position of each key that is present.
 	crossCheck(e *clusterfile.Entry, at map[string]clusterfile.Position)
 	// target names what is checked.
@@ -46,17 +37,15 @@ type options[T any] interface {
 	newProber(id ids.Resource, on kind.Node) (prober, error)
 }
 
-func newKind[T any, P options[T]](name string, keys ...string) kind.Kind {
+func newKind[T any, P options[T]](keys clusterfile.Keys[T]) kind.Kind {
+	name := keys[0].Name
 	return kind.Kind{
 		Name: name,
-		Keys: slices.Concat(keys, []string{"interval", "timeout", "rise", "fall"}),
+		Keys: keys.Specs(),
 		Read: func(e *clusterfile.Entry, c *state.ResourceConfig) {
 			o, at := P(new(T)), map[string]clusterfile.Position{}
-			c.Monitor, c.MonitorTimeout, c.Check = DefaultInterval, DefaultTimeout, &state.HealthCheck{Rise: DefaultRise, Fall: DefaultFall}
-			for f := range e.Own {
-				if at[f.Name] = f.Key; !readScheduleField(e, f, c) {
-					o.readField(e, f)
-				}
+			for key, f := range keys.Read(e, o) {
+				at[key] = f.Key
 			}
 			if !e.Bad() {
 				o.crossCheck(e, at)
@@ -86,24 +75,6 @@ func newKind[T any, P options[T]](name string, keys ...string) kind.Kind {
 		Running: func(context.Context, state.ResourceConfig, kind.Node) (bool, error) { return false, nil },
 		Shared:  func(state.ResourceConfig) bool { return true },
 	}
-}
-
-// readScheduleField reads f into c if it is one of the keys that all kinds of checks share, and reports whether it
-// is.
-func readScheduleField(e *clusterfile.Entry, f clusterfile.Field, c *state.ResourceConfig) bool {
-	switch what := f.Name + " of " + e.What; f.Name {
-	case "interval":
-		c.Monitor = e.Duration(f, what, DefaultInterval, 200*time.Millisecond, time.Hour)
-	case "timeout":
-		c.MonitorTimeout = e.Duration(f, what, DefaultTimeout, 100*time.Millisecond, 10*time.Minute)
-	case "rise":
-		c.Check.Rise = e.Int(f, what, 1, state.MaxCheckStreak)
-	case "fall":
-		c.Check.Fall = e.Int(f, what, 1, state.MaxCheckStreak)
-	default:
-		return false
-	}
-	return true
 }
 
 // readRawText reads text that may contain line breaks, and must not be empty.

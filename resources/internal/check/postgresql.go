@@ -33,27 +33,6 @@ type loginOptions struct {
 	exchange
 }
 
-func (o *loginOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
-	switch f.Name {
-	case loginKind:
-		o.Address = readAddress(e, f, "5432")
-	case "user":
-		o.User, _ = e.Text(f, f.Name, "the role that logs in, such as shop")
-	case "password_file":
-		o.PasswordFile = readPath(e, f, "/etc/picket/shop.password")
-	case "database":
-		o.Database, _ = e.Text(f, f.Name, "the name of a database, such as shop")
-	case "query":
-		o.Query = readRawText(e, f, "an SQL statement, such as select 1")
-	case "ca_file":
-		o.CAFile = readPath(e, f, "/etc/picket/db-ca.pem")
-	case "server_name":
-		o.ServerName = readServerName(e, f)
-	default:
-		o.exchange.readField(e, f)
-	}
-}
-
 func (o *loginOptions) crossCheck(e *clusterfile.Entry, at map[string]clusterfile.Position) {
 	switch {
 	case o.User == "":

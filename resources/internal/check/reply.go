@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"regexp/syntax"
 	"strings"
 	"time"
 
@@ -22,22 +21,6 @@ type exchange struct {
 	Send   string `json:"send,omitempty"`
 	Expect string `json:"expect,omitempty"`
 	Regex  string `json:"expect_regex,omitempty"`
-}
-
-func (x *exchange) readField(e *clusterfile.Entry, f clusterfile.Field) {
-	switch f.Name {
-	case "send":
-		x.Send = readRawText(e, f, "the text to send, such as PING")
-	case "expect":
-		x.Expect = readRawText(e, f, "text that the response must contain, such as OK")
-	case "expect_regex":
-		x.Regex = readRawText(e, f, "a regular expression, such as ^OK")
-		_, err := regexp.Compile(x.Regex)
-		if bad, ok := errors.AsType[*syntax.Error](err); ok {
-			e.Fail(f.Pos(), "correct it, or rename the key to 'expect' to match the text literally",
-				"'expect_regex' is not a valid regular expression (RE2 syntax): %s: '%s'", bad.Code, clusterfile.Clip(bad.Expr))
-		}
-	}
 }
 
 // matcher decides whether a reply is the expected one. The zero value accepts any reply.

@@ -27,14 +27,6 @@ type tcpOptions struct {
 	exchange
 }
 
-func (o *tcpOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
-	if f.Name != "tcp" {
-		o.exchange.readField(e, f)
-		return
-	}
-	o.Address = readAddress(e, f, "6379")
-}
-
 // readAddress reads a host and a port. Messages use the given port in their examples.
 func readAddress(e *clusterfile.Entry, f clusterfile.Field, examplePort string) string {
 	example := fmt.Sprintf(`HOST:PORT, such as 127.0.0.1:%[1]s or "[::1]:%[1]s"`, examplePort)

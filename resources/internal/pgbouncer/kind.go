@@ -3,6 +3,7 @@
 package pgbouncer
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -22,7 +23,7 @@ import (
 // Kind describes the pgbouncer resource type.
 var Kind = kind.Kind{
 	Name:     state.PoolKind,
-	Keys:     []string{"databases", "user", "password_file", "ca", "insecure", "pause_timeout", "max_pause"},
+	Keys:     keys.Specs(),
 	Read:     parseConfigEntry,
 	CheckAll: checkSharedDatabases,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
@@ -58,28 +59,9 @@ var (
 
 // parseConfigEntry implements kind.Kind.Read.
 func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
-	o := options{User: "picket", PauseTimeout: 5 * time.Second, MaxPause: 30 * time.Second}
-	limitAt, insecure := e.At, false
-	for f := range e.Own {
-		switch f.Name {
-		case state.PoolKind:
-			o.Addresses = readList(e, f, "192.168.60.50:6432", parseAddress)
-		case "databases":
-			o.Databases = readList(e, f, "shop", parseDatabase)
-		case "user":
-			o.User, _ = e.Text(f, f.Name, "one of PgBouncer's admin_users, such as picket")
-		case "password_file":
-			o.PasswordFile = readPath(e, f, "/etc/picket/pgbouncer.password")
-		case "ca":
-			o.CA = readPath(e, f, "/etc/picket/pgbouncer-ca.pem")
-		case "insecure":
-			insecure = e.Bool(f, f.Name)
-		case "pause_timeout":
-			o.PauseTimeout = e.Duration(f, f.Name, o.PauseTimeout, 100*time.Millisecond, 15*time.Second)
-		case "max_pause":
-			o.MaxPause, limitAt = e.Duration(f, f.Name, o.MaxPause, time.Second, 10*time.Minute), f.Pos()
-		}
-	}
+	r := entry{options: options{User: defaultUser}}
+	limitAt := cmp.Or(keys.Read(e, &r)["max_pause"].Pos(), e.At)
+	o, insecure := r.options, r.isInsecure
 	switch {
 	case e.Bad() || e.Unsure:
 	case len(o.Databases) == 0:

@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/internal/blockdev"
 	"github.com/picket-ha/picket/resources/kind"
@@ -20,7 +21,8 @@ import (
 // DiskKind describes the disk resource type.
 var DiskKind = kind.Kind{
 	Name: state.DiskKind,
-	Read: parseDisk,
+	Keys: diskKeys.Specs(),
+	Read: func(e *clusterfile.Entry, c *state.ResourceConfig) { diskKeys.Read(e, c) },
 	New:  newDisk,
 	// A reservation outlasts its group, and runs nothing that could be a second instance.
 	Running: func(context.Context, state.ResourceConfig, kind.Node) (bool, error) { return false, nil },
@@ -30,7 +32,8 @@ var DiskKind = kind.Kind{
 // VolumeGroupKind describes the lvm resource type.
 var VolumeGroupKind = kind.Kind{
 	Name:      state.VolumeGroupKind,
-	Read:      parseVolumeGroup,
+	Keys:      volumeGroupKeys.Specs(),
+	Read:      func(e *clusterfile.Entry, c *state.ResourceConfig) { volumeGroupKeys.Read(e, c) },
 	New:       newVolumeGroup,
 	Exclusive: func(state.ResourceConfig) bool { return true },
 	Running: func(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
@@ -43,16 +46,22 @@ var VolumeGroupKind = kind.Kind{
 	},
 }
 
-func parseDisk(e *clusterfile.Entry, res *state.ResourceConfig) {
+var diskKeys = clusterfile.Keys[state.ResourceConfig]{
+	{
+		Name: "disk", Default: clusterfile.Required,
+		Doc:   "A whole shared disk, which is reserved so that it rejects writes from all other nodes.",
+		Value: clusterfile.Custom(schema.Pattern(`^/dev/`, "a path under /dev"), readDisk),
+	},
+}
+
+func readDisk(e *clusterfile.Entry, f clusterfile.Field, res *state.ResourceConfig) {
 	const example = "/dev/disk/by-id/wwn-0x5000c500a0b1c2d3"
-	for f := range e.Own {
-		path, ok := e.Text(f, f.Name, "the path of a whole disk, such as "+example)
-		if ok && (!strings.HasPrefix(path, "/dev/") || filesystem.CheckDevice(path) != nil) {
-			e.Fail(f.Val, "use a path that is the same on every node, such as "+example, "%.80q is not the path of a disk", path)
-		}
-		res.ID, res.Other = ids.Resource(state.DiskKind+":"+path), state.NewOther(state.DiskKind, struct{}{})
-		res.Disks = &state.ReservedDisks{Devices: []string{path}}
+	path, ok := e.Text(f, f.Name, "the path of a whole disk, such as "+example)
+	if ok && (!strings.HasPrefix(path, "/dev/") || filesystem.CheckDevice(path) != nil) {
+		e.Fail(f.Val, "use a path that is the same on every node, such as "+example, "%.80q is not the path of a disk", path)
 	}
+	res.ID, res.Other = ids.Resource(state.DiskKind+":"+path), state.NewOther(state.DiskKind, struct{}{})
+	res.Disks = &state.ReservedDisks{Devices: []string{path}}
 }
 
 type volumeGroupOptions struct {
@@ -62,15 +71,21 @@ type volumeGroupOptions struct {
 // namePattern matches the name of a volume group or a system ID (lvm(8), "Valid names").
 var namePattern = lazyregexp.New(`^[A-Za-z0-9_+][A-Za-z0-9_+.-]{0,127}$`)
 
-func parseVolumeGroup(e *clusterfile.Entry, res *state.ResourceConfig) {
-	for f := range e.Own {
-		name, ok := e.Text(f, f.Name, "the name of a volume group, such as vg0")
-		if ok && !namePattern.MatchString(name) {
-			e.Fail(f.Val, "use a name that vgs lists, such as vg0", "%.80q is not the name of a volume group", name)
-		}
-		res.ID, res.Other = ids.Resource(state.VolumeGroupKind+":"+name), state.NewOther(state.VolumeGroupKind, volumeGroupOptions{name})
-		res.Other.Claims = []state.Claim{state.VolumeGroupClaim(name)}
+var volumeGroupKeys = clusterfile.Keys[state.ResourceConfig]{
+	{
+		Name: "lvm", Default: clusterfile.Required,
+		Doc:   "The name of an LVM volume group, which is activated on the active node.",
+		Value: clusterfile.Custom(schema.Text, readVolumeGroup),
+	},
+}
+
+func readVolumeGroup(e *clusterfile.Entry, f clusterfile.Field, res *state.ResourceConfig) {
+	name, ok := e.Text(f, f.Name, "the name of a volume group, such as vg0")
+	if ok && !namePattern.MatchString(name) {
+		e.Fail(f.Val, "use a name that vgs lists, such as vg0", "%.80q is not the name of a volume group", name)
 	}
+	res.ID, res.Other = ids.Resource(state.VolumeGroupKind+":"+name), state.NewOther(state.VolumeGroupKind, volumeGroupOptions{name})
+	res.Other.Claims = []state.Claim{state.VolumeGroupClaim(name)}
 }
 
 // retryBriefly repeats f until it succeeds, for as long as udev may need to create a device or to finish probing one.

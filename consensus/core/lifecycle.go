@@ -88,7 +88,7 @@ func (n *lifecycle) step() {
 			n.setStage(lifeUp)
 			return
 		}
-		if node := n.st.Node(n.opt.Self); node != nil && slices.Contains(node.Past, n.opt.Boot) {
+		if node := n.st.Node(n.opt.Self); node != nil && slices.Contains(node.PastBoots, n.opt.Boot) {
 			return // A later boot of this node has announced itself, so this boot can never own a group again.
 		}
 		if n.isAwaitingWatchdogFacts() {

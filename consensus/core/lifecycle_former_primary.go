@@ -18,7 +18,7 @@ func (n *lifecycle) resetIfDiskSuspended() bool {
 		if !f.Owner.SameBoot(n.inc) || !f.HasSuspendedDisk() {
 			continue
 		}
-		isFormer := func(r state.ResourceConfig) bool { return slices.Contains(f.Lasting, r.ID) }
+		isFormer := func(r state.ResourceConfig) bool { return slices.Contains(f.StillRunning, r.ID) }
 		for _, l := range n.owner.sortedGroups() { // Without a record, the group is a stray, perhaps under a new name.
 			isStuck := l.stopFailure != "" && !l.isStopped() && slices.ContainsFunc(l.held, isFormer)
 			if isStuck && n.isResetHarmless(f) {

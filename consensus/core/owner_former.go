@@ -45,7 +45,7 @@ func (o *owner) reportFormerGroupsStopped() {
 // hasSuspendedPrimary reports whether a replicated disk of f has yet to be seen as a secondary. A process that starts in maintenance mode and
 // without a record knows of no group that it must stop.
 func (o *owner) hasSuspendedPrimary(f *state.FormerOwner) bool {
-	return f.HasSuspendedDisk() && slices.ContainsFunc(f.Lasting, func(r ids.Resource) bool {
+	return f.HasSuspendedDisk() && slices.ContainsFunc(f.StillRunning, func(r ids.Resource) bool {
 		_, isTended := wantedReplica(&o.st, o.opt.Self, r)
 		c := o.st.LatestReplicaReport(r, o.opt.Self)
 		return isTended && (c == nil || c.Primary || c.Is == state.CopyFailed)
@@ -68,8 +68,8 @@ func (o *owner) unfinishedStops() *state.UnfinishedStops {
 	return state.IndexUnfinishedStops(list, o.opt.Self)
 }
 
-// declineIfStopFailed gives back the grant of g, which cannot be adopted before the stop of blocker is complete, if that stop has
-// failed. The leader makes no such grant from format 10 on, when it knows the former owners.
+// declineIfStopFailed gives back the grant of g, which cannot be adopted before the stop of blocker is complete, if that
+// stop has failed. The leader makes no such grant, because it knows the former owners.
 func (o *owner) declineIfStopFailed(g *state.Group, blocker *localGroup) {
 	if blocker.stopFailure == "" {
 		return

@@ -117,7 +117,7 @@ func (p ReplicaPlan) MustDemote(c resources.ReplicaStatus) bool {
 }
 
 // IsFormerPrimary reports whether a primary on this node is expected although the node does not own the group, because
-// its standbys have fenced it. Before format 10, that is known only until the node has reported again.
+// its standbys have fenced it.
 func (p ReplicaPlan) IsFormerPrimary() bool {
 	c, g := p.View.Node(p.View.Self).Copy, p.state.Group(p.View.Group)
 	return p.state.IsFormerPrimary(p.id, c.Node, c.Boot) || p.Config.IsFencedByReplication() && c.Primary && g != nil && c.After != g.LastEpoch

@@ -84,7 +84,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 		v.Deposed = h.LapseAt != 0
 	}
 	for i := range s.FormerOwners {
-		if f := &s.FormerOwners[i]; slices.Contains(f.Lasting, id) {
+		if f := &s.FormerOwners[i]; slices.Contains(f.StillRunning, id) {
 			v.FormerPrimary = f.Owner.Node
 		}
 	}

@@ -76,3 +76,21 @@ func (s *shared) earliestWakeOf(f func()) time.Duration {
 	s.nextWake = min(was, at)
 	return at
 }
+
+// timers lets a question compare times without requesting a step. The caller passes next to wakeAt.
+type timers struct {
+	now time.Duration
+	// next is the earliest end of a wait that has not elapsed, or 0.
+	next time.Duration
+}
+
+func (s *shared) newTimers() timers { return timers{now: s.now} }
+
+// elapsed reports whether at least span has passed since the given time.
+func (t *timers) elapsed(since, span time.Duration) bool {
+	end := since + span
+	if t.now < end && (t.next == 0 || end < t.next) {
+		t.next = end
+	}
+	return t.now >= end
+}

@@ -78,7 +78,11 @@ func (v *witnessVoter) step() {
 	if v.holds(v.vote) && v.peers.isReachable(v.partner()) || v.isLinkTooSlow() {
 		v.peers.poll(v.partner(), v.timing.Dead/2)
 	}
-	if !v.shouldClaim() {
+	v.trackPartner()
+	timers := v.newTimers()
+	shouldClaim := v.shouldClaim(&timers)
+	v.wakeAt(timers.next)
+	if !shouldClaim {
 		return
 	}
 	if note, read := v.stores.lastStoredState(v.vote); !read || note.IsFree() || note.IsHeldBy(v.opt.Self, v.lastIndex()) {
@@ -121,21 +125,33 @@ func (v *witnessVoter) retire(x vote.Vote) { v.stores.scheduleWithdrawal(x) }
 // lastIndex returns the index of the newest entry that this node's log is known to contain.
 func (v *witnessVoter) lastIndex() uint64 { return max(v.st.Index, v.opt.Stored) }
 
-// shouldClaim reports whether this node should claim the vote now.
-func (v *witnessVoter) shouldClaim() bool {
+// isRaftProgressing reports whether the partner is no obstacle to committing entries.
+func (v *witnessVoter) isRaftProgressing() bool {
 	other := v.partner()
-	progressing := v.isLeader() && (!v.peers.isReachable(other) || v.peers.isReplicating(other) && !v.isLinkTooSlow()) ||
-		!v.isLeader() && v.leader != "" && v.peers.isResponsive(other)
+	if v.isLeader() {
+		return !v.peers.isReachable(other) || v.peers.isReplicating(other) && !v.isLinkTooSlow()
+	}
+	return v.leader != "" && v.peers.isResponsive(other)
+}
+
+// trackPartner updates stuckSince and acknowledgedAt.
+func (v *witnessVoter) trackPartner() {
 	// Without a vote, the caller does not report to a follower whether its leader is responsive.
-	if progressing || v.vote.Epoch == 0 {
+	if v.isRaftProgressing() || v.vote.Epoch == 0 {
 		v.stuckSince = 0
 	} else if v.stuckSince == 0 {
 		v.stuckSince = v.now
 	}
-	if !slices.Contains(v.peers.view(other).Beat.Silent, v.opt.Self) {
+	if !slices.Contains(v.peers.view(v.partner()).Beat.Silent, v.opt.Self) {
 		v.acknowledgedAt = v.now
 	}
-	leaving := v.stage >= lifeLeaving
+}
+
+// shouldClaim reports whether this node should claim the vote now. It changes nothing but t, in which it notes the waits
+// that the answer depends on.
+func (v *witnessVoter) shouldClaim(t *timers) bool {
+	other, leaving := v.partner(), v.stage >= lifeLeaving
+	isFreshlyBooted := v.inc.Gen == 0 && len(v.opt.Record) == 0
 	switch peer := v.peers.view(other); {
 	case !v.vote.Place.IsStore() || v.holds(v.vote) || len(v.voters()) > 2 || !v.isVoter(v.opt.Self):
 		return false
@@ -145,24 +161,24 @@ func (v *witnessVoter) shouldClaim() bool {
 		return false // This node would exit while it holds the vote.
 	case other == "":
 		return true
-	case v.inc.Gen == 0 && len(v.opt.Record) == 0 && !v.elapsedOrWake(v.opt.Now, v.timing.InitialDead):
+	case isFreshlyBooted && !t.elapsed(v.opt.Now, v.timing.InitialDead):
 		// The partner may be booting too, or may be continuing alone after an overrule. The wait therefore
 		// applies even if the store has this node's own claim.
 		return false
 	case v.peers.isLeaving(other) && !leaving, v.isLeader() && v.st.IsMarkedForFencing(other, peer.Beat.Boot):
 		return true
 	case !v.peers.isReachable(other):
-		return !v.peers.isResponsive(other) && (v.peers.isRefusingConnections(other) || v.elapsedOrWake(v.now-v.peers.silentFor(other), v.claimDelay()))
-	case v.acknowledgedAt != v.now && !v.peers.isResponsive(other) && v.elapsedOrWake(v.acknowledgedAt, v.claimDelay()):
+		return !v.peers.isResponsive(other) && (v.peers.isRefusingConnections(other) || t.elapsed(v.now-v.peers.silentFor(other), v.claimDelay()))
+	case v.acknowledgedAt != v.now && !v.peers.isResponsive(other) && t.elapsed(v.acknowledgedAt, v.claimDelay()):
 		return true // The partner does not receive this node's heartbeats, and is about to claim the vote too.
 	}
 	// The partner's heartbeats arrive, but Raft makes no progress. A cut cable may also show in Raft first, so
 	// the usual order of claims applies. An owner whose lease has not been renewed for a long time cannot wait
 	// for its turn, however.
-	if lease := v.owner.leaseView(); v.stuckSince != 0 && lease != nil && lease.Left > 0 && v.elapsedOrWake(lease.Sent, v.ownerPatience()) {
+	if lease := v.owner.leaseView(); v.stuckSince != 0 && lease != nil && lease.Left > 0 && t.elapsed(lease.Sent, v.ownerPatience()) {
 		return true
 	}
-	return v.stuckSince != 0 && v.elapsedOrWake(v.stuckSince, v.timing.Dead/2+v.claimDelay())
+	return v.stuckSince != 0 && t.elapsed(v.stuckSince, v.timing.Dead/2+v.claimDelay())
 }
 
 // ownerPatience returns how long an owner can go without a lease grant before it must claim the vote out of turn.

@@ -125,7 +125,7 @@ func (f *canonicalizer) fingerprint(w *world) uint64 {
 func (f *canonicalizer) writeAttempts(fence *state.Fence) {
 	for i := range fence.Attempts {
 		a := &fence.Attempts[i]
-		if a.Op == fencing.OpOff && a.End != 0 && !a.MayStillPowerOff() && a.Struck == 0 && a.Report.Outcome != fencing.OutcomeOff {
+		if a.Op == fencing.OpOff && a.End != 0 && !a.MayStillPowerOff() && a.LaterBootLostAt == 0 && a.Report.Outcome != fencing.OutcomeOff {
 			continue
 		}
 		f.write(reflect.ValueOf(a).Elem())

@@ -47,7 +47,7 @@ func TestLatePowerOff(t *testing.T) {
 		"a group with data is exempt too": {Options{Apply: bypassCheck(func(s *state.State, cmd state.Grant) state.Command {
 			s.Config.Groups = slices.Clone(s.Config.Groups)
 			s.Config.Groups[db].Resources = slices.Clone(s.Config.Groups[db].Resources)
-			s.Config.Groups[db].Resources[0].Twice = true
+			s.Config.Groups[db].Resources[0].MayRunTwice = true
 			return cmd
 		})}, true},
 	} {

@@ -88,7 +88,7 @@ func TestOwnershipChecks(t *testing.T) {
 			From:       Scenarios[:1],
 			StepFilter: []string{"n1 boots", "n1 an", "db is granted to n1", "n1 ap", "n1 as", "n1 st", "arrives", "it has rebooted"},
 			Apply: bypassCheck(func(s *state.State, cmd state.NodeUp) state.Command {
-				s.Node(cmd.Node).Past, cmd.Start = nil, 0
+				s.Node(cmd.Node).PastBoots, cmd.Start = nil, 0
 				return cmd
 			})},
 		"the boot of another machine proves nothing": {

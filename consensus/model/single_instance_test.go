@@ -47,7 +47,7 @@ func isInstanceService(r state.ResourceConfig) bool { return r.ID == instanceSer
 // runsTwice reports whether two instances run although the current configuration relies on fencing, or one was started by hand.
 func (w instanceWorld) runsTwice() bool {
 	gc := w.log.Config.Group(w.log.GroupOf(instanceService))
-	return w.byHand && (w.runs[0] || w.runs[1]) || w.runs[0] && w.runs[1] && !gc.Resource(instanceService).Twice
+	return w.byHand && (w.runs[0] || w.runs[1]) || w.runs[0] && w.runs[1] && !gc.Resource(instanceService).MayRunTwice
 }
 
 // commit yields w after cmd, if the state machine accepts that.
@@ -124,7 +124,7 @@ func (w instanceWorld) key() string {
 		}
 	}
 	for _, f := range s.FormerOwners {
-		key = append(key, f.Owner.Node, f.Lasting, len(f.Claims))
+		key = append(key, f.Owner.Node, f.StillRunning, len(f.Claims))
 	}
 	return fmt.Sprintln(key...)
 }

@@ -83,7 +83,7 @@ func (f Facts) restartLimitRetryDelay(g *state.Group) time.Duration {
 func (f Facts) restartLimitReason(conf *state.GroupConfig, g *state.Group, fl state.Failure) reason.Reason {
 	window := conf.RestartLimit().Window
 	args := []string{"group", string(g.Name), "node", string(fl.Node), "count", strconv.Itoa(fl.RecentCount()), "window", formatDuration(window), "why", fl.Why}
-	if len(fl.Recent) > 0 { // Before format 8, wall-clock times decide instead.
+	if len(fl.Recent) > 0 {
 		args = append(args, "left", min(max(0, window-f.pendingExpiryAge(fl.Index)), f.restartLimitRetryDelay(g)).Round(time.Second).String())
 	}
 	return reason.New(reason.FailedOften, args...)

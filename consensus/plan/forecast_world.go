@@ -51,7 +51,7 @@ func newWorld(s state.State, f Facts, a Assumptions) *world {
 	f.Lapses = nil                      // finishLapseWaits sets these after the fence devices have been tried.
 	s.Groups = slices.Clone(s.Groups)
 	for i := range s.Groups {
-		s.Groups[i].Left = nil // Nodes that the group had to leave have been healthy for long enough.
+		s.Groups[i].Evictions = nil // Nodes that the group had to leave have been healthy for long enough.
 	}
 	w := &world{
 		s:             s,

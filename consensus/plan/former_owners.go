@@ -170,9 +170,9 @@ func formerOwnerConditions(s *state.State, f Facts, v nodeViews) (out []Conditio
 			out = append(out, Condition{group, x.withResetAdvice(why)})
 		case former.HasSuspendedDisk() && x != nil && x.present && x.boot == former.Owner.Boot: // A daemon without a record reports no failure.
 			out = append(out, Condition{group, x.stoppingReason(former)})
-		case len(former.Lasting) > 0:
+		case len(former.StillRunning) > 0:
 			out = append(out, Condition{group,
-				reason.New(reason.FormerOwner, "group", group, "node", node, "resources", joinResources(former.Lasting))})
+				reason.New(reason.FormerOwner, "group", group, "node", node, "resources", joinResources(former.StillRunning))})
 		}
 	}
 	return out

@@ -61,7 +61,7 @@ func unawareOwnerWait(s state.State, g *state.Group) time.Duration {
 		}
 		return false
 	}
-	if slices.ContainsFunc(g.Held, isKnown) || !slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.Twice }) {
+	if slices.ContainsFunc(g.Held, isKnown) || !slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.MayRunTwice }) {
 		return 0
 	}
 	return timingOf(s).Lease

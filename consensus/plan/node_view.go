@@ -295,7 +295,7 @@ func (x nodeView) state() state.NodeState {
 
 // isMarkedForFencing reports whether the Raft log has marked the node's latest announced boot for fencing.
 func (x nodeView) isMarkedForFencing() bool {
-	for _, b := range x.node.Condemned {
+	for _, b := range x.node.MarkedBoots {
 		if b == x.node.Up.Boot {
 			return true
 		}

@@ -31,7 +31,7 @@ func TestPowerOnAfterLatePowerOff(t *testing.T) {
 		ID: 5, Target: ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, Confirmed: 11, Evidence: &state.Evidence{Kind: state.Rebooted},
 		Devices: []state.FenceDevice{{ID: "d"}},
 		Attempts: []state.Attempt{
-			{Device: "d", Op: fencing.OpOff, End: 9, Settled: 20, Struck: 20, Report: &fencing.Report{Outcome: fencing.OutcomeFailed, Sent: 1}}},
+			{Device: "d", Op: fencing.OpOff, End: 9, Settled: 20, LaterBootLostAt: 20, Report: &fencing.Report{Outcome: fencing.OutcomeFailed, Sent: 1}}},
 	}
 	for want, second := range map[bool]state.Fence{
 		true:  {ID: 15, Target: boot},
@@ -64,12 +64,12 @@ func TestNodeWithDataIsNotWoken(t *testing.T) {
 			fence: state.Fence{Attempts: []state.Attempt{unknown}, Confirmed: 9, Evidence: &state.Evidence{Kind: state.ByWatchdog}},
 		},
 	} {
-		for _, r := range []state.ResourceConfig{{ID: "data"}, {ID: "stateless", Twice: true}} {
+		for _, r := range []state.ResourceConfig{{ID: "data"}, {ID: "stateless", MayRunTwice: true}} {
 			c.fence.ID, c.fence.Target, c.fence.Devices = 5, boot, []state.FenceDevice{{ID: "d"}}
 			s := &state.State{Format: state.Format, Nodes: []state.Node{{Name: "n1", Up: boot}}, Fences: []state.Fence{c.fence}}
 			s.Config.Nodes = []state.NodeConfig{{Name: "n1", Watchdog: c.watchdog}}
 			s.Config.Groups = []state.GroupConfig{{Name: "g", Nodes: []ids.Node{"n1"}, Resources: []state.ResourceConfig{r}}}
-			if _, device := PowerToRestore(s, "n1"); (device != nil) != (c.want || r.Twice) {
+			if _, device := PowerToRestore(s, "n1"); (device != nil) != (c.want || r.MayRunTwice) {
 				t.Errorf("%s, with resource %s: the node is powered on: %t", what, r.ID, device != nil)
 			}
 		}

@@ -138,8 +138,8 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	// Nodes on which the group recently failed come last. For example, a service that lost its NIC must not be
 	// tried first on the node where the NIC is missing.
 	order := slices.Clone(p.conf.Nodes)
-	if g := p.group; g.Epoch == 0 && g.Fenced != nil {
-		order = moveToBack(order, g.Fenced.Node) // Another failed stop there would block the group (rule 22).
+	if g := p.group; g.Epoch == 0 && g.StopFence != nil {
+		order = moveToBack(order, g.StopFence.Node) // Another failed stop there would block the group (rule 22).
 	}
 	slices.SortStableFunc(order, func(a, b ids.Node) int {
 		reachability := cmp.Or(p.replacementRank(a)-p.replacementRank(b), p.clientCheckRank(a)-p.clientCheckRank(b))

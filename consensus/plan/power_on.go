@@ -80,7 +80,7 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 		return "", 0
 	}
 	if late := s.LatePowerOff(fe); late != nil {
-		if tries, on := powerOnAttempts(fe, late.Device, late.Struck); !on && !isConfirmedDownByOperator(s, n) {
+		if tries, on := powerOnAttempts(fe, late.Device, late.LaterBootLostAt); !on && !isConfirmedDownByOperator(s, n) {
 			return late.Device, tries
 		}
 	}

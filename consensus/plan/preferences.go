@@ -80,8 +80,8 @@ func (c *situation) rankByPreferences() {
 	if r.recoveryNode != "" && c.staysOnOwner() {
 		r.keptNode = owner
 	}
-	if g := c.group; g.Epoch == 0 && g.Fenced != nil {
-		r.fencedNode = g.Fenced.Node
+	if g := c.group; g.Epoch == 0 && g.StopFence != nil {
+		r.fencedNode = g.StopFence.Node
 	}
 	r.unfollowable, r.endangered = c.findUnfollowableNodes(), c.findEndangeredGroups()
 }
@@ -248,7 +248,7 @@ func (p *placement) separationObstacle() string {
 	case !p.isBestNodeLessShared(), failurePenalty(p.group, best) > 0, p.preferences.endangered[best] != "",
 		len(p.stranded[best]) > len(p.stranded[owner]):
 		return "no other node is suitable"
-	case p.group.Fenced != nil:
+	case p.group.StopFence != nil:
 		return "its latest stop failed, and another failed stop would keep it down"
 	case !p.waitReason.IsZero():
 		return p.waitReason.Text()

@@ -62,7 +62,7 @@ func (p *placement) outdatedReplicaFallbacks(s *state.State, views nodeViews) (o
 		if b.At != 0 {
 			f.inSyncUntil = b.Since
 		} else if replica.Version != 0 && len(replica.Complete) == 0 && x.node.Admitted > replica.Since {
-			f.inSyncUntil = x.node.Admitted // Before format 9, the log forgot the last in-sync node when it joined again.
+			f.inSyncUntil = x.node.Admitted // A migrated log may have no record of when the node left the set.
 		}
 		f.unreported = f.available && replica.Version != 0 && (c == nil || c.After != p.group.LastEpoch)
 		switch {

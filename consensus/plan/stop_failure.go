@@ -53,8 +53,8 @@ func fenceExemptionReason(s state.State, f Facts, v nodeViews, g *state.Group) s
 		return "the cluster would lose quorum"
 	case policy == state.OnStopFailFence:
 		return ""
-	case g.Fenced != nil:
-		return "an earlier failed stop of this group already caused " + string(g.Fenced.Node) + " to be fenced"
+	case g.StopFence != nil:
+		return "an earlier failed stop of this group already caused " + string(g.StopFence.Node) + " to be fenced"
 	case !slices.ContainsFunc(heirsOf(&s, g), func(heir *state.Group) bool { return !heir.Stopped }):
 		return "the group does not need to run elsewhere"
 	case !isWantedElsewhere(s, f, v, g):

@@ -35,7 +35,7 @@ func newAlertNode(j *alertJudge, s *statusNode) *alertNode {
 		Cluster:      n,
 		Log:          slog.New(slog.DiscardHandler),
 		ID:           "sim",
-		Look:         n.View,
+		Observer:     n,
 		Render:       s.status.Render,
 		Returns:      s.status.Recoveries,
 		Known:        n.lastKnown,

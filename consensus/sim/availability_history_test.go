@@ -157,7 +157,7 @@ func (m *machine) hears(o *machine) bool { return o != m && o.proc != nil && m.w
 
 func describeResources(gc *state.GroupConfig) (text string) {
 	for _, r := range gc.Resources {
-		text += fmt.Sprint(r.ID, r.RenewalLifetime(), r.Twice)
+		text += fmt.Sprint(r.ID, r.RenewalLifetime(), r.MayRunTwice)
 	}
 	return text
 }

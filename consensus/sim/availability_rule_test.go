@@ -257,10 +257,10 @@ func (j *availabilityJudge) mayFenceForFailedStop(m *machine, g *state.Group) bo
 
 // hasCausedFence reports whether a node has been fenced for the group, on which a stop had really failed or which was sick.
 func (j *availabilityJudge) hasCausedFence(g *state.Group) bool {
-	if g.Fenced == nil {
+	if g.StopFence == nil {
 		return false
 	}
-	m := j.machine(g.Fenced.Node)
+	m := j.machine(g.StopFence.Node)
 	return m.failedOps[failedOp{resources.OpStop, string(g.Name)}] > 0 || j.wasSick[m]
 }
 

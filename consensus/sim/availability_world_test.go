@@ -112,7 +112,7 @@ func setExpiry(g *state.GroupConfig, lifetime time.Duration) {
 			r.Filesystem = new(*r.Filesystem)
 			r.Filesystem.ReserveLife = lifetime
 		default:
-			r.Twice, r.NetworkLife = lifetime > 0, 0
+			r.MayRunTwice, r.NetworkLife = lifetime > 0, 0
 		}
 	}
 }

@@ -262,7 +262,7 @@ func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	g := old.Group(name)
 	w.recordDatabaseLapse(g)
 	for _, r := range slices.Concat(g.Held, g.Dropped) {
-		if r.Twice || r.CoveringDisks() != nil {
+		if r.MayRunTwice || r.CoveringDisks() != nil {
 			w.mayOutlive[ownedResource{r.ID, g.Epoch}] = true
 		}
 	}

@@ -206,7 +206,7 @@ func (s *forecastCase) requiredStableTime() time.Duration {
 		out = 2 * plan.BMCSessionLifetime
 	}
 	for _, g := range st.Groups {
-		for _, l := range g.Left {
+		for _, l := range g.Evictions {
 			if gc := st.Config.Group(g.Name); gc != nil && gc.Failback && g.Owner.Node != l.Node {
 				out = max(out, 8*time.Second+5*time.Second<<l.Count)
 			}

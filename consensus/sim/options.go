@@ -28,7 +28,7 @@ type Options struct {
 	Groups int
 	// Stop is the stop timeout of every group. The default is one second.
 	Stop time.Duration
-	// ConnectionDrain is the connection_drain of every regular group. It requires log format 9.
+	// ConnectionDrain is the connection_drain of every regular group.
 	ConnectionDrain time.Duration
 	// Balancers gives every node a health endpoint that clients depend on.
 	Balancers bool

@@ -434,7 +434,7 @@ const deviceID = "ipmi-1"
 // only other groups are those whose resources are addresses or are declared to hold no data.
 func (w *World) mustSpareFromLatePowerOff(m *machine) bool {
 	s := &w.ledger.head
-	hasData := func(r state.ResourceConfig) bool { return r.IP == nil && !r.Twice }
+	hasData := func(r state.ResourceConfig) bool { return r.IP == nil && !r.MayRunTwice }
 	return !s.IsMarkedForFencing(m.name, m.boot) && slices.ContainsFunc(s.OwnedGroups(m.name, m.boot), func(g ids.Group) bool {
 		return slices.ContainsFunc(s.Group(g).Held, hasData)
 	})

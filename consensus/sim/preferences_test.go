@@ -92,7 +92,7 @@ func (w *lastingWorld) findSeparable() ids.Group {
 			n := st.Node(m.name)
 			return w.couldRun(m, gc) && !st.OwnsAvoidedGroup(m.name, gc) && n.Quarantined == 0 && !m.diskFaults.space.Short && !st.IsMarkedForFencing(m.name, m.boot)
 		}
-		hasHistory := g.MoveTo != "" || g.Fenced != nil || len(g.Failures) > 0 || slices.ContainsFunc(g.Left, func(e state.Eviction) bool { return e.Count > 1 })
+		hasHistory := g.MoveTo != "" || g.StopFence != nil || len(g.Failures) > 0 || slices.ContainsFunc(g.Evictions, func(e state.Eviction) bool { return e.Count > 1 })
 		mayMove := !w.isLeftToOperator(g) && !hasHistory
 		if mayMove && st.OwnsAvoidedGroup(g.Owner.Node, gc) && slices.ContainsFunc(w.machines, isFree) {
 			return g.Name

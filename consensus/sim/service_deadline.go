@@ -55,7 +55,7 @@ func (w *World) checkNoKnownEscape(m *machine, old *state.State, g *state.Group)
 	hasData := slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.ReservesDisk() || r.ID == drbdMount })
 	for _, r := range g.Held {
 		_, attached := m.serviceFilters[r.ID]
-		servesData := r.ID == dataResource && m.db.primary != nil || r.Twice && hasData && m.running[r.ID] != nil
+		servesData := r.ID == dataResource && m.db.primary != nil || r.MayRunTwice && hasData && m.running[r.ID] != nil
 		isKnown := g.Coverage.At > g.HeldAt && strings.Contains(g.Coverage.Gap, string(r.ID))
 		if servesData && r.HasServiceDeadline() && !r.MayEscape && !attached && isKnown && old.Has(state.RuleUncoveredNeedsFencing) {
 			w.violationf("rule 33: %s fails over although %s is known to serve its data on %s", g.Name, r.ID, m.name)
@@ -80,7 +80,7 @@ func (w *World) checkServiceDeadlines(m *machine) {
 	}
 	s := &w.ledger.head
 	for _, f := range s.FormerOwners {
-		for _, r := range f.Lasting {
+		for _, r := range f.StillRunning {
 			if run := m.running[r]; f.Silenced && run != nil && run.epoch == f.Epoch && run.disk == 0 && run.volumeDisks == nil && !m.isSilenced(r) {
 				w.violationf("rule 33: %s counts as silenced on %s, but can use the network", r, m.name)
 			}

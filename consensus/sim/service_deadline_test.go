@@ -26,7 +26,7 @@ func withCoveredServices(c *state.Config) {
 	for i := range c.Groups {
 		if g := &c.Groups[i]; !g.Proof().NeedsFencing() {
 			g.Resources = append(slices.Clip(g.Resources), unitResource(g))
-			g.Resources[len(g.Resources)-1].Twice = true
+			g.Resources[len(g.Resources)-1].MayRunTwice = true
 			coverServices(g, true)
 		}
 	}
@@ -66,7 +66,7 @@ func TestDeadlineSilencesAServiceThatCannotStop(t *testing.T) {
 func withReservedService(c *state.Config) {
 	g := &c.Groups[0]
 	disk, service := filesystemResource("/srv/db", diskDeviceName(1, 0)), unitResource(g)
-	disk.Filesystem.Reserve, disk.Filesystem.ReserveLife, service.Twice = true, c.Timing.AddressLifetime(), true
+	disk.Filesystem.Reserve, disk.Filesystem.ReserveLife, service.MayRunTwice = true, c.Timing.AddressLifetime(), true
 	g.Resources = []state.ResourceConfig{g.Resources[0], disk, service}
 }
 

@@ -202,7 +202,7 @@ func TestServingEndsBeforeExpiry(t *testing.T) {
 		m.proc.pause()
 		delete(m.running, service.ID) // The simulator's other checks do not know resources that may run twice.
 		addr := netip.MustParsePrefix("192.168.60.200/24")
-		service.Twice = true
+		service.MayRunTwice = true
 		c.Groups = slices.Clone(c.Groups)
 		c.Groups[0].Resources = []state.ResourceConfig{service, {
 			ID: ids.Resource("ip:" + addr.Addr().String()), Monitor: time.Second,

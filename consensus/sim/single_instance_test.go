@@ -56,7 +56,7 @@ func TestServiceThatMovesToAFencedGroup(t *testing.T) {
 			db := fenced.Group("db")
 			last := len(db.Resources) - 1
 			service, app := db.Resources[last], *db
-			service.Twice = false
+			service.MayRunTwice = false
 			app.Name, app.Nodes, app.Resources = "app", db.Nodes[1:], []state.ResourceConfig{service}
 			db.Resources = db.Resources[:last]
 			fenced.Groups = slices.Insert(fenced.Groups, 0, app)

@@ -61,7 +61,7 @@ func newStatusNode(p *process, worldMu *sync.Mutex, peers func(*process) *status
 		Source:     n,
 		Name:       "sim",
 		Began:      time.Now(),
-		Ways:       n.Ways,
+		Mesh:       n,
 		Raft:       statusRaft{p.raft, worldMu},
 		Timing:     func(state.State) state.Timing { return p.m.w.timing() },
 		Silent:     silent,
@@ -72,7 +72,6 @@ func newStatusNode(p *process, worldMu *sync.Mutex, peers func(*process) *status
 		Reports:    status.NewReports(status.ReportsOptions{Cluster: n, Conditions: conditions}, n.calls),
 		Leaderless: leaderless,
 		Log:        n.events,
-		Looks:      func(context.Context) (none status.ReplicaProgressByNode) { return none },
 	}, n.calls)
 	for _, run := range []func(context.Context) error{leaderless.Run, n.status.Run} {
 		go func() { _ = run(ctx) }() // It returns only when ctx is canceled.

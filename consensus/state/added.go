@@ -12,8 +12,8 @@ type AddedResource struct {
 	Resource ids.Resource `json:"resource"`
 	// Why explains why the resource failed to start. It is "" until a start has been attempted.
 	Why string `json:"why,omitempty"`
-	// ReplacedAt is the index of the entry that added the resource, if that entry also removed one with a similar purpose
-	// (format 10). Clients then lack something that they had until this resource has started.
+	// ReplacedAt is the index of the entry that added the resource, if that entry also removed one with a similar
+	// purpose. Clients then lack something that they had until this resource has started.
 	ReplacedAt uint64 `json:"replaced_at,omitempty"`
 	// FailedOn lists the nodes on which such a replacement has failed to start since the last cleanup (format 11). The group tries each of
 	// the others once.
@@ -51,7 +51,7 @@ func (c applyContext) clearFailuresOfChanged(g *Group, old, now *GroupConfig) {
 		g.Halted, g.HaltedBy = "", ""
 	}
 	if g.Phase != PhaseStopFailed {
-		g.Fenced = nil
+		g.StopFence = nil
 	}
 	g.Added = nilIfEmpty(
 		slices.DeleteFunc(slices.Clone(g.Added), func(a AddedResource) bool { return now.Resource(a.Resource) == nil }),

@@ -30,15 +30,14 @@ type AlertTarget struct {
 	// ID identifies the target uniquely, as in "mail:admin@example.org". It may contain a secret URL, so pass
 	// it through RedactTargets before displaying it.
 	ID string `json:"id"`
-	// Least is the lowest severity that the target receives, where zero means warnings. Groups restricts the
+	// MinSeverity is the lowest severity that the target receives, where zero means warnings. Groups restricts the
 	// target to alerts about those groups, unless it is empty.
-	Least  reason.Severity `json:"least,omitempty"`
-	Groups []ids.Group     `json:"groups,omitempty"`
-	// Link is the URL of the web UI to include in the alerts (format 8). If it is "", alerts link to the
-	// sending node, provided that it serves the web UI.
+	MinSeverity reason.Severity `json:"least,omitempty"`
+	Groups      []ids.Group     `json:"groups,omitempty"`
+	// Link is the URL of the web UI to include in the alerts. If it is "", alerts link to the sending node, provided
+	// that it serves the web UI.
 	Link string `json:"link,omitempty"`
-	// Keepalive makes the target a dead man's switch, which receives a notification at this interval and no alerts
-	// (format 10).
+	// Keepalive makes the target a dead man's switch, which receives a notification at this interval and no alerts.
 	Keepalive time.Duration `json:"keepalive,omitempty"`
 
 	Mail    *AlertMail    `json:"mail,omitempty"`
@@ -74,8 +73,8 @@ type AlertWebhook struct {
 	URL        string `json:"url,omitempty"`
 	URLFile    string `json:"url_file,omitempty"`    // replaces URL if the URL itself is a secret
 	HeaderFile string `json:"header_file,omitempty"` // one line: "Name: value"
-	// Format is one of HookFormats, or "" for picket's own JSON. RoutingKeyFile names the file that holds the
-	// PagerDuty routing key. Both require format 8.
+	// Format is one of HookFormats, or "" for picket's own JSON. RoutingKeyFile names the file that holds the PagerDuty
+	// routing key.
 	Format         string `json:"format,omitempty"`
 	RoutingKeyFile string `json:"routing_key_file,omitempty"`
 }
@@ -114,7 +113,7 @@ type AlertProgram struct {
 
 // Wants reports whether item i should be sent to the target.
 func (t *AlertTarget) Wants(i AlertItem) bool {
-	if t.RCD != "" || t.Keepalive != 0 || i.Severity < max(t.Least, reason.Warning) || t.ID != "" && i.Subject == t.ID {
+	if t.RCD != "" || t.Keepalive != 0 || i.Severity < max(t.MinSeverity, reason.Warning) || t.ID != "" && i.Subject == t.ID {
 		return false // In particular, a target is not notified that it is itself unreachable.
 	}
 	return len(t.Groups) == 0 ||
@@ -134,7 +133,7 @@ type AlertItem struct {
 	Subject string      `json:"subject,omitempty"`
 	Node    ids.Node    `json:"node,omitempty"`
 	Groups  []ids.Group `json:"groups,omitempty"`
-	// Parts is the structured form of Text and Action (format 10). It is shared, so it must not be modified in place.
+	// Parts is the structured form of Text and Action. It is shared, so it must not be modified in place.
 	Parts *AlertParts `json:"parts,omitempty"`
 }
 
@@ -170,9 +169,9 @@ type AlertMessage struct {
 	At int64  `json:"at"` // proposer's wall clock in Unix ms; display only
 	// Thread is the ID of the message that this one follows up on, or its own ID if it begins a thread.
 	Thread uint64 `json:"thread"`
-	// Well is set if no problems remain.
-	Well  bool        `json:"well,omitempty"`
-	Items []AlertItem `json:"items"`
+	// IsAllClear is set if no problems remain.
+	IsAllClear bool        `json:"well,omitempty"`
+	Items      []AlertItem `json:"items"`
 	// More is the number of items that were omitted from Items.
 	More       int             `json:"more,omitempty"`
 	Deliveries []AlertDelivery `json:"deliveries"`
@@ -186,8 +185,8 @@ type AlertDelivery struct {
 	At    int64    `json:"at,omitempty"`
 	By    ids.Node `json:"by,omitempty"`
 	Why   string   `json:"why,omitempty"`
-	// Closes lists the incidents that the message resolves (format 8). It is kept only while the delivery is
-	// pending. It cannot be derived from the topics, because a resolved topic no longer records its thread.
+	// Closes lists the incidents that the message resolves. It is kept only while the delivery is pending. It cannot be
+	// derived from the topics, because a resolved topic no longer records its thread.
 	Closes []AlertIncident `json:"closes,omitempty"`
 }
 

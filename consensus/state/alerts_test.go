@@ -15,7 +15,7 @@ import (
 func (g generator) alertTargets() []state.AlertTarget {
 	out := []state.AlertTarget{{ID: "mail:a", Mail: &state.AlertMail{To: "a", Server: "b:25"}}}
 	if g.oneIn(2) {
-		out = append(out, state.AlertTarget{ID: "program:/a", Program: &state.AlertProgram{Path: "/a", Timeout: g.dur()}, Least: reason.Critical})
+		out = append(out, state.AlertTarget{ID: "program:/a", Program: &state.AlertProgram{Path: "/a", Timeout: g.dur()}, MinSeverity: reason.Critical})
 	}
 	if g.oneIn(3) {
 		out = append(out, state.AlertTarget{ID: "webhook:a", Webhook: &state.AlertWebhook{URL: "a", Format: state.HookAlertmanager}})
@@ -63,7 +63,7 @@ func newAlertCluster(t *testing.T) *alertCluster {
 		t.Fatal(err)
 	}
 	x.c.Alerts = []state.AlertTarget{{ID: "mail:ann", Mail: &state.AlertMail{To: "ann", Server: "m:25"}},
-		{ID: "mail:bob", Mail: &state.AlertMail{To: "bob", Server: "m:25"}, Least: reason.Critical, Groups: []ids.Group{"web"}}}
+		{ID: "mail:bob", Mail: &state.AlertMail{To: "bob", Server: "m:25"}, MinSeverity: reason.Critical, Groups: []ids.Group{"web"}}}
 	return x
 }
 

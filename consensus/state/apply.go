@@ -99,7 +99,7 @@ func (c applyContext) requireCurrent(inc ids.Incarnation) Result {
 	switch {
 	case n == nil:
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(inc.Node))
-	case slices.Contains(n.Condemned, inc.Boot):
+	case slices.Contains(n.MarkedBoots, inc.Boot):
 		return refuse(reason.RefusedFenced, "node", string(inc.Node))
 	case n.Up != inc || inc.Gen == 0 || n.Left:
 		return refuse(reason.RefusedStale, "node", string(inc.Node))

@@ -13,7 +13,7 @@ import (
 // An asynchronous node is not among GroupConfig.Nodes. The rules for unlisted nodes therefore keep it from receiving the group and
 // from joining the in-sync set, on which proof and min_standbys rest.
 
-// AsyncNode is a node that has replicas of a group's promotable resources, for which no write waits (format 10).
+// AsyncNode is a node that has replicas of a group's promotable resources, for which no write waits.
 type AsyncNode struct {
 	Node ids.Node `json:"node"`
 	// Delay is how long the replicas wait before they apply a write that they have received.

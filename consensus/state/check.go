@@ -198,7 +198,7 @@ func checkNodesAndFences(s State) []Violation {
 	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
 	for i := range s.Fences {
 		f := &s.Fences[i]
-		if n := s.Node(f.Target.Node); n != nil && !slices.Contains(n.Condemned, f.Target.Boot) && f.IsOpen() {
+		if n := s.Node(f.Target.Node); n != nil && !slices.Contains(n.MarkedBoots, f.Target.Boot) && f.IsOpen() {
 			violate("rule 10", "fence %d: the boot of %s is not marked for fencing", f.ID, f.Target.Node)
 		}
 		if f.Confirmed != 0 && f.Evidence == nil {
@@ -325,9 +325,9 @@ func checkStepNodes(old, new State, cmd Command) []Violation {
 		if n == nil {
 			continue
 		}
-		marked := slices.Contains(o.Condemned, n.Up.Boot)
+		marked := slices.Contains(o.MarkedBoots, n.Up.Boot)
 		switch {
-		case n.Up != o.Up && (marked || slices.Contains(o.Past, n.Up.Boot) || n.Up.Gen <= o.Up.Gen):
+		case n.Up != o.Up && (marked || slices.Contains(o.PastBoots, n.Up.Boot) || n.Up.Gen <= o.Up.Gen):
 			violate("rule 3", "node %s changed from incarnation %s to %s, which is older or marked for fencing", o.Name, o.Up, n.Up)
 		case n.TickIndex > o.TickIndex && marked:
 			violate("rule 10", "node %s had its lease renewed although its boot is marked for fencing", o.Name)

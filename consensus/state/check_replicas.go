@@ -25,7 +25,7 @@ func checkReplicationConfig(c *Config) error {
 				continue
 			case r.Copies != Promoted && r.Copies != Cloned && r.Copies != Followed:
 				return fmt.Errorf("group %s: resource %s has the invalid replication mode %q", g.Name, r.ID, r.Copies)
-			case r.Copies == Promoted && r.Twice:
+			case r.Copies == Promoted && r.MayRunTwice:
 				return fmt.Errorf("group %s: %s must not be promoted on two nodes", g.Name, r.ID)
 			}
 			if count++; count > MaxReplicas {

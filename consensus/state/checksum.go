@@ -21,7 +21,7 @@ func (s *State) Checksum() string {
 	_, _ = io.WriteString(h, s.Config.Source) // Writing to a hash cannot fail.
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		line("node", n.Name, n.Admitted, n.Key, n.Up.Boot, n.Up.Gen, n.Session, n.Leaving, n.Left, n.Standby, n.Maintenance, n.Quarantined, n.Condemned)
+		line("node", n.Name, n.Admitted, n.Key, n.Up.Boot, n.Up.Gen, n.Session, n.Leaving, n.Left, n.Standby, n.Maintenance, n.Quarantined, n.MarkedBoots)
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]

@@ -22,7 +22,7 @@ const (
 // [ClientFailures] expire.
 const ClientFailureRetention = time.Hour
 
-// ClientCheck configures how the nodes other than the owner probe a group's service address (format 9).
+// ClientCheck configures how the nodes other than the owner probe a group's service address.
 type ClientCheck struct {
 	// Probe holds the kind and the options of the built-in health check that makes the probes. Target is the host that
 	// it contacts, followed by an optional port and path. Unlike the options, Target contains no secret.

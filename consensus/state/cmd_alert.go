@@ -25,11 +25,11 @@ type Alert struct {
 	// resolves.
 	Begun []OpenAlertTopic `json:"begun,omitempty"`
 	Over  []string         `json:"over,omitempty"`
-	// Forget lists the keys of topics that have been resolved for longer than AlertTopicRetention, on the
-	// proposer's clock (format 8).
+	// Forget lists the keys of topics that have been resolved for longer than AlertTopicRetention, on the proposer's
+	// clock.
 	Forget []string `json:"forget,omitempty"`
 	// NewIncident moves the topics in Begun to a thread that begins with this message, even if they are open. A pager
-	// notifies nobody of a change to an incident that it already has (format 10).
+	// notifies nobody of a change to an incident that it already has.
 	NewIncident bool `json:"new_incident,omitempty"`
 }
 
@@ -47,7 +47,7 @@ func (cmd Alert) apply(c applyContext) Result {
 	case cmd.After != a.LastMessageID() || cmd.Told < a.Told || cmd.Told >= c.index || a.IsFullOfPending() || len(cmd.Items) == 0:
 		return refuse(reason.RefusedOpen, "what", "the alert history", "why", "another alert was recorded first")
 	}
-	m := AlertMessage{ID: c.index, At: c.at, Thread: c.index, Well: cmd.Well, More: max(cmd.More, 0)}
+	m := AlertMessage{ID: c.index, At: c.at, Thread: c.index, IsAllClear: cmd.Well, More: max(cmd.More, 0)}
 	if cmd.Thread != 0 && cmd.Thread < c.index {
 		m.Thread = cmd.Thread
 	}

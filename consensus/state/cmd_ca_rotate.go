@@ -39,7 +39,7 @@ func (cmd CARotate) apply(c applyContext) Result {
 	c.s.CA, c.s.Tokens = cmd.Authority, nil
 	c.s.Bootstrap.Secret, c.s.Bootstrap.Suspended = BootstrapSecret{}, c.s.Bootstrap.CurrentKey()
 	c.s.Keys = c.cloneKeyRing()
-	c.s.Keys.Due = true
+	c.s.Keys.IsRotationDue = true
 	return Result{}
 }
 

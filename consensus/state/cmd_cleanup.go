@@ -26,7 +26,7 @@ func (cmd Cleanup) apply(c applyContext) Result {
 	g.Halted = ""
 	g.HaltedBy = ""
 	if g.Phase != PhaseStopFailed { // In that phase, clearing Fenced would power off a node that an operator is inspecting.
-		g.Fenced = nil
+		g.StopFence = nil
 	}
 	return Result{}
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// ConfigConfirm makes an unconfirmed revision permanent (format 9). Like ConfigRollback, it names the revision, so
-// only the first of the two takes effect.
+// ConfigConfirm makes an unconfirmed revision permanent. Like ConfigRollback, it names the revision, so only the first
+// of the two takes effect.
 type ConfigConfirm struct {
 	Revision uint64 `json:"revision"`
 	Operator string `json:"operator"`

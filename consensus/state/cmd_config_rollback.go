@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ConfigRollback restores the last confirmed configuration because the current revision was not confirmed in time
-// (format 9). The result is a new revision. An operator's rollback is an ordinary ConfigSet.
+// ConfigRollback restores the last confirmed configuration because the current revision was not confirmed in time. The
+// result is a new revision. An operator's rollback is an ordinary ConfigSet.
 type ConfigRollback struct {
 	Revision uint64 `json:"revision"`
 	// Elapsed is a lower bound on the time since the revision was committed.

@@ -24,7 +24,7 @@ type ConfigSet struct {
 	// group is adopted on that node.
 	Running map[ids.Group]ids.Node `json:"running,omitempty"`
 	// ConfirmWithin, if not 0, is the time after which the configuration is rolled back unless a ConfigConfirm has
-	// confirmed it (format 9).
+	// confirmed it.
 	ConfirmWithin time.Duration `json:"confirm_within,omitempty"`
 }
 

@@ -2,8 +2,8 @@ package state
 
 import "time"
 
-// ConfigWait records how long a revision has been waiting for its confirmation (format 9). The leader proposes it
-// periodically, so that a leader that has restarted does not begin the whole wait again.
+// ConfigWait records how long a revision has been waiting for its confirmation. The leader proposes it periodically, so
+// that a leader that has restarted does not begin the whole wait again.
 type ConfigWait struct {
 	Revision uint64 `json:"revision"`
 	// Elapsed is a lower bound on the time since the revision was committed.

@@ -19,7 +19,7 @@ func (cmd DrillSurvived) apply(c applyContext) Result {
 	f := c.mutableFence(cmd.Fence)
 	f.Survived = true
 	if n := c.s.Node(f.Target.Node); n != nil { // The confirmation may have taken a network failure for a power cut.
-		c.mutableNode(n.Name).Cuts = slices.DeleteFunc(slices.Clone(n.Cuts), func(cut PowerCut) bool { return cut.Fence == f.ID })
+		c.mutableNode(n.Name).PowerCuts = slices.DeleteFunc(slices.Clone(n.PowerCuts), func(cut PowerCut) bool { return cut.Fence == f.ID })
 	}
 	return Result{}
 }

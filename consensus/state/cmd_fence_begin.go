@@ -111,10 +111,9 @@ func (s *State) IsFenceSuspended(f *Fence) bool {
 	return f.IsOpen() && f.Operator == "" && n != nil && s.NodeRestrictions(n).Forbids(ActFence)
 }
 
-// trimAttempts removes the oldest attempts in excess of MaxAttempts. It keeps unsettled attempts, the attempt
-// that the evidence names, and the first attempt that proves each device off. From format 8 on, it also keeps
-// all power-off attempts of a confirmed fence, because they show that the power must be restored, however many
-// power-on attempts follow.
+// trimAttempts removes the oldest attempts in excess of MaxAttempts. It keeps unsettled attempts, the attempt that the
+// evidence names, and the first attempt that proves each device off. It also keeps all power-off attempts of a confirmed
+// fence, because they show that the power must be restored, however many power-on attempts follow.
 func (s *State) trimAttempts(f *Fence) {
 	proved := map[string]bool{}
 	keep := func(a Attempt) bool {

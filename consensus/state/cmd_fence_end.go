@@ -15,8 +15,7 @@ type FenceEnd struct {
 	Fence  uint64         `json:"fence"`
 	N      int            `json:"n"`
 	Report fencing.Report `json:"report"`
-	// Silent is set if the machine is sending no heartbeats when the leader has finished waiting for the
-	// attempt (format 8).
+	// Silent is set if the machine is sending no heartbeats when the leader has finished waiting for the attempt.
 	Silent bool `json:"silent,omitempty"`
 }
 
@@ -39,7 +38,7 @@ func (cmd FenceEnd) apply(c applyContext) Result {
 	f = c.mutableFence(cmd.Fence)
 	f.Attempts = slices.Clone(f.Attempts)
 	if cmd.Silent && f.Attempts[i].Op == fencing.OpOff && c.s.hasTargetRestarted(f) {
-		f.Attempts[i].Struck = c.index
+		f.Attempts[i].LaterBootLostAt = c.index
 	}
 	if settles {
 		f.Attempts[i].Settled = c.index

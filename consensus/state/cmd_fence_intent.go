@@ -95,7 +95,7 @@ func (c applyContext) openFence(target ids.Incarnation, uuid string, why reason.
 	c.pinWatchdogBound(&f, c.s.Node(target.Node))
 	c.s.trimFences(append(slices.Clone(c.s.Fences), f))
 	n := c.mutableNode(target.Node)
-	n.Condemned = c.s.trimMarkedBoots(target.Node, append(slices.Clone(n.Condemned), target.Boot))
+	n.MarkedBoots = c.s.trimMarkedBoots(target.Node, append(slices.Clone(n.MarkedBoots), target.Boot))
 }
 
 // trimMarkedBoots removes the oldest boots in excess of MaxRememberedBoots, but never one whose fence is still

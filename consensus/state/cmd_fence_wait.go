@@ -44,8 +44,11 @@ func (cmd FenceWait) apply(c applyContext) Result {
 // yet.
 func (s *State) NeedsFenceWait(f *Fence, a Attempt, boot ids.Boot) bool {
 	n := s.Node(f.Target.Node)
-	return s.Has(rulePowerCommandOrder) && a.End != 0 && a.MayStillPowerOff() && n != nil && n.Up.Boot == boot && boot != f.Target.Boot &&
-		a.EndedBy.Boot != boot
+	isStillDangerous := a.End != 0 && a.MayStillPowerOff()
+	// The command would hit whichever boot is running now. The target itself is meant to be powered off.
+	isBlockedBoot := n != nil && n.Up.Boot == boot && boot != f.Target.Boot
+	hasReading := a.EndedBy.Boot == boot
+	return s.Has(rulePowerCommandOrder) && isStillDangerous && isBlockedBoot && !hasReading
 }
 
 func (FenceWait) describe() string { return "wait for a power command" }

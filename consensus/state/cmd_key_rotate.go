@@ -53,15 +53,15 @@ func (cmd KeyRotate) apply(c applyContext) Result {
 		if cmd.CA != c.s.CA.Generation { // Anyone who has the old CA's key could unseal the new heartbeat key.
 			return deny("the CA is being replaced, and a new key follows automatically")
 		}
-		r.Keys, r.Due = append(r.Keys, SealedKey{ID: cmd.ID, Sealed: slices.Clone(cmd.Sealed)}), false
+		r.Keys, r.IsRotationDue = append(r.Keys, SealedKey{ID: cmd.ID, Sealed: slices.Clone(cmd.Sealed)}), false
 	case KeyUse, KeyDrop:
-		if !r.Rotating() || cmd.ID != r.NewestKeyID() || (cmd.Step == KeyUse) == (r.Use == cmd.ID) {
+		if !r.Rotating() || cmd.ID != r.NewestKeyID() || (cmd.Step == KeyUse) == (r.SealingID == cmd.ID) {
 			return refuse(reason.RefusedConfig, "why", fmt.Sprintf("heartbeat key %d is not at that step of a rotation", cmd.ID))
 		}
 		if why := c.keyRotationBlocker(cmd.Held); why != "" {
 			return deny("%s", why)
 		}
-		if r.Use = cmd.ID; cmd.Step == KeyDrop {
+		if r.SealingID = cmd.ID; cmd.Step == KeyDrop {
 			r.Keys = slices.DeleteFunc(r.Keys, func(k SealedKey) bool { return k.ID != cmd.ID })
 		}
 	default:

@@ -25,11 +25,11 @@ func (cmd LeaseTick) apply(c applyContext) Result {
 		return r
 	}
 	for _, t := range cmd.Ticks {
-		if !c.requireCurrent(t.Inc).OK() || t.K <= c.s.Node(t.Inc.Node).TickK {
+		if !c.requireCurrent(t.Inc).OK() || t.K <= c.s.Node(t.Inc.Node).LastLeaseTick {
 			continue
 		}
 		n := c.mutableNode(t.Inc.Node)
-		n.TickK, n.TickIndex = t.K, c.index
+		n.LastLeaseTick, n.TickIndex = t.K, c.index
 		r.Accepted = append(r.Accepted, t)
 	}
 	return r

@@ -54,7 +54,7 @@ func (cmd MonitorFailed) apply(c applyContext) Result {
 	}
 	f.Away = true
 	g.Since, g.Why = c.at, reason.New(reason.MonitorFailed, args...)
-	if policy == OnFailFence && g.Fenced == nil { // A group may cause one node to be fenced, but not the next one as well.
+	if policy == OnFailFence && g.StopFence == nil { // A group may cause one node to be fenced, but not the next one as well.
 		g.Phase, g.Why = PhaseStopFailed, reason.New(reason.FailedFence, args...)
 		return Result{}
 	}

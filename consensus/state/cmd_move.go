@@ -78,7 +78,7 @@ func (cmd Move) whyTargetRefused(s *State, gc *GroupConfig, n *Node) string {
 		return "the group is colocated with group " + anchor + "; run: picket group move " + anchor + " --to " + string(cmd.To)
 	case restriction != Unrestricted:
 		return restriction.moveRefusal(cmd.Group, cmd.To)
-	case n.Up.IsZero() || n.Left || slices.Contains(n.Condemned, n.Up.Boot):
+	case n.Up.IsZero() || n.Left || slices.Contains(n.MarkedBoots, n.Up.Boot):
 		return "it is not online"
 	}
 	if r, b := s.OutOfSyncResource(gc, cmd.To); b != nil {

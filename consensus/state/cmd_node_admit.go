@@ -52,12 +52,12 @@ func (cmd NodeAdmit) apply(c applyContext) Result {
 		}
 	}
 	n := Node{
-		Name:      cmd.Name,
-		Role:      cmd.Role,
-		Links:     slices.Clone(cmd.Links),
-		Admitted:  c.index,
-		Key:       cmd.Key,
-		Condemned: c.s.previouslyMarkedBoots(cmd.Name),
+		Name:        cmd.Name,
+		Role:        cmd.Role,
+		Links:       slices.Clone(cmd.Links),
+		Admitted:    c.index,
+		Key:         cmd.Key,
+		MarkedBoots: c.s.previouslyMarkedBoots(cmd.Name),
 	}
 	nodes := slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
 	nodes = append(nodes, n)

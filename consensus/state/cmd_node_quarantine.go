@@ -25,7 +25,7 @@ func (cmd NodeQuarantine) apply(c applyContext) Result {
 		return refuse(reason.RefusedUnknown, "what", "node", "name", string(cmd.Node))
 	case cmd.Clear:
 		n = c.mutableNode(cmd.Node)
-		n.Quarantined, n.Cleared, n.Falls = 0, c.index, nil
+		n.Quarantined, n.QuarantineClearedAt, n.Crashes = 0, c.index, nil
 		return Result{}
 	case n.Quarantined != 0:
 		return refuse(reason.RefusedExists, "what", "a quarantine of", "name", string(cmd.Node))
@@ -98,8 +98,8 @@ func (s *State) countedFences(node *Node) []uint64 {
 		return s.countedFencesByWallClock(node)
 	}
 	var out []uint64
-	for _, f := range slices.Backward(node.Falls) {
-		if fence := s.Fence(f.Entry); f.Alone && (fence == nil || !fence.IsOpen()) {
+	for _, f := range slices.Backward(node.Crashes) {
+		if fence := s.Fence(f.Entry); f.CountsForQuarantine && (fence == nil || !fence.IsOpen()) {
 			out = append(out, f.Entry)
 		}
 	}

@@ -46,7 +46,7 @@ func (cmd NodeRemove) apply(c applyContext) Result {
 		c.s.Votes.Overruled = ""
 	}
 	c.s.Keys = c.cloneKeyRing()
-	c.s.Keys.Due = true
+	c.s.Keys.IsRotationDue = true
 	return Result{}
 }
 

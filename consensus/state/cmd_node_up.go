@@ -23,8 +23,8 @@ type NodeUp struct {
 	Start uint64 `json:"start,omitempty"`
 	// Watchdog is the hardware watchdog that protects the resources of this boot, or nil.
 	Watchdog *Watchdog `json:"watchdog,omitempty"`
-	// Away is how long ago the previous process was last known to be running, by the node's wall clock, or 0 if
-	// unknown (format 8). It is for display only, and shows for example how long a power failure lasted.
+	// Away is how long ago the previous process was last known to be running, by the node's wall clock, or 0 if unknown.
+	// It is for display only, and shows for example how long a power failure lasted.
 	Away time.Duration `json:"away,omitempty"`
 }
 
@@ -39,12 +39,12 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	if err := ids.CheckBoot(cmd.Boot); err != nil {
 		return refuse(reason.RefusedConfig, "why", err.Error())
 	}
-	if slices.Contains(old.Condemned, cmd.Boot) {
+	if slices.Contains(old.MarkedBoots, cmd.Boot) {
 		return refuse(reason.RefusedFenced, "node", string(cmd.Node))
 	}
 	// A delayed announcement from an earlier boot, or from a process that has left, must not replace the
 	// running incarnation, let alone mark the boot that now owns groups for fencing (rule 3).
-	if slices.Contains(old.Past, cmd.Boot) || (old.Left && old.Up.Boot == cmd.Boot && old.Session == cmd.Session) {
+	if slices.Contains(old.PastBoots, cmd.Boot) || (old.Left && old.Up.Boot == cmd.Boot && old.Session == cmd.Session) {
 		return refuse(reason.RefusedStale, "node", string(cmd.Node))
 	}
 	if old.Up.Boot == cmd.Boot && old.Session == cmd.Session {
@@ -67,7 +67,7 @@ func (cmd NodeUp) apply(c applyContext) Result {
 			c.openFence(o, prev.UUID, reason.New(reason.NewBoot, "node", string(cmd.Node), "groups", groups), "", true)
 		}
 	}
-	if prev.Up.Boot != "" && prev.Up.Boot != cmd.Boot && !prev.Left && !slices.Contains(prev.Condemned, prev.Up.Boot) {
+	if prev.Up.Boot != "" && prev.Up.Boot != cmd.Boot && !prev.Left && !slices.Contains(prev.MarkedBoots, prev.Up.Boot) {
 		c.recordCrash(cmd.Node, c.s.Fence(c.index) != nil)
 	}
 	if prev.Up.Boot != cmd.Boot {
@@ -86,12 +86,12 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	if n.Up.Boot != cmd.Boot {
 		n.TickIndex = 0
 		if n.Up.Boot != "" {
-			n.Past = keepLast(append(slices.Clone(n.Past), n.Up.Boot), MaxRememberedBoots)
+			n.PastBoots = keepLast(append(slices.Clone(n.PastBoots), n.Up.Boot), MaxRememberedBoots)
 		}
 	}
 	// Each process numbers its renewals from 1. TickIndex is kept within a boot, because the renewals of all
 	// its generations determine how long it may act (rule 8).
-	n.TickK, n.Session, n.Start = 0, cmd.Session, max(n.Start, cmd.Start)
+	n.LastLeaseTick, n.Session, n.Start = 0, cmd.Session, max(n.Start, cmd.Start)
 	n.Up = inc
 	n.AddressDeadline = AddressDeadline{} // The new process may be unable to enforce it (rule 29).
 	n.UUID = uuid
@@ -99,7 +99,7 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	n.UpAt = c.at
 	n.Leaving, n.Left = false, false
 	if prev.UUID != "" && uuid != "" && uuid != prev.UUID {
-		n.Cuts = nil // The recorded power cuts belong to a different machine.
+		n.PowerCuts = nil // The recorded power cuts belong to a different machine.
 	}
 	return Result{}
 }

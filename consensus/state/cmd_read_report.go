@@ -51,7 +51,7 @@ func (cmd ReadReport) apply(c applyContext) Result {
 		return refuse(reason.RefusedUnknown, "what", "replica state", "name", clip(string(cmd.Is)))
 	}
 	g := c.mutableGroup(cmd.Group)
-	g.Reads = upsertByNode(g.Reads, cmd, ReadReport.Author)
+	g.ReadReports = upsertByNode(g.ReadReports, cmd, ReadReport.Author)
 	return Result{}
 }
 
@@ -59,9 +59,9 @@ func (cmd ReadReport) apply(c applyContext) Result {
 func (c applyContext) dropVoidReadReports() {
 	void := func(r ReadReport) bool { return !r.matches(&c.s.Config) }
 	for i := range c.s.Groups {
-		if slices.ContainsFunc(c.s.Groups[i].Reads, void) {
+		if slices.ContainsFunc(c.s.Groups[i].ReadReports, void) {
 			g := c.mutableGroup(c.s.Groups[i].Name)
-			g.Reads = cloneWithout(g.Reads, void)
+			g.ReadReports = cloneWithout(g.ReadReports, void)
 		}
 	}
 }

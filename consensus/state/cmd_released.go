@@ -15,8 +15,7 @@ type Released struct {
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Why   reason.Reason   `json:"why"`
-	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is used only in
-	// events (format 9).
+	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is used only in events.
 	Down time.Duration `json:"down,omitempty"`
 }
 
@@ -45,7 +44,7 @@ func (c applyContext) applyRelease(name ids.Group, inc ids.Incarnation, e ids.Ep
 	}
 	g := c.mutableGroup(name)
 	if g.Phase == PhaseRevoked || g.Phase == PhaseStarted {
-		g.Fenced = nil // The stop succeeded.
+		g.StopFence = nil // The stop succeeded.
 	}
 	c.endOwnership(g, clipReason(why))
 	c.dropIfUnconfigured(name)

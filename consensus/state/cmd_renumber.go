@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Renumber replaces the addresses of several nodes in one step (format 9). Nodes that have exchanged addresses need
-// it, because NodeLinks refuses an address that is still recorded for another node.
+// Renumber replaces the addresses of several nodes in one step. Nodes that have exchanged addresses need it, because
+// NodeLinks refuses an address that is still recorded for another node.
 type Renumber struct {
 	Nodes []NodeAddresses `json:"nodes"`
 }

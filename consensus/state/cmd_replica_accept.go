@@ -15,8 +15,8 @@ type ReplicaAccept struct {
 	Node     ids.Node  `json:"node"`
 	Loss     uint64    `json:"loss"`
 	Operator string    `json:"operator"`
-	// Restored names a resource whose data on Node has been replaced by a backup. If Node is its last in-sync node, it could
-	// not leave the set, and the command accepts the loss nevertheless (format 9).
+	// Restored names a resource whose data on Node has been replaced by a backup. If Node is its last in-sync node, it
+	// could not leave the set, and the command accepts the loss nevertheless.
 	Restored ids.Resource `json:"restored,omitempty"`
 }
 

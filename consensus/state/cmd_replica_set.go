@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ReplicaSet is an owner's report that another node has every acknowledged write, or may lack some from now on
-// (rule 24). From format 9 on, a primary that lost its disk and has recovered all data can also add itself.
+// ReplicaSet is an owner's report that another node has every acknowledged write, or may lack some from now on (rule
+// 24). A primary that lost its disk and has recovered all data can also add itself.
 type ReplicaSet struct {
 	Resource ids.Resource    `json:"resource"`
 	Inc      ids.Incarnation `json:"inc"`
@@ -23,9 +23,9 @@ type ReplicaSet struct {
 	// Why is the reason for a removal, and Bytes is a lower bound on the data that the node lacks.
 	Why   string `json:"why,omitempty"`
 	Bytes int64  `json:"bytes,omitempty"`
-	// Stop, if it is known, makes the entry record Replica.Stop instead of changing the set. Node is then the owner. Like a
-	// removal, such an entry delays the release of the group (format 10). A primary that is still running also sets
-	// Version, which is then checked and increased as for an addition (format 11).
+	// Stop, if it is known, makes the entry record Replica.Stop instead of changing the set. Node is then the owner.
+	// Like a removal, such an entry delays the release of the group. A primary that is still running also sets Version,
+	// which is then checked and increased as for an addition (format 11).
 	Stop Position `json:"stop,omitzero"`
 }
 

@@ -12,7 +12,7 @@ type StartFailed struct {
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Why   string          `json:"why"`
-	// Resource is the resource that failed to start. It is "" if several failed, and before format 7.
+	// Resource is the resource that failed to start. It is "" if several failed.
 	Resource ids.Resource `json:"resource,omitempty"`
 	// At is the value that Group.HeldAt had for the resources that were started.
 	At uint64 `json:"at,omitempty"`

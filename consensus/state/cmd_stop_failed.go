@@ -14,8 +14,7 @@ type StopFailed struct {
 	Inc   ids.Incarnation `json:"inc"`
 	Epoch ids.Epoch       `json:"epoch"`
 	Why   string          `json:"why"`
-	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is used only in
-	// events (format 9).
+	// Down is how long ago the first resource of the group was stopped, or 0 if unknown. It is used only in events.
 	Down time.Duration `json:"down,omitempty"`
 }
 

@@ -11,8 +11,8 @@ import (
 // MaxRetiredVotes is the number of replaced witness votes whose offers are remembered until they have been withdrawn.
 const MaxRetiredVotes = 8
 
-// VoteRecord holds the facts about a two-node cluster's witness vote that must survive a reboot (format 9). The
-// vote itself is part of the Raft configuration, and this record does not assign it to any node.
+// VoteRecord holds the facts about a two-node cluster's witness vote that must survive a reboot. The vote itself is part
+// of the Raft configuration, and this record does not assign it to any node.
 type VoteRecord struct {
 	// Index is the log index of the entry that wrote the record.
 	Index uint64 `json:"index,omitempty"`

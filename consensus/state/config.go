@@ -116,8 +116,8 @@ type GroupConfig struct {
 	StopTimeout time.Duration `json:"stop_timeout"`
 	// StartTimeout limits a start.
 	StartTimeout time.Duration `json:"start_timeout"`
-	// ConnectionDrain is how long a node fails the health checks of external load balancers before it begins a
-	// planned stop or restart of the group (format 9). It is not part of StopTimeout.
+	// ConnectionDrain is how long a node fails the health checks of external load balancers before it begins a planned
+	// stop or restart of the group. It is not part of StopTimeout.
 	ConnectionDrain time.Duration `json:"connection_drain,omitempty"`
 	// Parallel starts and stops the group's resources concurrently instead of in order.
 	Parallel bool `json:"parallel,omitempty"`
@@ -127,8 +127,8 @@ type GroupConfig struct {
 	With  []ids.Group `json:"with,omitempty"`
 	Apart []ids.Group `json:"apart,omitempty"`
 	After []ids.Group `json:"after,omitempty"`
-	// PreferApart lists, in sorted order, the groups whose nodes this group avoids and leaves if it can. RecoverWith names a
-	// group whose node this group prefers when it has failed or lost its own node. Both require format 10.
+	// PreferApart lists, in sorted order, the groups whose nodes this group avoids and leaves if it can. RecoverWith
+	// names a group whose node this group prefers when it has failed or lost its own node.
 	PreferApart []ids.Group `json:"prefer_apart,omitempty"`
 	RecoverWith ids.Group   `json:"recover_with,omitempty"`
 	// Beside lists the groups whose clones must be healthy on this group's node, regardless of which node owns
@@ -140,16 +140,16 @@ type GroupConfig struct {
 	// OnStopFail is the response to a failed stop: OnStopFailFence, OnStopFailBlock, or "" for at most one
 	// fence.
 	OnStopFail string `json:"on_stop_fail,omitempty"`
-	// KeepWithoutQuorum is set by 'on_quorum_loss: keep'. The owner then does not stop the group when its lease ends (format 10).
+	// KeepWithoutQuorum is set by 'on_quorum_loss: keep'. The owner then does not stop the group when its lease ends.
 	KeepWithoutQuorum bool `json:"keep_without_quorum,omitempty"`
 	// Connectivity is ConnectivityIgnore if the ping nodes do not affect the group's placement, and ""
 	// otherwise.
 	Connectivity string `json:"connectivity,omitempty"`
-	// ClientCheck, if set, has the other nodes probe the group's service address (format 9).
+	// ClientCheck, if set, has the other nodes probe the group's service address.
 	ClientCheck *ClientCheck `json:"client_check,omitempty"`
-	// ReplicaOf, if set, places the group on a healthy replica of another group (format 9).
+	// ReplicaOf, if set, places the group on a healthy replica of another group.
 	ReplicaOf *ReplicaOf `json:"replica_of,omitempty"`
-	// Async lists further nodes, which have replicas but never own the group (format 10).
+	// Async lists further nodes, which have replicas but never own the group.
 	Async []AsyncNode `json:"async,omitempty"`
 }
 
@@ -223,20 +223,20 @@ type ResourceConfig struct {
 	// Copies is set if each node of the group has a replica of the resource. If it is "", only the owner runs
 	// the resource.
 	Copies ReplicationMode `json:"copies,omitempty"`
-	// MinStandbys is the value of min_standbys, from which State.RequiredStandbys derives the current minimum (format 10).
+	// MinStandbys is the value of min_standbys, from which State.RequiredStandbys derives the current minimum.
 	MinStandbys int `json:"min_standbys,omitempty"`
-	// Twice is the operator's assertion that the resource holds no data and may run on two nodes at once.
-	Twice bool `json:"twice,omitempty"`
-	// ProofLife is Timing.AddressLifetime if the resource is a synchronous primary that its standbys can fence (rule 28,
-	// format 9), and otherwise 0. It limits how long the owner's health endpoint relies on one lease renewal.
+	// MayRunTwice is the operator's assertion that the resource holds no data and may run on two nodes at once.
+	MayRunTwice bool `json:"twice,omitempty"`
+	// ProofLife is Timing.AddressLifetime if the resource is a synchronous primary that its standbys can fence (rule
+	// 28), and otherwise 0. It limits how long the owner's health endpoint relies on one lease renewal.
 	ProofLife time.Duration `json:"proof_life,omitempty"`
-	// NetworkLife is Timing.AddressLifetime if the resource is a service of a group with a 'proof' key (rule 33, format 10),
-	// and otherwise 0. It limits how long the service can use the network after one lease renewal.
+	// NetworkLife is Timing.AddressLifetime if the resource is a service of a group with a 'proof' key (rule 33), and
+	// otherwise 0. It limits how long the service can use the network after one lease renewal.
 	NetworkLife time.Duration `json:"network_life,omitempty"`
 	// MayEscape is set if the operator accepts a failover although the service escapes its deadline (format 11). It is set
 	// only where [NeedsCoverage] would otherwise be true.
 	MayEscape bool `json:"may_escape,omitempty"`
-	// Disks is set for a disk that the group reserves, and for a resource whose proof relies on those disks (format 10).
+	// Disks is set for a disk that the group reserves, and for a resource whose proof relies on those disks.
 	Disks *ReservedDisks `json:"disks,omitempty"`
 	// OnFail is the response to a failed health check, one of the OnFail constants. The value "" means
 	// OnFailRestart.
@@ -282,14 +282,14 @@ func (r ResourceConfig) Kind() string {
 // NeedsDrain reports whether the resource's writes may still reach storage after its owner has gone down, so
 // that a failover must wait for Timing.Drain after the power-off was read back. It is false for an IP address,
 // which holds no data, and for a resource that may run on several nodes. See also [ResourceConfig.ToleratesLateWrites].
-func (r ResourceConfig) NeedsDrain() bool { return r.IP == nil && !r.Twice && !r.needsNoProof() }
+func (r ResourceConfig) NeedsDrain() bool { return r.IP == nil && !r.MayRunTwice && !r.needsNoProof() }
 
 // needsNoProof reports whether the resource may run on a new owner regardless of what the previous one does.
 func (r ResourceConfig) needsNoProof() bool {
 	return r.RunsEverywhere() || r.IsCheck() || r.PausesClients()
 }
 
-// PoolKind is the resource type that pauses a connection pool (format 10).
+// PoolKind is the resource type that pauses a connection pool.
 const PoolKind = "pgbouncer"
 
 // PausesClients reports whether the resource only pauses and resumes a connection pool, and runs nothing on its node.
@@ -316,10 +316,10 @@ type IPResource struct {
 	Lifetime time.Duration `json:"lifetime,omitempty"`
 	// Source allows the node to use an IPv6 address as the source address of traffic that it originates.
 	Source bool `json:"source,omitempty"`
-	// Announce selects how the network learns which node has the address: "" for ARP or neighbor discovery,
-	// AnnounceBGP or AnnounceNone (format 9).
+	// Announce selects how the network learns which node has the address: "" for ARP or neighbor discovery, AnnounceBGP
+	// or AnnounceNone.
 	Announce string `json:"announce,omitempty"`
-	// BGPSocket is the path of the routing daemon's control socket, or "" for the default paths (format 9).
+	// BGPSocket is the path of the routing daemon's control socket, or "" for the default paths.
 	BGPSocket string `json:"bgp_socket,omitempty"`
 }
 

@@ -17,8 +17,8 @@ const (
 	MaxConfirmWithin = 24 * time.Hour
 )
 
-// PendingConfirmation records that the current configuration is rolled back unless an operator confirms it in
-// time (format 9). It is never modified in place.
+// PendingConfirmation records that the current configuration is rolled back unless an operator confirms it in time. It
+// is never modified in place.
 type PendingConfirmation struct {
 	// Revision is the unconfirmed revision, which is always the current one. Operator names who applied it.
 	Revision uint64 `json:"revision"`
@@ -48,7 +48,7 @@ func describeRollbackTarget(revision uint64) string {
 	return "revision " + itoa(revision)
 }
 
-// RollbackRecord describes the rollback of an unconfirmed revision (format 9).
+// RollbackRecord describes the rollback of an unconfirmed revision.
 type RollbackRecord struct {
 	// Entry is the log index of the rollback, and thus the revision that it created. At is the proposer's
 	// wall-clock time in Unix milliseconds, for display only.

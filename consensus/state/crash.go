@@ -16,11 +16,11 @@ const commonCauseWindow = 10 * time.Minute
 // lost power or was fenced automatically.
 type Crash struct {
 	Entry uint64 `json:"entry"` // log index at which it was recorded; the fence's ID, if it has one
-	// Fresh is set while a crash of another node would be attributed to the same cause.
-	Fresh bool `json:"fresh,omitempty"`
-	// Alone is set if the crash counts toward quarantine, because the node was fenced and no other node crashed
+	// MayShareCause is set while a crash of another node would be attributed to the same cause.
+	MayShareCause bool `json:"fresh,omitempty"`
+	// CountsForQuarantine is set if the crash counts toward quarantine, because the node was fenced and no other node crashed
 	// at about the same time.
-	Alone bool `json:"alone,omitempty"`
+	CountsForQuarantine bool `json:"alone,omitempty"`
 }
 
 // recordCrash records that a boot of the named node has crashed or is being fenced. Crashes of several nodes at
@@ -31,36 +31,36 @@ func (c applyContext) recordCrash(name ids.Node, fenced bool) {
 		return
 	}
 	n, before, alone := c.mutableNode(name), uint64(0), true
-	if last := len(n.Falls) - 1; last >= 0 {
-		before = n.Falls[last].Entry
+	if last := len(n.Crashes) - 1; last >= 0 {
+		before = n.Crashes[last].Entry
 	}
 	for i := range c.s.Nodes {
 		o := &c.s.Nodes[i]
-		last := len(o.Falls) - 1
-		if o.Name == name || last < 0 || !o.Falls[last].Fresh || o.Falls[last].Entry < before {
+		last := len(o.Crashes) - 1
+		if o.Name == name || last < 0 || !o.Crashes[last].MayShareCause || o.Crashes[last].Entry < before {
 			continue
 		}
 		alone = false
-		o.Falls = slices.Clone(o.Falls)
-		o.Falls[last].Alone = false
+		o.Crashes = slices.Clone(o.Crashes)
+		o.Crashes[last].CountsForQuarantine = false
 		if _, _, exceeded := c.s.ExceedsFenceLimit(o.Name); !exceeded {
 			o.Quarantined = 0
 		}
 	}
 	// Of the crashes that do not count, only the latest is needed. Nodes that crashed together with an earlier
 	// one have already been excused.
-	crashes := slices.DeleteFunc(slices.Clone(n.Falls), func(f Crash) bool { return !f.Alone })
-	n.Falls = keepLast(append(crashes, Crash{Entry: c.index, Fresh: true, Alone: fenced && alone}), MaxQuarantineCount+1)
+	crashes := slices.DeleteFunc(slices.Clone(n.Crashes), func(f Crash) bool { return !f.CountsForQuarantine })
+	n.Crashes = keepLast(append(crashes, Crash{Entry: c.index, MayShareCause: true, CountsForQuarantine: fenced && alone}), MaxQuarantineCount+1)
 }
 
 // nextExpiry returns how long after its entry the crash next loses one of its flags, and the crash that remains
-// then. Fresh lasts for commonCauseWindow, and Alone lasts for the given quarantine window.
+// then. MayShareCause lasts for commonCauseWindow, and CountsForQuarantine lasts for the given quarantine window.
 func (f Crash) nextExpiry(window time.Duration) (time.Duration, Crash) {
 	d := commonCauseWindow
-	if f.Alone && (!f.Fresh || window < d) {
+	if f.CountsForQuarantine && (!f.MayShareCause || window < d) {
 		d = window
 	}
-	f.Fresh, f.Alone = f.Fresh && d < commonCauseWindow, f.Alone && d < window
+	f.MayShareCause, f.CountsForQuarantine = f.MayShareCause && d < commonCauseWindow, f.CountsForQuarantine && d < window
 	return d, f
 }
 
@@ -68,14 +68,14 @@ func (f Crash) nextExpiry(window time.Duration) (time.Duration, Crash) {
 // remains. It reports whether it found the crash.
 func (c applyContext) expireCrash(entry uint64) bool {
 	for i := range c.s.Nodes {
-		for j, f := range c.s.Nodes[i].Falls {
+		for j, f := range c.s.Nodes[i].Crashes {
 			if f.Entry != entry {
 				continue
 			}
 			n := c.mutableNode(c.s.Nodes[i].Name)
-			n.Falls = slices.Clone(n.Falls)
-			if _, n.Falls[j] = f.nextExpiry(c.s.Config.quarantineLimit().Window); !n.Falls[j].Fresh && !n.Falls[j].Alone {
-				n.Falls = nilIfEmpty(slices.Delete(n.Falls, j, j+1))
+			n.Crashes = slices.Clone(n.Crashes)
+			if _, n.Crashes[j] = f.nextExpiry(c.s.Config.quarantineLimit().Window); !n.Crashes[j].MayShareCause && !n.Crashes[j].CountsForQuarantine {
+				n.Crashes = nilIfEmpty(slices.Delete(n.Crashes, j, j+1))
 			}
 			return true
 		}

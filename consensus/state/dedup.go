@@ -18,8 +18,8 @@ type AppliedCommand struct {
 // IndexOfCommand returns the log index at which the command with the given ID was applied, or 0 if the state
 // has no record of it.
 func (s *State) IndexOfCommand(id string) uint64 {
-	if i := slices.IndexFunc(s.Done, func(d AppliedCommand) bool { return d.ID == id }); i >= 0 {
-		return s.Done[i].Index
+	if i := slices.IndexFunc(s.AppliedCommands, func(d AppliedCommand) bool { return d.ID == id }); i >= 0 {
+		return s.AppliedCommands[i].Index
 	}
 	return 0
 }
@@ -38,6 +38,6 @@ func (c applyContext) refuseDuplicateOrRecordID(e Entry) Result {
 	if at := c.s.IndexOfCommand(id); at != 0 {
 		return refuse(reason.RefusedRepeated, "index", itoa(at))
 	}
-	c.s.Done = keepLast(append(slices.Clip(c.s.Done), AppliedCommand{ID: id, Index: c.index}), MaxAppliedCommands)
+	c.s.AppliedCommands = keepLast(append(slices.Clip(c.s.AppliedCommands), AppliedCommand{ID: id, Index: c.index}), MaxAppliedCommands)
 	return Result{}
 }

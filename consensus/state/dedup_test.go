@@ -30,15 +30,15 @@ func TestCommandIDAppliesOnce(t *testing.T) {
 		return r.Refused.Code
 	}
 	standby, online := state.NodeMode{Node: "n1", Standby: true}, state.NodeMode{Node: "n1"}
-	if code := do("a", standby); code != reason.RefusedOlder || s.Done != nil {
+	if code := do("a", standby); code != reason.RefusedOlder || s.AppliedCommands != nil {
 		t.Fatalf("refusal = %q, want RefusedOlder: a format 7 binary exits on a command ID", code)
 	}
 	s.Format = 8
 	if do("a", state.NodeMode{Node: "n9"}) != reason.RefusedUnknown || s.IndexOfCommand("a") != 0 {
 		t.Fatal("a command for an unknown node was not refused, or was recorded as applied")
 	}
-	if do("a", standby) != "" || s.IndexOfCommand("a") != s.Index || do("", online) != "" || len(s.Done) != 1 {
-		t.Fatalf("done: %v", s.Done)
+	if do("a", standby) != "" || s.IndexOfCommand("a") != s.Index || do("", online) != "" || len(s.AppliedCommands) != 1 {
+		t.Fatalf("done: %v", s.AppliedCommands)
 	}
 	b, err := state.EncodeState(s)
 	if err == nil {
@@ -53,8 +53,8 @@ func TestCommandIDAppliesOnce(t *testing.T) {
 		}
 		do(fmt.Sprint(i), online)
 	}
-	if len(s.Done) != state.MaxAppliedCommands || s.IndexOfCommand("a") != 0 {
-		t.Errorf("the state keeps %d command IDs, want MaxAppliedCommands with the oldest evicted", len(s.Done))
+	if len(s.AppliedCommands) != state.MaxAppliedCommands || s.IndexOfCommand("a") != 0 {
+		t.Errorf("the state keeps %d command IDs, want MaxAppliedCommands with the oldest evicted", len(s.AppliedCommands))
 	}
 }
 

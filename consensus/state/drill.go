@@ -51,8 +51,8 @@ func (f *Fence) selectDevices(all []FenceDevice) []FenceDevice {
 func (c applyContext) recordBootAfterDrill(up NodeUp) {
 	for i := range c.s.Fences {
 		f := &c.s.Fences[i]
-		if f.Drill != "" && f.Back == 0 && f.Target.Node == up.Node && f.Target.Boot != up.Boot {
-			c.mutableFence(f.ID).Back = c.at
+		if f.Drill != "" && f.PoweredOnAt == 0 && f.Target.Node == up.Node && f.Target.Boot != up.Boot {
+			c.mutableFence(f.ID).PoweredOnAt = c.at
 		}
 	}
 }

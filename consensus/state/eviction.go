@@ -50,25 +50,25 @@ func (c applyContext) recordEviction(g *Group, why reason.Reason) {
 // delayFailback counts an eviction, which doubles the time for which the node must be healthy before the group
 // fails back to it. first is the initial count if there is no record for the node yet.
 func (c applyContext) delayFailback(g *Group, node ids.Node, first int) {
-	g.Left = slices.Clone(g.Left)
-	i, known := slices.BinarySearchFunc(g.Left, node, func(l Eviction, n ids.Node) int { return strings.Compare(string(l.Node), string(n)) })
+	g.Evictions = slices.Clone(g.Evictions)
+	i, known := slices.BinarySearchFunc(g.Evictions, node, func(l Eviction, n ids.Node) int { return strings.Compare(string(l.Node), string(n)) })
 	if !known {
-		g.Left = slices.Insert(g.Left, i, Eviction{Node: node, Entry: c.index, Count: first})
+		g.Evictions = slices.Insert(g.Evictions, i, Eviction{Node: node, Entry: c.index, Count: first})
 		return
 	}
-	g.Left[i].Count, g.Left[i].Entry = g.Left[i].Count+1, c.index
+	g.Evictions[i].Count, g.Evictions[i].Entry = g.Evictions[i].Count+1, c.index
 }
 
 // clearEvictionsFrom removes the group's eviction record for node n, or for all nodes if n is "".
 func (g *Group) clearEvictionsFrom(n ids.Node) {
-	g.Left = nilIfEmpty(slices.DeleteFunc(slices.Clone(g.Left), func(l Eviction) bool { return n == "" || l.Node == n }))
+	g.Evictions = nilIfEmpty(slices.DeleteFunc(slices.Clone(g.Evictions), func(l Eviction) bool { return n == "" || l.Node == n }))
 }
 
 // clearEvictions removes the eviction records of all groups whose latest eviction has the given log index. It
 // reports whether there were any.
 func (c applyContext) clearEvictions(entry uint64) (found bool) {
 	for i := range c.s.Groups {
-		for _, l := range c.s.Groups[i].Left {
+		for _, l := range c.s.Groups[i].Evictions {
 			if l.Entry == entry {
 				c.mutableGroup(c.s.Groups[i].Name).clearEvictionsFrom(l.Node)
 				found = true
@@ -80,9 +80,9 @@ func (c applyContext) clearEvictions(entry uint64) (found bool) {
 
 // EvictionFrom returns the group's eviction record for node n, or nil.
 func (g *Group) EvictionFrom(n ids.Node) *Eviction {
-	for i := range g.Left {
-		if g.Left[i].Node == n {
-			return &g.Left[i]
+	for i := range g.Evictions {
+		if g.Evictions[i].Node == n {
+			return &g.Evictions[i]
 		}
 	}
 	return nil

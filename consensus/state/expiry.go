@@ -40,7 +40,7 @@ func (s *State) PendingExpiries() []PendingExpiry {
 				out = append(out, PendingExpiry{Entry: entry, For: s.Config.Group(g.Name).RestartLimit().Window, Group: g.Name, Node: f.Node})
 			}
 		}
-		for _, l := range g.Left {
+		for _, l := range g.Evictions {
 			if e := (PendingExpiry{Entry: l.Entry, For: EvictionRetention, Node: l.Node, Well: true}); !slices.Contains(out, e) {
 				out = append(out, e) // One entry evicts all groups of a failed node.
 			}
@@ -49,9 +49,9 @@ func (s *State) PendingExpiries() []PendingExpiry {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		_, _, overLimit := s.ExceedsFenceLimit(n.Name)
-		for _, f := range n.Falls {
+		for _, f := range n.Crashes {
 			d, left := f.nextExpiry(s.Config.quarantineLimit().Window)
-			if f.Alone && !left.Alone && (overLimit || n.Quarantined != 0) {
+			if f.CountsForQuarantine && !left.CountsForQuarantine && (overLimit || n.Quarantined != 0) {
 				continue // Keep the crash, because it justifies the quarantine.
 			}
 			out = append(out, PendingExpiry{Entry: f.Entry, For: d, Node: n.Name})

@@ -177,7 +177,7 @@ func RequiredFormat(c *Config) (format int, what string) {
 			if r.Other != nil && (r.Other.Format != 0 || r.Settings() != "") {
 				needs(max(ruleReplicaSettings, Rule(r.Other.Format)), "a newer key of "+string(r.ID))
 			}
-			if r.Twice || r.IP != nil && r.IP.Lifetime != 0 {
+			if r.MayRunTwice || r.IP != nil && r.IP.Lifetime != 0 {
 				needs(ruleAddressExpiry, "proof: expiry")
 			}
 			if r.IP != nil && r.IP.Announce+r.IP.BGPSocket != "" {
@@ -258,13 +258,13 @@ func checkFormat(s *State, violate func(rule, f string, a ...any)) {
 	}
 	hasWallClockTimes, entries := false, false
 	for i := range s.Nodes {
-		entries = entries || s.Nodes[i].Falls != nil
+		entries = entries || s.Nodes[i].Crashes != nil
 	}
 	for i := range s.Groups {
 		if g := &s.Groups[i]; g.MoveAcceptsLoss && !s.Has(RuleUnreplicatedData) {
 			violate("format", "the move of group %s has a field that requires format 11", g.Name)
 		}
-		entries = entries || s.Groups[i].Left != nil
+		entries = entries || s.Groups[i].Evictions != nil
 		for _, f := range s.Groups[i].Failures {
 			hasWallClockTimes, entries = hasWallClockTimes || f.Times != nil, entries || f.Recent != nil
 		}

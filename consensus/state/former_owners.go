@@ -17,8 +17,8 @@ type FormerOwner struct {
 	Epoch ids.Epoch       `json:"epoch"`
 	// Claims lists the objects that the resources use exclusively, as in Claim.What.
 	Claims []string `json:"claims"`
-	// Lasting lists the resources that keep running until the node stops them.
-	Lasting []ids.Resource `json:"lasting,omitempty"`
+	// StillRunning lists the resources that keep running until the node stops them.
+	StillRunning []ids.Resource `json:"lasting,omitempty"`
 	// Silenced is set if the deadline has cut those resources off from the network (rule 33).
 	Silenced bool `json:"silenced,omitempty"`
 }
@@ -37,8 +37,8 @@ func NewFormerOwner(group ids.Group, owner ids.Incarnation, epoch ids.Epoch, res
 				f.Claims = append(f.Claims, c.What)
 			}
 		}
-		if r.outlastsLapse() && !slices.Contains(f.Lasting, r.ID) {
-			f.Lasting = append(f.Lasting, r.ID)
+		if r.outlastsLapse() && !slices.Contains(f.StillRunning, r.ID) {
+			f.StillRunning = append(f.StillRunning, r.ID)
 		}
 	}
 	slices.Sort(f.Claims)
@@ -105,7 +105,7 @@ func (s *State) AwaitedStop(g *Group) *FormerOwner {
 // IsFormerPrimary reports whether a primary of resource r on boot b of node n is one that its standbys have fenced (rule 28).
 func (s *State) IsFormerPrimary(r ids.Resource, n ids.Node, b ids.Boot) bool {
 	return slices.ContainsFunc(s.FormerOwners, func(f FormerOwner) bool {
-		return f.Owner.Node == n && f.Owner.Boot == b && slices.Contains(f.Lasting, r)
+		return f.Owner.Node == n && f.Owner.Boot == b && slices.Contains(f.StillRunning, r)
 	})
 }
 

@@ -106,7 +106,7 @@ func SameParameters(a, b ResourceConfig) bool {
 }
 
 // DefiningFields returns r with only the fields that define the object on the machine. It clears the health check
-// settings, the timeouts, OnFail, Twice, MayEscape, MinStandbys and Other.Settings. A built-in check keeps OnFailIgnore, because it starts without
+// settings, the timeouts, OnFail, MayRunTwice, MayEscape, MinStandbys and Other.Settings. A built-in check keeps OnFailIgnore, because it starts without
 // passing, and must therefore go on trial when its failures begin to count.
 func (r ResourceConfig) DefiningFields() ResourceConfig {
 	r.Monitor = 0
@@ -118,7 +118,7 @@ func (r ResourceConfig) DefiningFields() ResourceConfig {
 		r.OnFail = ""
 	}
 	r.Check = nil
-	r.Twice = false
+	r.MayRunTwice = false
 	r.MayEscape = false
 	r.MinStandbys = 0
 	if r.Settings() != "" {

@@ -29,7 +29,7 @@ type Revision struct {
 	// Source is the text of the cluster file. It is "" for the current revision, whose text is in
 	// State.Config.Source.
 	Source string `json:"source,omitempty"`
-	// Unconfirmed is set if the revision needed a confirmation and has not received one (format 9).
+	// Unconfirmed is set if the revision needed a confirmation and has not received one.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 

@@ -27,7 +27,7 @@ func (c *Config) KeepObstacle(g *GroupConfig) (why, fix string) {
 	if slices.ContainsFunc(g.Resources, func(r ResourceConfig) bool { return r.Copies == Promoted || r.Copies == Followed }) || g.ReplicaOf != nil {
 		return "it depends on a replicated resource, whose primary needs quorum to continue without a standby", "remove 'on_quorum_loss'"
 	}
-	if !g.Proof().NeedsFencing() || slices.ContainsFunc(g.Resources, func(r ResourceConfig) bool { return r.Twice || r.Proof().Lifetime > 0 }) {
+	if !g.Proof().NeedsFencing() || slices.ContainsFunc(g.Resources, func(r ResourceConfig) bool { return r.MayRunTwice || r.Proof().Lifetime > 0 }) {
 		return "it can fail over without fencing, so another node could start it while it is still running",
 			"remove either 'proof' or 'on_quorum_loss'"
 	}

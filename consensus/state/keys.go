@@ -13,15 +13,15 @@ const MaxSealed = 256
 // KeyRing holds the heartbeat keys that are recorded in the Raft log. The zero value stands for the single key
 // that init created.
 type KeyRing struct {
-	// Use is the ID of the key that seals outgoing heartbeats. Incoming heartbeats may use any key in the ring.
-	Use uint32 `json:"use"`
+	// SealingID is the ID of the key that seals outgoing heartbeats. Incoming heartbeats may use any key in the ring.
+	SealingID uint32 `json:"use"`
 	// Keys holds one key, or two during a rotation, sorted by ID.
 	Keys []SealedKey `json:"keys"`
 	// Changed is the log index of the latest rotation step.
 	Changed uint64 `json:"changed"`
-	// Due is set if a node was removed or the CA was replaced since the newest key was created. Outsiders then
+	// IsRotationDue is set if a node was removed or the CA was replaced since the newest key was created. Outsiders then
 	// know the keys, so the leader begins a rotation.
-	Due bool `json:"due,omitempty"`
+	IsRotationDue bool `json:"due,omitempty"`
 }
 
 // SealedKey is a heartbeat key, sealed under the key of the cluster's CA. Every node has the CA's key, but the
@@ -49,18 +49,18 @@ func (c applyContext) cloneKeyRing() KeyRing {
 	r := c.s.Keys
 	r.Keys = slices.Clone(r.Keys)
 	if len(r.Keys) == 0 {
-		r.Use, r.Keys = FirstKey, []SealedKey{{ID: FirstKey}}
+		r.SealingID, r.Keys = FirstKey, []SealedKey{{ID: FirstKey}}
 	}
 	return r
 }
 
 func checkKeys(r KeyRing, index uint64, violate func(rule, f string, a ...any)) {
-	if len(r.Keys) == 0 && r.Use == 0 && r.Changed == 0 && !r.Due {
+	if len(r.Keys) == 0 && r.SealingID == 0 && r.Changed == 0 && !r.IsRotationDue {
 		return
 	}
 	if len(r.Keys) < 1 || len(r.Keys) > 2 || r.Changed > index ||
-		!slices.ContainsFunc(r.Keys, func(k SealedKey) bool { return k.ID == r.Use }) {
-		violate("keys", "key %d is in use, of %d keys, changed at %d of %d", r.Use, len(r.Keys), r.Changed, index)
+		!slices.ContainsFunc(r.Keys, func(k SealedKey) bool { return k.ID == r.SealingID }) {
+		violate("keys", "key %d is in use, of %d keys, changed at %d of %d", r.SealingID, len(r.Keys), r.Changed, index)
 	}
 	for i, k := range r.Keys {
 		if i > 0 && k.ID != r.Keys[i-1].ID+1 || (len(k.Sealed) == 0) != (k.ID == FirstKey) {

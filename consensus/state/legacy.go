@@ -40,9 +40,9 @@ func (c applyContext) migrateWallClockWindows() {
 		}
 		var crashes []Crash
 		for _, id := range slices.Backward(c.s.countedFences(n)) {
-			crashes = append(crashes, Crash{Entry: id, Alone: true})
+			crashes = append(crashes, Crash{Entry: id, CountsForQuarantine: true})
 		}
-		c.mutableNode(n.Name).Falls = crashes
+		c.mutableNode(n.Name).Crashes = crashes
 	}
 }
 
@@ -65,7 +65,7 @@ func (s *State) countedFencesByWallClock(node *Node) []uint64 {
 	newest, window := int64(0), s.Config.quarantineLimit().Window
 	for i := len(s.Fences) - 1; i >= 0; i-- {
 		f := &s.Fences[i]
-		if f.Target.Node != node.Name || f.IsOpen() || f.Operator != "" || f.ID <= node.Cleared {
+		if f.Target.Node != node.Name || f.IsOpen() || f.Operator != "" || f.ID <= node.QuarantineClearedAt {
 			continue
 		}
 		if len(out) == 0 {
@@ -99,7 +99,7 @@ func revocationNote(hash string) string { return "join token " + TokenID(hash) +
 // checkFirstFormat checks that a state in format 1 contains no fields of format 7.
 func checkFirstFormat(s *State, violate func(rule, f string, a ...any)) {
 	for i := range s.Nodes {
-		if s.Nodes[i].Cuts != nil {
+		if s.Nodes[i].PowerCuts != nil {
 			violate("format", "node %s has fields that require format 7", s.Nodes[i].Name)
 		}
 	}
@@ -111,7 +111,7 @@ func checkFirstFormat(s *State, violate func(rule, f string, a ...any)) {
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if g.Fenced != nil || g.Added != nil || g.HaltedBy != "" ||
+		if g.StopFence != nil || g.Added != nil || g.HaltedBy != "" ||
 			slices.ContainsFunc(g.Failures, func(f Failure) bool { return f.Resource != "" }) {
 			violate("format", "group %s has fields that require format 7", g.Name)
 		}

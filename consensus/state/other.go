@@ -14,10 +14,10 @@ type Other struct {
 	Kind    string          `json:"kind"`
 	Options json.RawMessage `json:"options"`
 	// Settings holds the options of a replicated resource that it applies while it runs. Unlike a change of Options, a
-	// change of Settings restarts nothing (format 9).
+	// change of Settings restarts nothing.
 	Settings json.RawMessage `json:"settings,omitempty"`
 	// Format is the log format that Options requires, if the type itself is older. It keeps the options from versions
-	// that could not decode them (format 9).
+	// that could not decode them.
 	Format int `json:"format,omitempty"`
 	// Claims lists the objects that a resource uses, in addition to its own ID.
 	Claims []Claim `json:"claims,omitempty"`

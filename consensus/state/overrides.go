@@ -139,8 +139,8 @@ func checkOverrides(s State, violate func(rule, f string, a ...any)) {
 		}
 	}
 	for _, n := range s.Nodes {
-		if n.Quarantined > s.Index || n.Cleared > s.Index || (n.Quarantined != 0 && n.Quarantined < n.Cleared) {
-			violate("orders", "node %s is quarantined since %d and was cleared at %d", n.Name, n.Quarantined, n.Cleared)
+		if n.Quarantined > s.Index || n.QuarantineClearedAt > s.Index || (n.Quarantined != 0 && n.Quarantined < n.QuarantineClearedAt) {
+			violate("orders", "node %s is quarantined since %d and was cleared at %d", n.Name, n.Quarantined, n.QuarantineClearedAt)
 		}
 		if (!n.Standby && !n.StandbyTerm.IsZero()) || (!n.Maintenance && !n.MaintenanceTerm.IsZero()) {
 			violate("orders", "node %s has a time limit for an operator request that has ended", n.Name)

@@ -98,7 +98,7 @@ func (s *State) hasTargetRestarted(f *Fence) bool {
 func (s *State) LatePowerOff(f *Fence) *Attempt {
 	n := s.Node(f.Target.Node)
 	for i := range f.Attempts {
-		if a := &f.Attempts[i]; n != nil && !n.Left && a.Struck > n.Up.Gen && f.DeviceOf(a) != nil {
+		if a := &f.Attempts[i]; n != nil && !n.Left && a.LaterBootLostAt > n.Up.Gen && f.DeviceOf(a) != nil {
 			return a
 		}
 	}

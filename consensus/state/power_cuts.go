@@ -41,15 +41,15 @@ func (s *State) ProvesPowerCut(f *Fence, a Attempt) bool {
 // LastPowerCut returns the latest power cut by the given device of the current configuration, or nil if none
 // was observed.
 func (n *Node) LastPowerCut(device string) *PowerCut {
-	for i := range n.Cuts {
-		if n.Cuts[i].Device == device {
-			return &n.Cuts[i]
+	for i := range n.PowerCuts {
+		if n.PowerCuts[i].Device == device {
+			return &n.PowerCuts[i]
 		}
 	}
 	return nil
 }
 
-// recordPowerCuts updates Node.Cuts from the attempts of a confirmed fence.
+// recordPowerCuts updates Node.PowerCuts from the attempts of a confirmed fence.
 func (c applyContext) recordPowerCuts(fence uint64) {
 	f := c.s.Fence(fence)
 	if !c.has(rulePowerCutRecords) || f.IsOpen() {
@@ -72,20 +72,20 @@ func (c applyContext) recordPowerCuts(fence uint64) {
 			continue
 		}
 		n = c.mutableNode(n.Name)
-		n.Cuts = slices.DeleteFunc(slices.Clone(n.Cuts), func(o PowerCut) bool { return o.Device == cut.Device })
-		n.Cuts = append(n.Cuts, cut)
-		slices.SortFunc(n.Cuts, func(a, b PowerCut) int { return strings.Compare(a.Device, b.Device) })
+		n.PowerCuts = slices.DeleteFunc(slices.Clone(n.PowerCuts), func(o PowerCut) bool { return o.Device == cut.Device })
+		n.PowerCuts = append(n.PowerCuts, cut)
+		slices.SortFunc(n.PowerCuts, func(a, b PowerCut) int { return strings.Compare(a.Device, b.Device) })
 	}
 }
 
-// reconcilePowerCuts updates Node.Cuts after the configuration has changed from was. It drops the records of
+// reconcilePowerCuts updates Node.PowerCuts after the configuration has changed from was. It drops the records of
 // devices that were removed or reconfigured, and renames those of devices whose ID has changed.
 func (c applyContext) reconcilePowerCuts(was *Config) {
 	for i := range c.s.Nodes {
 		n := &c.s.Nodes[i]
 		old, now := was.Node(n.Name), c.s.Config.Node(n.Name)
 		var kept []PowerCut
-		for _, cut := range n.Cuts {
+		for _, cut := range n.PowerCuts {
 			if old == nil || now == nil {
 				break
 			}
@@ -97,8 +97,8 @@ func (c applyContext) reconcilePowerCuts(was *Config) {
 			kept = append(kept, cut)
 		}
 		slices.SortFunc(kept, func(a, b PowerCut) int { return strings.Compare(a.Device, b.Device) })
-		if !slices.Equal(kept, n.Cuts) {
-			c.mutableNode(n.Name).Cuts = kept
+		if !slices.Equal(kept, n.PowerCuts) {
+			c.mutableNode(n.Name).PowerCuts = kept
 		}
 	}
 }

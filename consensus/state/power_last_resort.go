@@ -9,8 +9,8 @@ import (
 // IsBarredByPowerOff reports whether a power-off command that may still take effect keeps node n from owning the
 // given resources (rule 16).
 //
-// From format 9 on, resources that hold no data are exempt, because the command can only interrupt them. The
-// exemption requires that all fences of the node are confirmed, so that no further command is sent.
+// Resources that hold no data are exempt, because the command can only interrupt them. The exemption requires that all
+// fences of the node are confirmed, so that no further command is sent.
 func (s *State) IsBarredByPowerOff(n ids.Node, resources []ResourceConfig) bool {
 	if !s.HasPendingPowerOff(n) {
 		return false

@@ -61,7 +61,7 @@ func (r ResourceConfig) Proof() RequiredProof {
 		return RequiredProof{ProofReservation, r.Disks.Life}
 	case r.IP != nil, r.IsStorage(): // No setting makes it harmless to have one of these on two nodes.
 		return RequiredProof{Kind: ProofFencing}
-	case r.Twice, r.needsNoProof():
+	case r.MayRunTwice, r.needsNoProof():
 		return RequiredProof{ProofNone, r.NetworkLife}
 	}
 	return RequiredProof{Kind: ProofFencing}

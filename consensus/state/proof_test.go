@@ -20,7 +20,7 @@ func proofSamples() (out []state.ResourceConfig) {
 		{Other: &state.Other{}, Check: &state.HealthCheck{}},
 	} {
 		for _, r.Copies = range []state.ReplicationMode{"", state.Promoted, state.Cloned, state.Followed} {
-			for _, r.Twice = range []bool{false, true} {
+			for _, r.MayRunTwice = range []bool{false, true} {
 				out = append(out, r)
 			}
 		}
@@ -38,7 +38,7 @@ func releasedExpiry(r state.ResourceConfig) (lifetime time.Duration, expires boo
 	case r.Filesystem != nil:
 		return r.Filesystem.ReserveLife, r.Filesystem.ReserveLife > 0
 	}
-	return 0, r.Twice || r.RunsEverywhere() || r.IsCheck()
+	return 0, r.MayRunTwice || r.RunsEverywhere() || r.IsCheck()
 }
 
 func releasedGroupExpiry(list []state.ResourceConfig) (lifetime time.Duration, expires bool) {

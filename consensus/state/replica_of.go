@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ReplicaOf makes a group a read group, which runs on a node that has a healthy replica of another group (format 9).
+// ReplicaOf makes a group a read group, which runs on a node that has a healthy replica of another group.
 type ReplicaOf struct {
 	// Group is the source group, which has the promotable resources.
 	Group ids.Group `json:"group"`
@@ -92,7 +92,7 @@ func (c *Config) isColocated(g *GroupConfig, name ids.Group) bool {
 
 // ReadState returns what the latest boot of node n has reported for read group g.
 func (s *State) ReadState(g *Group, n ids.Node) ReadState {
-	for _, r := range g.Reads {
+	for _, r := range g.ReadReports {
 		if node := s.Node(n); r.Node == n && node != nil && r.Boot == node.Up.Boot {
 			return r.Is
 		}

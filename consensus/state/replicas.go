@@ -39,9 +39,9 @@ type Replica struct {
 	Version  uint64     `json:"version,omitempty"`
 	// Accepted is the log index at which an operator last accepted data loss.
 	Accepted uint64 `json:"accepted,omitempty"`
-	// Stop is the latest position that a primary has found every node in the set to have reached, or zero. A replica in the set
-	// whose data ends earlier has been replaced with an older copy. A primary records it when it stops gracefully (format 10), and
-	// periodically while it writes (format 11).
+	// Stop is the latest position that a primary has found every node in the set to have reached, or zero. A replica in
+	// the set whose data ends earlier has been replaced with an older copy. A primary records it when it stops
+	// gracefully, and periodically while it writes (format 11).
 	Stop Position `json:"stop,omitzero"`
 	// PeakStandbys is the largest number of standbys that the set has had. It limits State.RequiredStandbys (format 11).
 	PeakStandbys int `json:"peak_standbys,omitempty"`
@@ -61,10 +61,9 @@ type OutOfSyncNode struct {
 	Why   string `json:"why"`
 	// Bytes is the largest lag that an owner has reported for the node since then, or 0.
 	Bytes int64 `json:"bytes,omitempty"`
-	// Rejoined is set if the node has been removed from the cluster since then, so that its data may have been
-	// replaced (format 9).
+	// Rejoined is set if the node has been removed from the cluster since then, so that its data may have been replaced.
 	Rejoined bool `json:"rejoined,omitempty"`
-	// Restored is set if the node left the set for CauseBehindStop, so that it also lacks writes from before At (format 10).
+	// Restored is set if the node left the set for CauseBehindStop, so that it also lacks writes from before At.
 	Restored bool `json:"restored,omitempty"`
 }
 
@@ -98,7 +97,7 @@ type Copy struct {
 	Boot ids.Boot  `json:"boot"`
 	Is   CopyState `json:"is"`
 	Why  string    `json:"why,omitempty"`
-	// Cause is empty if none of the values applies, and before format 10.
+	// Cause is empty if none of the values applies.
 	Cause CopyCause `json:"cause,omitempty"`
 	// Primary is set if the replica is promoted.
 	Primary bool `json:"primary,omitempty"`
@@ -109,12 +108,11 @@ type Copy struct {
 	// replica at that time, and a higher score means newer or better.
 	After ids.Epoch `json:"after,omitempty"`
 	Score int64     `json:"score,omitempty"`
-	// Position is where the replica's data ended at that time, if the resource type can determine it (format
-	// 9).
+	// Position is where the replica's data ended at that time, if the resource type can determine it.
 	Position Position `json:"position,omitzero"`
-	// Detached is the epoch of a deposed primary from which the replica will never again accept a write, or 0 (format 9).
+	// Detached is the epoch of a deposed primary from which the replica will never again accept a write, or 0.
 	Detached ids.Epoch `json:"detached,omitempty"`
-	// Async is set, while the group has no owner, if the replica was last updated asynchronously (format 10).
+	// Async is set, while the group has no owner, if the replica was last updated asynchronously.
 	Async AsyncProgress `json:"async,omitzero"`
 	// Unreplicated describes the data that only this replica has, because it is or was the latest primary (format 11).
 	Unreplicated string `json:"unreplicated,omitempty"`

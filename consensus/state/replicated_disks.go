@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// This file lets a DRBD resource with 'proof: replication' take the place of a reserved disk (format 10). Once its secondary has
+// This file lets a DRBD resource with 'proof: replication' take the place of a reserved disk. Once its secondary has
 // detached, the device completes no write, so the resources that are stored on it need no proof of their own.
 
 // IsReplicatedDisk reports whether the resource is a DRBD resource whose secondary can fence the primary.
@@ -69,7 +69,7 @@ func (s *State) FindResetObstacle(f *FormerOwner) ResetObstacle {
 				needed = max(needed, 1+s.RequiredStandbys(held))
 			}
 		}
-		return !slices.Contains(f.Lasting, x.Resource) && slices.Contains(x.Complete, f.Owner.Node) && len(x.Complete) <= needed
+		return !slices.Contains(f.StillRunning, x.Resource) && slices.Contains(x.Complete, f.Owner.Node) && len(x.Complete) <= needed
 	}
 	switch n := s.Node(f.Owner.Node); {
 	case len(s.OwnedGroups(f.Owner.Node, f.Owner.Boot)) > 0:
@@ -79,7 +79,7 @@ func (s *State) FindResetObstacle(f *FormerOwner) ResetObstacle {
 	case n != nil && s.NodeRestrictions(n).Forbids(ActManage):
 		return ResetIsSuspended
 	}
-	for _, r := range f.Lasting {
+	for _, r := range f.StillRunning {
 		gc := s.Config.Group(s.GroupOf(r)) // The group may have been renamed.
 		if gc == nil {
 			continue
@@ -87,7 +87,7 @@ func (s *State) FindResetObstacle(f *FormerOwner) ResetObstacle {
 		switch g := s.Group(gc.Name); {
 		case g.Unmanaged:
 			return ResetIsSuspended
-		case gc.OnStopFail == OnStopFailBlock, g.Fenced != nil && gc.OnStopFail != OnStopFailFence:
+		case gc.OnStopFail == OnStopFailBlock, g.StopFence != nil && gc.OnStopFail != OnStopFailFence:
 			return ResetIsAgainstPolicy
 		}
 	}

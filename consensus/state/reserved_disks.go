@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The resource types of a storage stack (format 10). See "Storage stacks" in consensus/DESIGN.md.
+// The resource types of a storage stack. See "Storage stacks" in consensus/DESIGN.md.
 const (
 	// DiskKind holds the persistent reservation of one whole disk.
 	DiskKind = "disk"

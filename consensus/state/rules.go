@@ -40,8 +40,6 @@ const (
 	// ruleStrictOffReadings accepts an off reading only after a power-off command, and the readings of several
 	// power supplies only if they were taken at about the same time.
 	ruleStrictOffReadings Rule = 7
-	// ruleFenceAfterReboot defines how a fence continues when its machine is back with a boot that proves nothing.
-	ruleFenceAfterReboot Rule = 7
 	// ruleAddressExpiry lets a group whose addresses expire fail over without fencing.
 	ruleAddressExpiry Rule = 7
 	// ruleReservedDisks lets a file system hold a persistent reservation on its disk.
@@ -60,8 +58,6 @@ const (
 	ruleStopFailurePolicy Rule = 7
 	// ruleLinksOfAbsentNodes accepts new addresses from a node that has left or was fenced.
 	ruleLinksOfAbsentNodes Rule = 7
-	// ruleRareConnectivityReports lets nodes repeat their connectivity reports less often.
-	ruleRareConnectivityReports Rule = 7
 )
 
 // The rules of format 8.
@@ -86,20 +82,14 @@ const (
 	ruleAlertDetails Rule = 8
 	// ruleCommandIDs lets an entry carry the ID of an operator command, which is then applied only once.
 	ruleCommandIDs Rule = 8
-	// ruleCARotation lets an operator replace the CA.
-	ruleCARotation Rule = 8
 	// ruleTokenRevocation enforces the revocation of a join token in the state machine.
 	ruleTokenRevocation Rule = 8
-	// ruleJoinDeclaresFormat refuses a joining machine that does not declare support for the log's format.
-	ruleJoinDeclaresFormat Rule = 8
 	// ruleStoppedByConfig lets the configuration keep a group stopped, and records who has stopped a group.
 	ruleStoppedByConfig Rule = 8
 	// ruleSharedDeviceDirectories no longer reserves device directories.
 	ruleSharedDeviceDirectories Rule = 8
 	// ruleReplicas lets a resource have a replica or a clone on each node, and records the in-sync set.
 	ruleReplicas Rule = 8
-	// ruleWitnessStore lets a two-node cluster keep its witness vote in a store.
-	ruleWitnessStore Rule = 8
 	// ruleLastResort grants a group that would otherwise not run to a quarantined node, or to one on which it
 	// exceeded its restart limit.
 	ruleLastResort Rule = 8
@@ -109,18 +99,10 @@ const (
 	ruleMoveToStoppingOwner Rule = 8
 	// ruleRestartEnd records the end of a restart in place.
 	ruleRestartEnd Rule = 8
-	// ruleReportedAges lets a node report how long a health check has been failing, and how long its daemon was down.
-	ruleReportedAges Rule = 8
-	// ruleHeartbeatDetails adds the Raft term and the state of the disk to heartbeats.
-	ruleHeartbeatDetails Rule = 8
-	// ruleEverHeardQuery lets a node ask the others whether they have ever received a heartbeat from a machine.
-	ruleEverHeardQuery Rule = 8
 )
 
 // The rules of format 9.
 const (
-	// ruleReplicasReportAsOwners lets replicas report to the leader in the same way as owners do.
-	ruleReplicasReportAsOwners Rule = 9
 	// ruleReplicaPosition lets replicas report their position.
 	ruleReplicaPosition Rule = 9
 	// ruleOwnerRejoinsInSyncSet lets an owner return to the in-sync set.
@@ -139,26 +121,14 @@ const (
 	ruleAcceptRestoredData Rule = 9
 	// ruleReplicaSettings gives a replicated resource more keys, and settings that change without a restart.
 	ruleReplicaSettings Rule = 9
-	// ruleOperatorQueries lets a replica tell an operator's query from that of another replica.
-	ruleOperatorQueries Rule = 9
-	// ruleWALRequests lets PostgreSQL replicas ask each other about their WAL, and accept an order to recover.
-	ruleWALRequests Rule = 9
-	// ruleSlotLedger makes every PostgreSQL primary record its replication slots.
-	ruleSlotLedger Rule = 9
 	// ruleReadGroups lets a group follow a replica of another group.
 	ruleReadGroups Rule = 9
 	// rulePowerReturn makes a power-off pending again if its machine comes back on without a power-on command.
 	rulePowerReturn Rule = 9
 	// rulePowerOffBarsOnlyData lets a pending power-off keep only groups with data off a node.
 	rulePowerOffBarsOnlyData Rule = 9
-	// ruleStopDowntime lets an owner report when a stop removed its first resource.
-	ruleStopDowntime Rule = 9
-	// ruleVoteRecord records replaced and overruled witness votes.
-	ruleVoteRecord Rule = 9
 	// ruleDrain lets one node at a time hold the drain lock.
 	ruleDrain Rule = 9
-	// ruleBootstrapSecret lets machines join with a bootstrap secret, which can be revoked.
-	ruleBootstrapSecret Rule = 9
 	// ruleAutomaticRollback rolls a configuration back unless it is confirmed in time.
 	ruleAutomaticRollback Rule = 9
 	// ruleRemovedNodes records the names of removed nodes.
@@ -173,18 +143,6 @@ const (
 	ruleBuiltInChecks Rule = 9
 	// ruleClientCheck lets a group have a client check, and records the moves that it causes.
 	ruleClientCheck Rule = 9
-	// ruleRoutedHeartbeats lets heartbeats cross routers.
-	ruleRoutedHeartbeats Rule = 9
-	// ruleManyInterfaces lets a connectivity report cover more than 64 interfaces.
-	ruleManyInterfaces Rule = 9
-	// ruleBundledReports lets the reports for several groups travel in one message.
-	ruleBundledReports Rule = 9
-	// ruleEarlierRounds lets a node tell a new leader about the lease rounds of earlier terms.
-	ruleEarlierRounds Rule = 9
-	// ruleStateChecksums lets nodes compare checksums of their states.
-	ruleStateChecksums Rule = 9
-	// ruleUnansweredChecks lets an owner announce a health check that has not answered.
-	ruleUnansweredChecks Rule = 9
 )
 
 // The rules of format 10.
@@ -225,8 +183,6 @@ const (
 	ruleStructuredAlerts Rule = 10
 	// ruleOutagesPage lets an alert move open topics to a new incident, and an outage displace another topic.
 	ruleOutagesPage Rule = 10
-	// ruleReportedProbes lets an owner report every failed probe, which an older leader would take for an outage.
-	ruleReportedProbes Rule = 10
 	// ruleAlertKeepalive lets an alert target be a dead man's switch.
 	ruleAlertKeepalive Rule = 10
 	// ruleReplacedResources records that an added resource takes the place of another, so that its failure counts as an outage.

@@ -31,7 +31,7 @@ func (r ResourceConfig) HasServiceDeadline() bool { return r.NetworkLife > 0 }
 // with a 'proof' key is stateless or may run twice.
 func NeedsCoverage(group []ResourceConfig, r *ResourceConfig) bool {
 	protectsData := func(o ResourceConfig) bool { return o.Proof().Kind == ProofReservation || o.IsReplicatedDisk() }
-	return r.NetworkLife > 0 && !r.MayEscape && (r.ProofLife > 0 || r.Twice && slices.ContainsFunc(group, protectsData))
+	return r.NetworkLife > 0 && !r.MayEscape && (r.ProofLife > 0 || r.MayRunTwice && slices.ContainsFunc(group, protectsData))
 }
 
 // IsExposed reports whether the owner of g has reported that a service which needs coverage escapes its deadline.

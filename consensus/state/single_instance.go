@@ -32,7 +32,7 @@ func (s *State) WhyFormerOwnerOverlaps(next *Config) string {
 		}
 	}
 	for _, f := range formers {
-		for _, r := range f.Lasting {
+		for _, r := range f.StillRunning {
 			if next.promisesSingleInstance(r) && !s.Config.promisesSingleInstance(r) {
 				return fmt.Sprintf("%s may still be running %s, which the change puts into a group that must never run twice; "+
 					"first stop it there, or reboot or fence %[1]s", f.Owner.Node, r)

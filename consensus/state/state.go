@@ -53,8 +53,8 @@ type State struct {
 	Fences  []Fence    `json:"fences"` // in order of creation
 	Tokens  []Token    `json:"tokens"` // in order of creation
 	Notes   []Note     `json:"notes"`  // oldest first
-	// Removed lists the most recently removed nodes, oldest first. It distinguishes a repeated removal from
-	// a mistyped name, and is empty before format 9.
+	// Removed lists the most recently removed nodes, oldest first. It distinguishes a repeated removal from a mistyped
+	// name.
 	Removed []ids.Node `json:"removed,omitempty"`
 	// Keys holds the heartbeat keys. It is zero until the first rotation is due or begins.
 	Keys KeyRing `json:"keys,omitzero"`
@@ -65,8 +65,8 @@ type State struct {
 	Format int `json:"format,omitempty"`
 	// Alerts records the alerts for the targets in Config.Alerts.
 	Alerts Alerts `json:"alerts,omitzero"`
-	// Done lists the most recently applied operator commands that had an ID, oldest first.
-	Done []AppliedCommand `json:"done,omitempty"`
+	// AppliedCommands lists the most recently applied operator commands that had an ID, oldest first.
+	AppliedCommands []AppliedCommand `json:"done,omitempty"`
 	// Replicas has one record for each replicated or cloned resource, sorted by resource. Attributes holds the
 	// values that resource agents share with each other.
 	Replicas   []Replica   `json:"replicas,omitempty"`
@@ -79,12 +79,12 @@ type State struct {
 	// Bootstrap records the pre-shared secret with which machines may join.
 	Bootstrap Bootstrap `json:"bootstrap,omitzero"`
 	// Confirmation is set while the current configuration is waiting for an operator's confirmation. RolledBack
-	// describes the latest rollback of such a configuration. Both require format 9.
+	// describes the latest rollback of such a configuration.
 	Confirmation *PendingConfirmation `json:"confirmation,omitempty"`
 	RolledBack   RollbackRecord       `json:"rolled_back,omitzero"`
-	// Drain is the drain lock (format 9).
+	// Drain is the drain lock.
 	Drain Drain `json:"drain,omitzero"`
-	// FormerOwners lists the lapsed ownerships whose resources have not been reported as stopped, oldest first (format 10).
+	// FormerOwners lists the lapsed ownerships whose resources have not been reported as stopped, oldest first.
 	FormerOwners []FormerOwner `json:"former_owners,omitempty"`
 }
 
@@ -92,7 +92,7 @@ type State struct {
 type Role string
 
 // The roles of a node. A member votes and may own groups. A witness votes but never owns a group. A node that is
-// ReplicaOnly does neither, so it may be far away (format 10).
+// ReplicaOnly does neither, so it may be far away.
 const (
 	Member      Role = "member"
 	Witness     Role = "witness"
@@ -131,7 +131,7 @@ type Node struct {
 	// which fencing may rely, or nil if it may rely on none.
 	Watchdog *Watchdog `json:"watchdog,omitempty"`
 	Guard    *Guard    `json:"guard,omitempty"`
-	// AddressDeadline is the latest declaration by Up (format 9).
+	// AddressDeadline is the latest declaration by Up.
 	AddressDeadline AddressDeadline `json:"address_deadline,omitzero"`
 	// UpAt is the proposer's wall-clock time of the NodeUp, in Unix milliseconds. It is for display only.
 	UpAt int64 `json:"up_at"`
@@ -144,29 +144,29 @@ type Node struct {
 	Standby     bool           `json:"standby,omitempty"`
 	StandbyTerm OverrideExpiry `json:"standby_term,omitzero"`
 	// Quarantined is the log index at which the node was quarantined for being fenced too often, or 0 if it is
-	// not quarantined. Cleared is the log index at which an operator last cleared its quarantine.
-	Quarantined uint64 `json:"quarantined,omitempty"`
-	Cleared     uint64 `json:"cleared,omitempty"`
-	// Falls lists the node's most recent crashes, oldest first (format 8).
-	Falls []Crash `json:"falls,omitempty"`
+	// not quarantined. QuarantineClearedAt is the log index at which an operator last cleared its quarantine.
+	Quarantined         uint64 `json:"quarantined,omitempty"`
+	QuarantineClearedAt uint64 `json:"cleared,omitempty"`
+	// Crashes lists the node's most recent crashes, oldest first.
+	Crashes []Crash `json:"falls,omitempty"`
 	// Maintenance is set while an operator has put the node in maintenance mode, in which its resources are not
 	// started or stopped and it is not fenced. MaintenanceTerm is the time limit of that override, if any.
 	Maintenance     bool           `json:"maintenance,omitempty"`
 	MaintenanceTerm OverrideExpiry `json:"maintenance_term,omitzero"`
-	// TickK is the sequence number of the latest renewal that a LeaseTick accepted from the current process.
+	// LastLeaseTick is the sequence number of the latest renewal that a LeaseTick accepted from the current process.
 	// TickIndex is the log index of the latest LeaseTick that renewed the lease of any generation of the
 	// current boot (consensus/DESIGN.md, rule 8).
-	TickK     uint64 `json:"tick_k"`
-	TickIndex uint64 `json:"tick_index"`
-	// Condemned lists the boots that have been marked for fencing, whether or not the fence is confirmed,
+	LastLeaseTick uint64 `json:"tick_k"`
+	TickIndex     uint64 `json:"tick_index"`
+	// MarkedBoots lists the boots that have been marked for fencing, whether or not the fence is confirmed,
 	// oldest first (rule 10).
-	Condemned []ids.Boot `json:"condemned,omitempty"`
-	// Past lists the boots that the NodeUp of a later boot has replaced, oldest first. They can never announce
+	MarkedBoots []ids.Boot `json:"condemned,omitempty"`
+	// PastBoots lists the boots that the NodeUp of a later boot has replaced, oldest first. They can never announce
 	// themselves again.
-	Past []ids.Boot `json:"past,omitempty"`
-	// Cuts records when each fence device was last seen to cut the node's power, sorted by device. A device
+	PastBoots []ids.Boot `json:"past,omitempty"`
+	// PowerCuts records when each fence device was last seen to cut the node's power, sorted by device. A device
 	// that has never done so has no element.
-	Cuts []PowerCut `json:"cuts,omitempty"`
+	PowerCuts []PowerCut `json:"cuts,omitempty"`
 	// Drilled lists the fence devices whose identity a drill has proved (format 11).
 	Drilled DrilledLevels `json:"drilled,omitempty"`
 }
@@ -210,8 +210,8 @@ type Group struct {
 	// HeldAt is the log index of the entry that last changed Held after the grant, or 0 if none has. The owner
 	// applies such a change while the group keeps running.
 	HeldAt uint64 `json:"held_at,omitempty"`
-	// LastEpoch is the epoch of the most recent grant. It remains set when the group has no owner. From format 10 on, it
-	// can also be inherited from the group that had one of this group's promotable resources.
+	// LastEpoch is the epoch of the most recent grant. It remains set when the group has no owner. It can also be
+	// inherited from the group that had one of this group's promotable resources.
 	LastEpoch ids.Epoch `json:"last_epoch"`
 	// Why is the reason for the last change of ownership.
 	Why reason.Reason `json:"why"`
@@ -223,15 +223,15 @@ type Group struct {
 	// LapseFor is how long after the last renewal the group's resources are certain to be harmless.
 	LapseAt  uint64        `json:"lapse_at,omitempty"`
 	LapseFor time.Duration `json:"lapse_for,omitempty"`
-	// LapseDeadline is the address deadline on which LapseFor is based, or 0 if it is based on the lifetime (format 9).
+	// LapseDeadline is the address deadline on which LapseFor is based, or 0 if it is based on the lifetime.
 	LapseDeadline time.Duration `json:"lapse_deadline,omitempty"`
-	// MayBeKept is set while the owner may keep the group running without a lease, so that no proof that depends on time is
-	// accepted (rule 32, format 10). It outlasts GroupConfig.KeepWithoutQuorum until the owner reports KeepEnded.
+	// MayBeKept is set while the owner may keep the group running without a lease, so that no proof that depends on time
+	// is accepted (rule 32). It outlasts GroupConfig.KeepWithoutQuorum until the owner reports KeepEnded.
 	MayBeKept bool `json:"may_be_kept,omitempty"`
 	// Promised lists the owner's resources that were allowed to run twice, but that the configuration has since put into a group
 	// that relies on fencing. The ownership cannot lapse while one of them may be running (rule 31, format 11).
 	Promised []ids.Resource `json:"promised,omitempty"`
-	// Coverage is the owner's latest report on the service deadline (format 10). Read it with [Group.VerifiedCoverage].
+	// Coverage is the owner's latest report on the service deadline. Read it with [Group.VerifiedCoverage].
 	Coverage ServiceCoverage `json:"coverage,omitzero"`
 	// Stopped is set if an operator or the cluster configuration requires that no node runs the group.
 	Stopped bool `json:"stopped,omitempty"`
@@ -254,17 +254,17 @@ type Group struct {
 	Bans []Ban `json:"bans,omitempty"`
 	// Failures lists the nodes on which the group has failed since the last cleanup, sorted by node.
 	Failures []Failure `json:"failures,omitempty"`
-	// Left lists the group's unexpired evictions, sorted by node (format 8).
-	Left []Eviction `json:"left,omitempty"`
-	// Reads holds each node's latest report for a read group, sorted by node (format 9).
-	Reads []ReadReport `json:"reads,omitempty"`
-	// ClientFailures records the moves that the group's client check has caused. StartedAt is the log index of
-	// the latest Started in this epoch, and is set only for a group with a client check. Both require format 9.
+	// Evictions lists the group's unexpired evictions, sorted by node.
+	Evictions []Eviction `json:"left,omitempty"`
+	// ReadReports holds each node's latest report for a read group, sorted by node.
+	ReadReports []ReadReport `json:"reads,omitempty"`
+	// ClientFailures records the moves that the group's client check has caused. StartedAt is the log index of the
+	// latest Started in this epoch, and is set only for a group with a client check.
 	ClientFailures ClientFailures `json:"client_failures,omitzero"`
 	StartedAt      uint64         `json:"started_at,omitempty"`
-	// Fenced records the fence that a failed stop of the group caused. It is nil if there was none, or if a
+	// StopFence records the fence that a failed stop of the group caused. It is nil if there was none, or if a
 	// stop has succeeded since.
-	Fenced *StopFence `json:"fenced,omitempty"`
+	StopFence *StopFence `json:"fenced,omitempty"`
 	// Added lists the resources that were added to the running group and have not run yet.
 	Added []AddedResource `json:"added,omitempty"`
 	// HaltedBy is the resource whose failure stopped the group.
@@ -333,10 +333,10 @@ type Fence struct {
 	Reason    reason.Reason `json:"reason"`
 	Operator  string        `json:"operator,omitempty"`
 	// Drill is the fence device that this fence tests, together with the other devices of its level, or "" if
-	// the fence is not a drill. Back is the wall-clock time of the NodeUp that ended the drill, in Unix
+	// the fence is not a drill. PoweredOnAt is the wall-clock time of the NodeUp that ended the drill, in Unix
 	// milliseconds, for display only.
-	Drill string `json:"drill,omitempty"`
-	Back  int64  `json:"back,omitempty"`
+	Drill       string `json:"drill,omitempty"`
+	PoweredOnAt int64  `json:"back,omitempty"`
 	// Drilled is the value that Node.Drilled had when the fence was opened. If Identifies is set, the fence is a drill that
 	// assumes the identity of its devices in order to prove it, and Drilled includes them. Survived refutes that (format 11).
 	Drilled    DrilledLevels `json:"drilled,omitempty"`
@@ -393,17 +393,17 @@ type Attempt struct {
 	// command may take effect until the BMC's session has expired. Settled is the log index at which the leader
 	// finished waiting for that, or 0.
 	Settled uint64 `json:"settled,omitempty"`
-	// PowerReturned is set if the machine was read as off, but then came on without a power-on command (format 9).
-	// The command may not have been executed yet, so the attempt must be settled like one without that reading.
+	// PowerReturned is set if the machine was read as off, but then came on without a power-on command. The command may
+	// not have been executed yet, so the attempt must be settled like one without that reading.
 	PowerReturned bool `json:"power_returned,omitempty"`
-	// EndedBy is a time by which the attempt had ended, on the clock of the machine that waits for the command
-	// to expire (format 8).
+	// EndedBy is a time by which the attempt had ended, on the clock of the machine that waits for the command to
+	// expire.
 	EndedBy Uptime `json:"ended_by,omitzero"`
-	// Struck is the log index at which a later boot was found unreachable after the command had finished or
+	// LaterBootLostAt is the log index at which a later boot was found unreachable after the command had finished or
 	// expired, or 0. The command may have powered that boot off.
-	Struck uint64 `json:"struck,omitempty"`
-	At     int64  `json:"at"`
-	DoneAt int64  `json:"done_at,omitempty"`
+	LaterBootLostAt uint64 `json:"struck,omitempty"`
+	At              int64  `json:"at"`
+	DoneAt          int64  `json:"done_at,omitempty"`
 }
 
 // EvidenceKind identifies how a boot was confirmed to be down.
@@ -422,9 +422,8 @@ const (
 // Evidence supports the claim in a FenceConfirm that a boot is down. Which fields are set depends on Kind.
 type Evidence struct {
 	Kind EvidenceKind `json:"kind"`
-	// Attempt is the number of the attempt that read the power state as off (PowerOff). If its level has
-	// several devices, Apart is an upper bound on the time between their readings, on the proposer's clock
-	// (format 8).
+	// Attempt is the number of the attempt that read the power state as off (PowerOff). If its level has several
+	// devices, Apart is an upper bound on the time between their readings, on the proposer's clock.
 	Attempt int           `json:"attempt,omitempty"`
 	Apart   time.Duration `json:"apart,omitempty"`
 	// NewBoot is the boot that has replaced the target (Rebooted).
@@ -432,9 +431,8 @@ type Evidence struct {
 	// Operator and Why are the name and the justification of the person who confirmed (Human).
 	Operator string `json:"operator,omitempty"`
 	Why      string `json:"why,omitempty"`
-	// Tick is the log index of the entry from which the wait was measured, and Waited is the length of the wait
-	// on the proposer's clock (ByWatchdog). For PowerOff, Waited is the time since the power state was read
-	// (format 8).
+	// Tick is the log index of the entry from which the wait was measured, and Waited is the length of the wait on the
+	// proposer's clock (ByWatchdog). For PowerOff, Waited is the time since the power state was read.
 	Tick   uint64        `json:"tick,omitempty"`
 	Waited time.Duration `json:"waited,omitempty"`
 }
@@ -449,8 +447,7 @@ type Token struct {
 	// Key is the key hash of the node that used the token. It allows the same machine to retry an interrupted
 	// join.
 	Key string `json:"key,omitempty"`
-	// Ended is the log index of the entry that revoked the unused token, and EndedBy names who revoked it
-	// (format 8).
+	// Ended is the log index of the entry that revoked the unused token, and EndedBy names who revoked it.
 	Ended   uint64 `json:"ended,omitempty"`
 	EndedBy string `json:"ended_by,omitempty"`
 }
@@ -532,5 +529,5 @@ func (s *State) OwningBoots(n ids.Node) []ids.Incarnation {
 // confirmed (rule 10).
 func (s *State) IsMarkedForFencing(n ids.Node, b ids.Boot) bool {
 	node := s.Node(n)
-	return node != nil && slices.Contains(node.Condemned, b)
+	return node != nil && slices.Contains(node.MarkedBoots, b)
 }

@@ -32,5 +32,5 @@ func (c applyContext) markFencedByOwnFailure(f *Fence, g *Group) {
 	if !c.has(ruleStopFailurePolicy) || !f.IsForGroupFailure() || f.Reason.Get("group") != string(g.Name) {
 		return
 	}
-	g.Fenced = &StopFence{Fence: f.ID, Node: f.Target.Node, Why: clip(f.Reason.Get("why"))}
+	g.StopFence = &StopFence{Fence: f.ID, Node: f.Target.Node, Why: clip(f.Reason.Get("why"))}
 }

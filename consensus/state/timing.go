@@ -50,8 +50,8 @@ type Timing struct {
 	// Both are 0 in configurations from versions without watchdog support.
 	Watchdog       time.Duration `json:"watchdog,omitempty"`
 	WatchdogMargin time.Duration `json:"watchdog_margin,omitempty"`
-	// AddressDeadline is the configured address deadline, AddressDeadlineOff, or 0 if it follows from the other values; see
-	// [Timing.EffectiveAddressDeadline]. It requires format 9.
+	// AddressDeadline is the configured address deadline, AddressDeadlineOff, or 0 if it follows from the other values;
+	// see [Timing.EffectiveAddressDeadline].
 	AddressDeadline time.Duration `json:"address_deadline,omitempty"`
 }
 

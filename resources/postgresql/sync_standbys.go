@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/insync"
 )
 
 const (
@@ -52,212 +53,151 @@ func (k *inSyncKeeper) reset() {
 	clear(k.trackers)
 }
 
-// walSender is the primary's status of one standby. If the standby is not connected, flushed is the position of
-// its slot.
-type walSender struct {
-	connected, streaming bool
-	flushed, replayed    int64
-	pid                  int
-}
-
-// standbyTracker tracks the progress of one standby across calls of Tend.
-type standbyTracker struct {
-	// target is the primary's WAL position at the time since. The standby must reach it within ackTimeout.
-	target int64
-	since  time.Time
-	// flushed and replayed are where it was when it was last connected.
-	flushed, replayed int64
-	// flushedAtSilence is what the standby had confirmed when its node became silent, or 0.
-	flushedAtSilence int64
-	// stuckSince is when the standby was first seen to lack WAL at its current position, or zero.
-	stuckSince time.Time
-	// notBefore is the end of the standby's probation.
-	notBefore time.Time
-	// barrier determines a WAL position after which all commits wait for the standby.
-	barrier *task[int64]
-}
-
-// unavailableReason explains why a node cannot be expected to acknowledge WAL soon. It returns "" if it can.
-func unavailableReason(p resources.Peer) string {
-	switch {
-	case p.Async:
-		return "it is an asynchronous node"
-	case !p.Up:
-		return "the node is not sending heartbeats"
-	case p.Copy.Is == state.CopyStopped:
-		return "the replica is stopped"
-	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, p.Copy.Cause == state.CauseResync:
-		return p.Copy.Why
-	}
-	return ""
-}
-
-// worksWhileSilent reports whether a standby still counts as working although the heartbeats of its node have stopped, as they do if a
-// firewall drops only those. needsWAL is set if that remains open because the standby has nothing to confirm. It must be called
-// before evaluate.
-func (w *standbyTracker) worksWhileSilent(p resources.Peer, s walSender, position int64, now time.Time) (works, needsWAL bool) {
-	switch {
-	case s.flushed >= position:
-		w.stuckSince = time.Time{}
-	case s.flushed != w.flushed || w.stuckSince.IsZero():
-		w.stuckSince = now
-	}
-	if !p.Silent || !s.streaming {
-		w.flushedAtSilence = 0
-		return false, false
-	}
-	if w.flushedAtSilence = cmp.Or(w.flushedAtSilence, s.flushed); s.flushed > w.flushedAtSilence {
-		return true, false // ackTimeout detects a later failure.
-	}
-	isIdle := w.stuckSince.IsZero()
-	return p.Complete && (isIdle || now.Sub(w.stuckSince) <= silentAckTimeout), isIdle && !p.Async
-}
-
-// knownFlush returns how far the standby has received WAL, or 0. The slot of a disconnected standby is further ahead if it was lost and
-// has been created again.
-func (w *standbyTracker) knownFlush(s walSender) int64 {
-	if s.connected || w.flushed == 0 {
-		return s.flushed
-	}
-	return w.flushed
-}
-
-// evaluate updates the tracker with the primary's current WAL position. It returns the reason why the standby
-// cannot be in the in-sync set, if there is one, and whether the standby has caught up far enough to begin
-// joining the set.
-func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLoss int64, now time.Time) (why string, caughtUp bool) {
-	if s.connected {
-		w.flushed, w.replayed = s.flushed, s.replayed
-	}
-	lag := position - s.flushed
-	if reached := s.connected && (s.flushed >= w.target || maxLoss > 0); reached || w.since.IsZero() {
-		caughtUp = reached && (lag == 0 || !w.since.IsZero() && now.Sub(w.since) < ackTimeout/2)
-		w.target, w.since = position, now
-	}
-	switch why = unavailableReason(p); {
-	case why != "":
-	case now.Sub(w.since) > ackTimeout && !s.connected:
-		why = "the standby's replication connection is down"
-	case now.Sub(w.since) > ackTimeout:
-		why = "the standby has stalled, or is not keeping up with the primary"
-	case maxLoss > 0 && s.flushed > 0 && lag > maxLoss:
-		why = "the standby lags by more than max_loss"
-	}
-	if maxLoss > 0 {
-		caughtUp = lag <= maxLoss/2
-	}
-	if p.Stalled && !(caughtUp && s.streaming) { // A new tracker has not seen the stall.
-		why = cmp.Or(why, "the standby has not caught up after a stall")
-	}
-	return why, why == "" && caughtUp && s.streaming && p.Copy.Is == state.CopyReady && !now.Before(w.notBefore)
-}
-
-// tendPrimary maintains the in-sync set and makes commits wait for all its members. A node's name is active in
-// synchronous_standby_names before the node joins the set. The name stays there until an Exclude has been
-// committed, even if the node seems never to have joined, because an Include with an unknown outcome may still
-// be committed.
+// tendPrimary maintains the in-sync set, and makes commits wait for the standbys that package insync selects.
 func (k *inSyncKeeper) tendPrimary(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	peers := otherNodes(v)
-	senders, err := k.reconcileSlots(ctx, peers)
-	if err != nil {
-		return failedStatus(fmt.Errorf("cannot maintain the replication slots: %w", err))
-	}
-	askedAt := time.Now()
-	active, position, err := k.querySyncStandbys(ctx)
+	r, err := k.readReplication(ctx, peers)
 	if err != nil {
 		return failedStatus(err)
 	}
-	awaited, waits, err := k.queryAwaitedStandbys(ctx, peers, active)
-	if err != nil {
-		return failedStatus(err)
-	}
-	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, senders, walMark{position, askedAt.UnixMilli()}, k.slotErr, k.listener.listenPlan})
-	if slices.Contains(active, missingStandby) && slices.ContainsFunc(peers, func(p resources.Peer) bool { return p.Up && !p.Async && p.Copy.Cause == state.CauseResync }) {
+	k.snapshot.Store(&primarySnapshot{k.diskState, v.Epoch, r.senders, walMark{r.position, r.askedAt.UnixMilli()}, k.slotErr, k.listener.listenPlan})
+	isResyncing := func(p resources.Peer) bool { return p.Up && !p.Async && p.Copy.Cause == state.CauseResync }
+	if r.blocksCommits() && slices.ContainsFunc(peers, isResyncing) {
 		_, _ = k.query(ctx, fmt.Sprintf(freeConnectionsForRewind, k.commits.waitingCondition())) // The next call tries again.
 	}
 	c := readyStatus()
 	c.Lag, c.Synchronous = map[ids.Node]int64{}, k.MaxLoss == 0
-	var names, toInclude []ids.Node
-	failures, hasCaughtUp, working := make([]string, len(peers)), make([]bool, len(peers)), 0
-	for i := range peers {
-		p := &peers[i]
-		w, s := cmp.Or(k.trackers[p.Name], &standbyTracker{}), senders[p.Name]
+	verdicts := insync.Judge(v, k.trackStandbys(ctx, peers, r, c.Lag), c.Synchronous)
+	joining := k.findJoining(verdicts, r, v.Stop.Offset)
+	names, stalled := insync.Awaited(verdicts, k.excludeStandbys(ctx, verdicts, r, c.Lag))
+	names, c.Stalled = append(names, k.excludeRemovedNodes(ctx, v, r.active)...), stalled
+	// An Include with an unknown outcome may have raised the minimum before an Exclude of this call.
+	v.Config.MinStandbys = max(v.Config.MinStandbys, k.cluster.View().Config.MinStandbys)
+	if err := k.configureStandbys(ctx, v, r, names, stalled); err != nil {
+		c.Is, c.Why = state.CopyFailed, err.Error()
+	}
+	c.Confirmed = k.confirmPosition(v, r.senders, r.askedAt)
+	if len(joining) > 0 { // Include one node at a time, because each Include invalidates the view.
+		ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+		defer cancel()
+		_ = k.cluster.Include(ctx, joining[0], v) // The next Tend retries.
+	}
+	return c
+}
+
+// replication is what the server reports about its standbys at one time.
+type replication struct {
+	senders map[ids.Node]walSender
+	// active is the value of synchronous_standby_names, and awaited lists the standbys that count as awaited.
+	active, awaited []ids.Node
+	// waits is false if commits wait for no standby, so that one can join the set without a barrier.
+	waits    bool
+	position int64
+	askedAt  time.Time
+}
+
+func (r replication) blocksCommits() bool { return slices.Contains(r.active, missingStandby) }
+
+func (k *inSyncKeeper) readReplication(ctx context.Context, peers []resources.Peer) (r replication, err error) {
+	if r.senders, err = k.reconcileSlots(ctx, peers); err != nil {
+		return r, fmt.Errorf("cannot maintain the replication slots: %w", err)
+	}
+	r.askedAt = time.Now()
+	if r.active, r.position, err = k.querySyncStandbys(ctx); err != nil {
+		return r, err
+	}
+	r.awaited, r.waits, err = k.queryAwaitedStandbys(ctx, peers, r.active)
+	return r, err
+}
+
+// trackStandbys updates the trackers, records the known lags in lag, and returns the facts about each peer.
+func (k *inSyncKeeper) trackStandbys(ctx context.Context, peers []resources.Peer, r replication, lag map[ids.Node]int64) (standbys []insync.Standby) {
+	for _, p := range peers {
+		w, sender := cmp.Or(k.trackers[p.Name], &standbyTracker{}), r.senders[p.Name]
 		k.trackers[p.Name] = w
-		if flushed := w.knownFlush(s); flushed > 0 {
-			c.Lag[p.Name] = max(position-flushed, 0)
+		if flushed := w.knownFlush(sender); flushed > 0 {
+			lag[p.Name] = max(r.position-flushed, 0)
 		}
-		if slices.Contains(active, missingStandby) {
+		if r.blocksCommits() {
 			w.notBefore = time.Time{} // A slow standby is better than no commits.
 		}
-		works, needsWAL := w.worksWhileSilent(*p, s, position, askedAt)
-		if p.Up = p.Up || works; needsWAL {
+		works, needsWAL := w.worksWhileSilent(p, sender, r.position, r.askedAt)
+		p.Up = p.Up || works
+		if needsWAL {
 			_, _ = k.query(ctx, writeEmptyCommit) // The next call tries again.
 		}
-		failures[i], hasCaughtUp[i] = w.evaluate(*p, s, position, k.MaxLoss, time.Now())
-		if failures[i] == "" && p.Complete && slices.Contains(awaited, p.Name) {
-			working++
-		}
-	}
-	for i, p := range peers {
-		w, s, why, caughtUp := k.trackers[p.Name], senders[p.Name], failures[i], hasCaughtUp[i]
-		named := slices.Contains(awaited, p.Name)
-		if !named {
+		s := insync.Standby{Peer: p, IsAwaited: slices.Contains(r.awaited, p.Name), WasBypassed: slices.Contains(k.rec.Unawaited, p.Name)}
+		s.Failure, s.HasCaughtUp = w.evaluate(p, sender, r.position, k.MaxLoss, time.Now())
+		if !s.IsAwaited {
 			w.barrier.stop()
 			w.barrier = nil
 		}
-		unawaited := p.Complete && !named && k.MaxLoss == 0 || slices.Contains(k.rec.Unawaited, p.Name)
-		if unawaited {
-			why = cmp.Or(why, "commits were not configured to wait for this standby")
+		standbys = append(standbys, s)
+	}
+	return standbys
+}
+
+// findJoining returns the standbys that have every acknowledged commit, and are not yet in the in-sync set. stoppedAt is
+// the position at which the previous primary stopped.
+func (k *inSyncKeeper) findJoining(verdicts []insync.Verdict, r replication, stoppedAt int64) (joining []ids.Node) {
+	for _, x := range verdicts {
+		sender := r.senders[x.Name]
+		if x.Action != insync.Await || x.Complete || sender.flushed < stoppedAt {
+			continue
 		}
-		switch counts := p.Complete || named || unawaited; {
-		case why != "" && named && !unawaited && v.KeepsStalled(p, working):
-			names, c.Stalled = append(names, p.Name), append(c.Stalled, p.Name)
-		case counts && why != "":
-			if !k.tryExcludeFromInSyncSet(ctx, p.Name, why, c.Lag[p.Name], !unawaited) {
-				// Omitting the name would release the waiting commits. Without the record, though, the name would hide
-				// that other commits have not waited for the node.
-				if named || unawaited && k.recordUnawaited(p.Name, true) == nil {
-					names = append(names, p.Name)
-				}
-			} else if s.connected && named && unavailableReason(p) == "" {
-				w.notBefore = time.Now().Add(probation)
-			}
-		case counts || caughtUp:
-			names = append(names, p.Name)
-			if !p.Complete && s.flushed >= v.Stop.Offset && (!waits && caughtUp || named && k.hasAllEarlierCommits(w, s)) {
-				toInclude = append(toInclude, p.Name)
-			}
+		if !r.waits && x.HasCaughtUp || x.IsAwaited && k.hasAllEarlierCommits(k.trackers[x.Name], sender) {
+			joining = append(joining, x.Name)
 		}
 	}
+	return joining
+}
+
+// excludeStandbys proposes the removals that the verdicts require, and returns their outcomes.
+func (k *inSyncKeeper) excludeStandbys(ctx context.Context, verdicts []insync.Verdict, r replication, lag map[ids.Node]int64) map[ids.Node]insync.Removal {
+	removals := map[ids.Node]insync.Removal{}
+	for _, x := range verdicts {
+		if x.Action != insync.Exclude {
+			continue
+		}
+		if k.tryExcludeFromInSyncSet(ctx, x.Name, x.Why, lag[x.Name], !x.LacksCommits) {
+			removals[x.Name] = insync.Committed
+			if wasTooSlow := r.senders[x.Name].connected && x.IsAwaited && unavailableReason(x.Peer) == ""; wasTooSlow {
+				k.trackers[x.Name].notBefore = time.Now().Add(probation)
+			}
+		} else if x.LacksCommits && !x.IsAwaited && k.recordUnawaited(x.Name, true) == nil {
+			removals[x.Name] = insync.PendingAndRecorded
+		}
+	}
+	return removals
+}
+
+// excludeRemovedNodes returns the active names that the group no longer lists, and whose removal is not yet committed.
+// Such a node is not in the set, but its addition may still be committed until a removal has been.
+func (k *inSyncKeeper) excludeRemovedNodes(ctx context.Context, v resources.View, active []ids.Node) (pending []ids.Node) {
 	for _, n := range active {
-		// Such a node is not in the set, but its addition may still be committed until a removal has been.
 		if n != missingStandby && v.Node(n).Name == "" && !k.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0, false) {
-			names = append(names, n)
+			pending = append(pending, n)
 		}
 	}
+	return pending
+}
+
+// configureStandbys makes commits and logical slots wait for the given standbys.
+func (k *inSyncKeeper) configureStandbys(ctx context.Context, v resources.View, r replication, names, stalled []ids.Node) error {
 	slotStandbys := withInSyncStandbys(names, k.cluster.View())
 	if k.MaxLoss > 0 {
 		names = nil
 	}
-	// An Include with an unknown outcome may have raised the minimum before an Exclude of this call.
-	v.Config.MinStandbys = max(v.Config.MinStandbys, k.cluster.View().Config.MinStandbys)
-	names = withMinStandbys(names, v, c.Stalled...)
-	if err = k.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
+	names = withMinStandbys(names, v, stalled...)
+	err := k.configure(v, roleConfig{syncStandbys: names, slotStandbys: slotStandbys})
+	if err == nil && formatStandbyNames(names) != formatStandbyNames(r.active) {
 		if err = k.awaitSyncStandbyConfig(ctx, names); err == nil {
 			k.cluster.Wake()
 		}
 	}
-	k.awaitsInVain = err != nil && slices.ContainsFunc(active, func(n ids.Node) bool { return !slices.Contains(names, n) && !senders[n].streaming })
-	if err != nil {
-		c.Is, c.Why = state.CopyFailed, err.Error()
-	}
-	c.Confirmed = k.confirmPosition(v, senders, askedAt)
-	if len(toInclude) > 0 { // Include one node at a time, because each Include invalidates the view.
-		ctx, cancel := context.WithTimeout(ctx, commitTimeout)
-		defer cancel()
-		_ = k.cluster.Include(ctx, toInclude[0], v) // The next Tend retries.
-	}
-	return c
+	isAwaitedInVain := func(n ids.Node) bool { return !slices.Contains(names, n) && !r.senders[n].streaming }
+	k.awaitsInVain = err != nil && slices.ContainsFunc(r.active, isAwaitedInVain)
+	return err
 }
 
 // missingStandby is not a valid name of a node, so commits wait for as long as synchronous_standby_names lists it.
@@ -266,8 +206,7 @@ const missingStandby ids.Node = "picket: too few standbys"
 // withMinStandbys adds missingStandby to the nodes that commits wait for, if too few of them are in the in-sync set and have not
 // stalled. One value therefore both ends the wait for a failed standby and blocks the commits.
 func withMinStandbys(names []ids.Node, v resources.View, stalled ...ids.Node) []ids.Node {
-	inSync := slices.DeleteFunc(slices.Clone(names), func(n ids.Node) bool { return !v.Node(n).Complete || slices.Contains(stalled, n) })
-	if state.BlocksWrites(len(inSync), v.Config.MinStandbys) {
+	if insync.BlocksCommits(v, names, stalled) {
 		return append(slices.Clone(names), missingStandby)
 	}
 	return names

@@ -76,10 +76,10 @@ Restart=no
 RestartForceExitStatus=
 `
 
-// dropInName is the file name of picket's drop-in, and legacyDropInName is the name that earlier releases used.
+// dropInName is the file name of picket's drop-in.
 // Among all drop-ins of a unit, regardless of their directory (UNIT.d, service.d, or a prefix directory such as
 // web-.service.d), the one whose name sorts last wins (see systemd.unit(5)), and "~" sorts after every letter.
-const dropInName, legacyDropInName = "~picket.conf", "50-picket.conf"
+const dropInName = "~picket.conf"
 
 // runtimePath returns the path of name in systemd's runtime unit directory, prefixed with Options.Root.
 func (u *Unit) runtimePath(name string) string {
@@ -96,8 +96,7 @@ func (u *Unit) installDropIns(ctx context.Context, m Manager, f unitFamily) (uni
 		if err != nil {
 			return f, fmt.Errorf("cannot disable systemd's automatic restart of %s: %w", p.ID, err)
 		}
-		removedLegacy := os.Remove(u.runtimePath(p.ID+".d/"+legacyDropInName)) == nil
-		changed = changed || wrote || removedLegacy || p.NeedReload || u.checkDropInEffective(p.Props) != nil
+		changed = changed || wrote || p.NeedReload || u.checkDropInEffective(p.Props) != nil
 	}
 	if changed {
 		if err := m.Reload(ctx); err != nil {

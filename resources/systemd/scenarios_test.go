@@ -361,9 +361,7 @@ func testRestartOverride(t *testing.T) {
 		if strings.HasPrefix(path, "web-") {
 			name = "web-1.service"
 		}
-		install(t, map[string]string{"/etc/systemd/system/" + name: sleepUnitFile, "/etc/systemd/system/" + path: again,
-			// This is the drop-in of earlier releases.
-			"/run/systemd/system/" + name + ".d/50-picket.conf": "[Service]\nRestart=no\n"})
+		install(t, map[string]string{"/etc/systemd/system/" + name: sleepUnitFile, "/etc/systemd/system/" + path: again})
 		u := newRealUnit(t, name)
 		mustStart(t, u)
 		if got := sh(t, "systemctl show %s -P Restart; ls /run/systemd/system/%s.d", name, name); got != "no\n~picket.conf" {

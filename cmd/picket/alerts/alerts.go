@@ -48,10 +48,9 @@ type Options struct {
 	cluster.Cluster
 	Log *slog.Logger
 	// ID is the cluster's ID, which is part of every message ID.
-	ID string
-	// Look returns the core's current view, and Render converts a view to a status.
-	Look   func(context.Context) (core.View, error)
-	Render func(core.View) control.Status
+	ID       string
+	Observer cluster.Observer
+	Render   func(core.View) control.Status
 	// Returns returns the recoveries recorded after the given log index, and the highest index that was
 	// examined. See status.Status.Recoveries.
 	Returns func(after uint64) ([]status.Recovery, uint64)
@@ -217,7 +216,7 @@ func (r *Notifier) knownState() state.State {
 // deliveries. It returns false if this node is not the leader or its view is unavailable.
 func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 	recoveries, upTo := r.unreportedRecoveries()
-	v, err := r.Look(ctx)
+	v, err := r.Observer.View(ctx)
 	if err != nil || !v.Leading {
 		return false
 	}

@@ -93,9 +93,9 @@ func (d *harness) newNotifier() *Notifier {
 		Cluster: d.c,
 		Log:     slog.New(slog.DiscardHandler),
 		ID:      "u",
-		Look: func(context.Context) (core.View, error) {
+		Observer: clustertest.ObserverFunc(func(context.Context) (core.View, error) {
 			return core.View{State: d.c.State(), Leading: d.c.Leads(), Leader: d.c.Leader(), Term: 1, Inc: ids.Incarnation{Node: "n1"}}, nil
-		},
+		}),
 		Render: func(core.View) control.Status {
 			d.mu.Lock()
 			defer d.mu.Unlock()
@@ -184,7 +184,7 @@ func TestProblemAndResolutionAreSentOnce(t *testing.T) {
 		}
 		d.setConditions()
 		time.Sleep(time.Minute)
-		if m := d.c.State().Alerts.Messages; d.takeRuns() != "ann first: DISK_FULL; bob first: DISK_FULL" || len(m) != 2 || !m[1].Well || m[1].Thread != m[0].ID {
+		if m := d.c.State().Alerts.Messages; d.takeRuns() != "ann first: DISK_FULL; bob first: DISK_FULL" || len(m) != 2 || !m[1].IsAllClear || m[1].Thread != m[0].ID {
 			t.Errorf("%+v", m)
 		}
 	})

@@ -86,7 +86,7 @@ func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
 // raiseLeaderlessAlert sends the alert to the targets that have not received it from any node. The nodes take turns, because
 // any of them may be the only one that can reach a target.
 func (r *Notifier) raiseLeaderlessAlert(ctx context.Context, s *state.State, seen leadership) {
-	v, err := r.Look(ctx)
+	v, err := r.Observer.View(ctx)
 	v.State = *s
 	if err != nil || v.Leader != seen.leader && !seen.isStuck() || seen.mutedFor() < noLeaderAlertDelay+time.Duration(turnOf(v))*turnDelay {
 		return

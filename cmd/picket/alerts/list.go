@@ -34,7 +34,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 	out := control.Alerts{Targets: []control.AlertTarget{}, Messages: []control.AlertMessage{}}
 	for i := range s.Config.Alerts {
 		t := &s.Config.Alerts[i]
-		x := control.AlertTarget{Target: state.RedactTargets(t.ID), Severity: compose.SeverityName(max(t.Least, reason.Warning))}
+		x := control.AlertTarget{Target: state.RedactTargets(t.ID), Severity: compose.SeverityName(max(t.MinSeverity, reason.Warning))}
 		for _, g := range t.Groups {
 			x.Groups = append(x.Groups, string(g))
 		}
@@ -61,7 +61,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 			Number:     m.ID,
 			Thread:     m.Thread,
 			Time:       status.TimeFromLogMillis(m.At),
-			Well:       m.Well,
+			Well:       m.IsAllClear,
 			More:       m.More,
 			Items:      []control.AlertItem{},
 			Deliveries: []control.AlertDelivery{},

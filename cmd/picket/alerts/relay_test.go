@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 	"github.com/picket-ha/picket/cmd/picket/alerts/send"
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -32,13 +33,13 @@ func TestRelay(t *testing.T) {
 		w.stop()
 		synctest.Wait()
 		other, leader := w.Notifier, w.newNotifier()
-		view := leader.Look
+		view := leader.Observer.View
 		leader.Sender.Transport = unreachableTransport{}
-		leader.Look = func(ctx context.Context) (core.View, error) {
+		leader.Observer = clustertest.ObserverFunc(func(ctx context.Context) (core.View, error) {
 			v, err := view(ctx)
 			v.Plan.Nodes = []plan.NodeView{{Name: "n2", State: "lost"}, {Name: "n3", State: "online"}}
 			return v, err
-		}
+		})
 		w.c.Answer = func(to ids.Node, method string, body []byte) ([]byte, error) {
 			if to != "n3" || method != callRelay {
 				return nil, errors.New("no answer")

@@ -61,7 +61,7 @@ func (r *Notifier) RunStatusScripts(ctx context.Context) error {
 			previous = nil
 			return
 		}
-		v, err := r.Look(ctx)
+		v, err := r.Observer.View(ctx)
 		if err != nil {
 			return
 		}

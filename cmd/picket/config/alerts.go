@@ -120,7 +120,7 @@ func (r *clusterReader) readAlertEntry(n *yaml.Node) []state.AlertTarget {
 		return nil
 	}
 	for i := range list {
-		list[i].Least, list[i].Groups, list[i].Link = common.Least, common.Groups, common.Link
+		list[i].MinSeverity, list[i].Groups, list[i].Link = common.MinSeverity, common.Groups, common.Link
 		r.nodeAt["alert/"+list[i].ID] = byName[kind].key
 	}
 	return list

@@ -27,7 +27,7 @@ func (r *clusterReader) rejectDataThatStaysBehind() {
 		moves := slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool { return !res.RunsEverywhere() && !res.IsCheck() })
 		for j := range g.Resources {
 			res := &g.Resources[j]
-			hasStricterRule := res.Twice && !hasProtectedStorage(g) // See requirePermissionToRunTwice.
+			hasStricterRule := res.MayRunTwice && !hasProtectedStorage(g) // See requirePermissionToRunTwice.
 			if moves && len(g.Nodes) > 1 && statefulProgram(res) != "" && res.Copies != state.Promoted && !hasStricterRule {
 				r.requireStorage(g, j)
 			}

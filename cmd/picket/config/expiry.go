@@ -66,7 +66,7 @@ func (r *clusterReader) applyExpiryProof() {
 			case res.IsStorage() || usesDiskDirectly(res):
 				r.failUnsafeOverlap(g.Name, res)
 			default:
-				res.Twice = true
+				res.MayRunTwice = true
 				if !protected {
 					r.requirePermissionToRunTwice(g.Name, res)
 				}

@@ -45,7 +45,7 @@ var commonAlertKeys = clusterfile.Keys[alertReader]{
 		Name: "severity",
 		Doc: "`warning` sends all problems. `critical` sends only alerts about services that are down or at risk, which excludes " +
 			"a quick failover.",
-		Value: custom(schema.Enum("warning", "critical").WithDefault("warning"), func(r *alertReader, f field) { r.common.Least = r.readSeverity(f) }),
+		Value: custom(schema.Enum("warning", "critical").WithDefault("warning"), func(r *alertReader, f field) { r.common.MinSeverity = r.readSeverity(f) }),
 	},
 	{
 		Name: "groups", Default: "All groups and nodes",

@@ -39,13 +39,17 @@ type Client struct {
 // not connect until the first request.
 func NewClient(path string) *Client {
 	d := net.Dialer{Timeout: 3 * time.Second}
-	return &Client{
-		path: path,
-		http: &http.Client{Transport: &http.Transport{
-			DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return d.DialContext(ctx, "unix", path) },
-			DisableKeepAlives: true,
-		}},
-	}
+	return (&Client{path: path}).WithDialer(func(ctx context.Context) (net.Conn, error) { return d.DialContext(ctx, "unix", path) })
+}
+
+// WithDialer returns a copy of c that opens the connection of each request with dial.
+func (c *Client) WithDialer(dial func(context.Context) (net.Conn, error)) *Client {
+	copied := *c
+	copied.http = &http.Client{Transport: &http.Transport{
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+		DisableKeepAlives: true,
+	}}
+	return &copied
 }
 
 // WithNodeConfigPath returns a copy of c that knows the path of the node configuration, which is normally
@@ -338,3 +342,7 @@ func (c *Client) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // proxyBufferSize is the size of the buffer through which ServeHTTP copies a response.
 const proxyBufferSize = 32 << 10
+
+// MaxProfile is the longest duration of a CPU profile, in seconds. It keeps the response within the time
+// allowed for a request.
+const MaxProfile = 50

@@ -79,8 +79,8 @@ func (e *Error) ExitCode() int {
 	return ExitDegraded
 }
 
-// httpStatus returns the HTTP status for the error's class.
-func (e *Error) httpStatus() int {
+// HTTPStatus returns the HTTP status for the error's class.
+func (e *Error) HTTPStatus() int {
 	switch e.Class {
 	case ClassUsage:
 		return http.StatusBadRequest
@@ -98,7 +98,7 @@ func (e *Error) httpStatus() int {
 // status is 0, it uses the status of the error's class.
 func WriteError(w http.ResponseWriter, status int, e *Error) {
 	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(cmp.Or(status, e.httpStatus()))
+	w.WriteHeader(cmp.Or(status, e.HTTPStatus()))
 	_ = json.NewEncoder(w).Encode(wireError{Error: e})
 }
 
@@ -134,4 +134,9 @@ func ExitCode(err error) int {
 		return e.ExitCode()
 	}
 	return ExitDegraded
+}
+
+// wireError is the body of an error response.
+type wireError struct {
+	Error *Error `json:"error"`
 }

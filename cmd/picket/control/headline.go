@@ -23,10 +23,10 @@ type Headline struct {
 	Text string `json:"text"`
 	// Detail is the rest of the explanation, if there is more.
 	Detail string `json:"detail,omitempty"`
-	// Why has the statements of Detail, one for each line. Older daemons omit it.
+	// Why has the statements of Detail, one for each line.
 	Why []string `json:"why,omitempty"`
-	// Cause is the root cause in a few words, or "" if only Detail states it. Cause and Impact are the two
-	// parts of Text, which joins them with "; ". Older daemons omit both.
+	// Cause is the root cause in a few words, or "" if only Detail states it. Cause and Impact are the two parts of
+	// Text, which joins them with "; ".
 	Cause string `json:"cause,omitempty"`
 	// Impact is the effect on Groups, or "" if there is none.
 	Impact string `json:"impact,omitempty"`
@@ -37,10 +37,10 @@ type Headline struct {
 	// Risky is a last resort that destroys data if the operator misjudges the situation. It is empty if there
 	// is none.
 	Risky string `json:"risky,omitempty"`
-	// Remedy has the steps of Action and Risky. Older daemons omit it.
+	// Remedy has the steps of Action and Risky.
 	Remedy reason.Remedy `json:"remedy,omitempty"`
 	// DeadlineMS is set if Act is [ActWait]. It is the time in milliseconds from [Status.AsOf] until picket either takes
-	// its next step or asks for an operator. Older daemons omit it.
+	// its next step or asks for an operator.
 	DeadlineMS int64 `json:"deadline_ms,omitempty"`
 	// Codes lists the reason codes of the [Trouble] and of each [Condition] that the headline covers.
 	Codes []string `json:"codes,omitempty"`

@@ -5,23 +5,6 @@ import (
 	"time"
 )
 
-// HistoryBackend is an optional extension of [Backend]. A server has the corresponding routes only if its backend implements it.
-type HistoryBackend interface {
-	// History returns the availability of each group, as far as this node's events show it.
-	History(ctx context.Context) (History, error)
-	// MaskedConfig is like [Backend.Config], but masks comments and secrets, and adds the list of revisions.
-	MaskedConfig(ctx context.Context, revision uint64) (MaskedConfig, error)
-}
-
-// MaskedConfig is the response of GET /v1/config-masked. It is meant for display, and cannot be applied.
-type MaskedConfig struct {
-	ConfigText
-	// Withheld is true if Source is empty because a secret in it could not be masked.
-	Withheld bool `json:"withheld,omitempty"`
-	// Revisions lists the stored revisions, oldest first.
-	Revisions []ConfigRevision `json:"revisions"`
-}
-
 // History is the response of GET /v1/history.
 type History struct {
 	// AsOf is the end of the last period of each group.

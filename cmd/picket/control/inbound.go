@@ -2,12 +2,6 @@ package control
 
 import "context"
 
-// InboundBackend is implemented by a [Backend] that serves GET /v1/inbound.
-type InboundBackend interface {
-	// Inbound makes the other nodes send test packets to this node. It can take several seconds.
-	Inbound(ctx context.Context) (Inbound, error)
-}
-
 // Inbound is the response of GET /v1/inbound. It shows which packets of the other nodes reach the responding node.
 type Inbound struct {
 	// Ports has an entry for each TCP port and each node that was asked to connect to it.

@@ -3,6 +3,7 @@ package control
 import (
 	"strings"
 	"testing"
+	"unicode"
 )
 
 func lookUpTestUser(uid uint32) string {
@@ -42,7 +43,7 @@ func FuzzInvokers(f *testing.F) {
 	f.Add("1000", "SUDO_UID=1001\x00SUDO_USER=deploy\x00DOAS_USER=x(uid 1)\x00PKEXEC_UID=1002")
 	f.Fuzz(func(t *testing.T, loginUID, environ string) {
 		got := auditName(Peer{Known: true}, parseInvokers(loginUID, environ, lookUpTestUser))
-		if _, uid, _ := strings.Cut(got, "(uid "); uid != "0)" || len(got) > 220 || hasControlChars(got) || strings.Contains(got, ",") {
+		if _, uid, _ := strings.Cut(got, "(uid "); uid != "0)" || len(got) > 220 || strings.ContainsFunc(got, unicode.IsControl) || strings.Contains(got, ",") {
 			t.Errorf("audit name %q", got)
 		}
 	})

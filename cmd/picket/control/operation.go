@@ -2,7 +2,9 @@ package control
 
 import (
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/picket-ha/picket/consensus/reason"
@@ -93,20 +95,10 @@ func (op Operation) Check() *Error {
 		return Usage("a name in the request is too long")
 	case op.For < 0 || op.For > 366*24*time.Hour:
 		return Usage("invalid duration %v: it must be between 0 and 366 days", op.For)
-	case slices.ContainsFunc(names, func(s string) bool { return !utf8.ValidString(s) || hasControlChars(s) }):
+	case slices.ContainsFunc(names, func(s string) bool { return !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) }):
 		return Usage("a value in the request contains control characters")
 	}
 	return nil
-}
-
-// hasControlChars reports whether s contains a C0 or C1 control character, or DEL.
-func hasControlChars(s string) bool {
-	for _, r := range s {
-		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 {
-			return true
-		}
-	}
-	return false
 }
 
 // MaxReason is the maximum length of [Operation.Reason], in bytes.
@@ -174,8 +166,7 @@ type Wait struct {
 	Node string `json:"node,omitempty"`
 	// Reason is the cause of the delay.
 	Reason ReasonText `json:"reason"`
-	// Problem has the causes and the remedy, which match the status if the group is already blocked. Older daemons
-	// omit it.
+	// Problem has the causes and the remedy, which match the status if the group is already blocked.
 	Problem *reason.Problem `json:"problem,omitempty"`
 }
 
@@ -224,3 +215,6 @@ type Finding struct {
 	// Text describes the problem.
 	Text string `json:"text"`
 }
+
+// MaxSubject is the maximum length of a name in a request, in bytes.
+const MaxSubject = 256

@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"net"
-	"net/http"
 	"sync"
 	"testing"
 )
@@ -38,9 +37,7 @@ func (l *pipeListener) dial() net.Conn {
 }
 
 func (l *pipeListener) client() *Client {
-	c := NewClient("pipe")
-	c.http.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) { return l.dial(), nil }
-	return c
+	return NewClient("pipe").WithDialer(func(context.Context) (net.Conn, error) { return l.dial(), nil })
 }
 
 // servePipes serves a backend in memory until the test ends. It treats every client as root.

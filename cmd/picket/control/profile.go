@@ -10,10 +10,6 @@ import (
 	"time"
 )
 
-// MaxProfile is the longest duration of a CPU profile, in seconds. It keeps the response within the time
-// allowed for a request.
-const MaxProfile = 50
-
 // handleProfile serves GET /v1/profile?kind=cpu&seconds=N and GET /v1/profile?kind=heap with a profile of the
 // daemon for "go tool pprof". Only root may request one, because CPU profiling slows the daemon down.
 func (s *Server) handleProfile(w http.ResponseWriter, r *http.Request) {

@@ -37,8 +37,6 @@ const (
 	// MaxBody is the maximum size of a request body, in bytes. It holds the largest cluster configuration even
 	// if JSON escapes every byte.
 	MaxBody = 6*state.MaxConfigSource + 64<<10
-	// MaxSubject is the maximum length of a name in a request, in bytes.
-	MaxSubject = 256
 	// MetricsType is the content type of the metrics. See
 	// https://prometheus.io/docs/instrumenting/exposition_formats/.
 	MetricsType = "text/plain; version=0.0.4; charset=utf-8"
@@ -439,12 +437,7 @@ func (s *Server) writeResult(w http.ResponseWriter, v any, err error) {
 
 // writeError writes an error response. If status is 0, it uses the status of the error's class.
 func (s *Server) writeError(w http.ResponseWriter, status int, e *Error) {
-	s.writeJSON(w, cmp.Or(status, e.httpStatus()), wireError{Error: e})
-}
-
-// wireError is the body of an error response.
-type wireError struct {
-	Error *Error `json:"error"`
+	s.writeJSON(w, cmp.Or(status, e.HTTPStatus()), map[string]*Error{"error": e})
 }
 
 func (s *Server) writeJSON(w http.ResponseWriter, status int, v any) {

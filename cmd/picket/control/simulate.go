@@ -1,6 +1,9 @@
 package control
 
 import (
+	"strings"
+	"unicode"
+
 	"github.com/picket-ha/picket/internal/display"
 )
 
@@ -33,7 +36,7 @@ func (q SimulateQuery) Check() *Error {
 	}
 	seen := map[string]bool{}
 	for _, n := range q.Lose {
-		if n == "" || len(n) > MaxSubject || hasControlChars(n) {
+		if n == "" || len(n) > MaxSubject || strings.ContainsFunc(n, unicode.IsControl) {
 			return Usage("lose contains an invalid node name")
 		}
 		if seen[n] {

@@ -81,11 +81,10 @@ type Status struct {
 	// Troubles has one entry for each root cause that affects services. Outages come first, followed by
 	// services at risk. It is never null.
 	Troubles []Trouble `json:"troubles"`
-	// Headlines summarizes the status for a person, with one entry for each root cause, most severe first.
-	// There is always at least one entry, even in a healthy cluster. Older daemons omit the field.
+	// Headlines summarizes the status for a person, with one entry for each root cause, most severe first. There is
+	// always at least one entry, even in a healthy cluster.
 	Headlines []Headline `json:"headlines,omitempty"`
-	// Brief is a version of Troubles, Conditions and Lately without repetitions, for display. Older daemons may
-	// omit it.
+	// Brief is a version of Troubles, Conditions and Lately without repetitions, for display.
 	Brief *Brief `json:"brief,omitempty"`
 	// Lately lists the incidents of the last 24 hours that have ended, newest first, as far as the responding
 	// node knows them. It is never null.
@@ -151,7 +150,7 @@ type Happening struct {
 	Cause string `json:"cause,omitempty"`
 	// Code is the reason code for Cause.
 	Code string `json:"code,omitempty"`
-	// Signature is an opaque value that is equal for incidents of the same kind with the same cause. Older daemons omit it.
+	// Signature is an opaque value that is equal for incidents of the same kind with the same cause.
 	Signature string `json:"signature,omitempty"`
 	// Count is the number of occurrences.
 	Count int `json:"count"`
@@ -160,7 +159,7 @@ type Happening struct {
 	// MostMS is the corresponding upper bound, for an outage that may have begun before it was detected. It is
 	// -1 if no upper bound is known.
 	MostMS int64 `json:"most_ms,omitempty"`
-	// Last is the duration of the newest outage if Count is above 1. Older versions omit it.
+	// Last is the duration of the newest outage if Count is above 1.
 	Last *Downtime `json:"last,omitempty"`
 	// Planned is true if nothing failed and the group was stopped on request, as in a switchover. DownMS then
 	// counts from the stop.
@@ -246,7 +245,7 @@ type Condition struct {
 	Severity string `json:"severity"`
 	// Since is when the condition began, or the zero time if that is unknown.
 	Since time.Time `json:"since,omitzero"`
-	// Problem is the structured form of Text and Action. Older daemons omit it.
+	// Problem is the structured form of Text and Action.
 	Problem *reason.Problem `json:"problem,omitempty"`
 	// Told is true if one of [Status.Headlines] already covers this entry. It is set only in [Brief].
 	Told bool `json:"told,omitempty"`
@@ -283,7 +282,7 @@ type NodeStatus struct {
 	// SafeToStop is true if the cluster would keep its quorum, its groups and their in-sync replicas if the node
 	// were shut down now. It reserves nothing, so two nodes can be safe to stop although both together are not.
 	SafeToStop bool `json:"safe_to_stop"`
-	// NotSafeToStop is the reason why SafeToStop is false. Older daemons omit both fields.
+	// NotSafeToStop is the reason why SafeToStop is false.
 	NotSafeToStop *ReasonText `json:"not_safe_to_stop,omitempty"`
 	// Drained is true if the node holds the drain lock, its drain has been completed, and it runs no groups.
 	Drained bool `json:"drained"`
@@ -419,8 +418,8 @@ type GroupStatus struct {
 	Epoch uint64 `json:"epoch"`
 	// Reason explains the group's state and location.
 	Reason ReasonText `json:"reason"`
-	// Pending is a change that the cluster has accepted and that State does not show yet, such as a restart that
-	// the active node has not begun. It is nil if there is none. Older daemons omit Pending and MoveTo.
+	// Pending is a change that the cluster has accepted and that State does not show yet, such as a restart that the
+	// active node has not begun. It is nil if there is none.
 	Pending *ReasonText `json:"pending,omitempty"`
 	// TimeoutInMS is the time until the start or stop that the group is waiting for times out, in milliseconds. It is omitted
 	// if that is unknown.
@@ -532,7 +531,7 @@ type ReasonText struct {
 	Text string `json:"text"`
 	// Action suggests what the operator can do, if anything.
 	Action string `json:"action,omitempty"`
-	// Risky is the part of Action that can destroy data. Older daemons omit it.
+	// Risky is the part of Action that can destroy data.
 	Risky string `json:"risky,omitempty"`
 }
 
@@ -574,7 +573,7 @@ type Explanation struct {
 	Code string `json:"code"`
 	// Action suggests what the operator can do. It is empty if nothing is needed.
 	Action string `json:"action"`
-	// Remedy has the steps of Action. Older daemons omit it.
+	// Remedy has the steps of Action.
 	Remedy reason.Remedy `json:"remedy,omitempty"`
 	// Lines has one line for each node if the subject is a group, and one line for each group or fact if the
 	// subject is a node. It is never null.
@@ -584,11 +583,11 @@ type Explanation struct {
 	Parts []WhyLine `json:"parts,omitempty"`
 	// Copies lists the replicas of the group, or the replicas on the node.
 	Copies []CopyStatus `json:"copies,omitempty"`
-	// FailedActions lists the group's recent failures on the reachable nodes, newest first. Older daemons omit it.
+	// FailedActions lists the group's recent failures on the reachable nodes, newest first.
 	FailedActions []FailedAction `json:"failed_actions,omitempty"`
 	// Trouble is the group's entry in [Status.Troubles], or nil if it has none.
 	Trouble *Trouble `json:"trouble,omitempty"`
-	// Service is the group's [GroupStatus.Service], and Headline is its most urgent problem. Older daemons omit both.
+	// Service is the group's [GroupStatus.Service], and Headline is its most urgent problem.
 	Service  Service   `json:"service,omitzero"`
 	Headline *Headline `json:"headline,omitempty"`
 	// AsOf, Source and AgeMS have the same meaning as in [Status].
@@ -634,8 +633,7 @@ type Trouble struct {
 	Action string `json:"action"`
 	// Code is the reason code of the cause.
 	Code string `json:"code"`
-	// Impact is the part of Text that completes "the groups are", without a duration. An older leader omits
-	// Impact, Cause, Summary and Node.
+	// Impact is the part of Text that completes "the groups are", without a duration.
 	Impact string `json:"impact,omitempty"`
 	// Cause is the part of Text that explains the problem.
 	Cause string `json:"cause,omitempty"`
@@ -653,7 +651,7 @@ type Trouble struct {
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Reachable is true if Unconfirmed is, and the client check still succeeds.
 	Reachable bool `json:"reachable,omitempty"`
-	// Problem is the structured form of Cause and Action. An older leader omits it.
+	// Problem is the structured form of Cause and Action.
 	Problem *reason.Problem `json:"problem,omitempty"`
 }
 

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Without cgo, os/user reads only /etc/passwd and /etc/group, so it does not find the users and groups of a
@@ -29,7 +30,7 @@ func lookUpUserName(uid uint32) string {
 	if u, err := user.LookupId(id); err == nil {
 		return u.Username
 	}
-	if f := getent("passwd", id); len(f) > 2 && f[2] == id && !hasControlChars(f[0]) {
+	if f := getent("passwd", id); len(f) > 2 && f[2] == id && !strings.ContainsFunc(f[0], unicode.IsControl) {
 		return f[0]
 	}
 	return ""

@@ -89,13 +89,18 @@ func (w *connectivityTracker) updateCarrier(e linkmon.Event) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	up, known := w.hasCarrier[e.Interface]
-	if delete(w.absent, e.Interface); !e.Present && slices.Contains(w.groupCreated, e.Interface) {
+	switch {
+	case e.Present:
+		delete(w.absent, e.Interface)
+	case slices.Contains(w.groupCreated, e.Interface): // It is expected to be missing until its group starts.
+		delete(w.absent, e.Interface)
 		delete(w.hasCarrier, e.Interface)
 		known = false
-	} else if !e.Present {
+	default:
 		w.absent[e.Interface] = true
 	}
-	if w.adminDown = slices.DeleteFunc(w.adminDown, func(nic string) bool { return nic == e.Interface }); e.Present && !e.Up && !e.Carrier {
+	w.adminDown = slices.DeleteFunc(w.adminDown, func(nic string) bool { return nic == e.Interface })
+	if e.Present && !e.Up && !e.Carrier {
 		w.adminDown = append(w.adminDown, e.Interface)
 	}
 	if e.Present || known { // The carrier of a NIC that has never existed is unknown.

@@ -32,7 +32,7 @@ func (s confinedService) Confine(context.Context) (string, error) { return s.dir
 func (s confinedService) Escape(context.Context) (string, error)  { return s.escape, s.searchErr }
 func (s confinedService) Monitor(context.Context) error           { return errors.New("no answer") }
 
-var confinedConfig = state.ResourceConfig{ID: `script:/etc/init.d/web "a b"`, Twice: true, NetworkLife: 3 * time.Second}
+var confinedConfig = state.ResourceConfig{ID: `script:/etc/init.d/web "a b"`, MayRunTwice: true, NetworkLife: 3 * time.Second}
 
 // startConfined returns the deadlines of a daemon that has started the service with the given time left.
 func startConfined(t *testing.T, stateDir string, s confinedService, left time.Duration) *ServiceDeadlines {

@@ -86,7 +86,7 @@ func (a *CAManager) awaitRotation(ctx context.Context, ca state.Authority) (upda
 			}
 		}
 		slices.Sort(updated)
-		if len(updated) > len(up) && !s.Keys.Due && !s.Keys.Rotating() || time.Now().After(deadline) {
+		if len(updated) > len(up) && !s.Keys.IsRotationDue && !s.Keys.Rotating() || time.Now().After(deadline) {
 			return updated, pending
 		}
 		if !bounded.Sleep(ctx, rotationPollInterval) {
@@ -106,7 +106,7 @@ func describeCARotation(s state.State, updated, pending []ids.Node) string {
 		lines = append(lines, "not yet installed on "+strings.Join(ids.Strings(pending), ", ")+
 			": each node receives the new CA when it reconnects; if you do not trust one of them, remove it and rerun this command")
 	}
-	if s.Keys.Due || s.Keys.Rotating() {
+	if s.Keys.IsRotationDue || s.Keys.Rotating() {
 		lines = append(lines, "all join tokens were revoked; web UI logins end when the automatic rotation of the heartbeat key finishes (see picket status)")
 	} else {
 		lines = append(lines, "the heartbeat key was rotated, and all join tokens and web UI logins were revoked")

@@ -300,7 +300,7 @@ type joinRequest struct {
 	Subnets []netip.Prefix `json:"subnets,omitempty"`
 	// EchoNonce is set if the sender answers echo requests with this nonce on its links.
 	EchoNonce wire.EchoNonce `json:"echo_nonce,omitzero"`
-	// Format is the newest log format that the sender supports. Versions before format 8 send 0.
+	// Format is the newest log format that the sender supports.
 	Format int `json:"format,omitempty"`
 	// Ask is queryMembership if an existing node wants to know whether it still belongs to the cluster. Cert is
 	// then that node's certificate.

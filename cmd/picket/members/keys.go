@@ -110,7 +110,7 @@ func (ks *KeyManager) unsealRing(r state.KeyRing, current pki.Ring) (pki.Ring, e
 		if secret == nil {
 			return out, fmt.Errorf("heartbeat key %d is missing on this node: %s", k.ID, ks.Paths.RejoinInstructions(string(ks.Self())))
 		}
-		if key := (pki.RingKey{ID: k.ID, Secret: secret}); k.ID == r.Use {
+		if key := (pki.RingKey{ID: k.ID, Secret: secret}); k.ID == r.SealingID {
 			out.Keys = slices.Insert(out.Keys, 0, key)
 		} else {
 			out.Keys = append(out.Keys, key)
@@ -209,7 +209,7 @@ func (ks *KeyManager) Rotate(ctx context.Context, operator string) (control.Answ
 	timeout := time.After(rotateCommandWait)
 	for {
 		s := ks.State()
-		if s.Keys.Use >= id && !s.Keys.Rotating() {
+		if s.Keys.SealingID >= id && !s.Keys.Rotating() {
 			return control.Answer{
 				Index: s.Keys.Changed,
 				Text:  fmt.Sprintf("heartbeat key %d is in use on all nodes, and the old key has been removed", id),
@@ -239,7 +239,7 @@ func (ks *KeyManager) Run(ctx context.Context, queryHeldKeys func(context.Contex
 			lastFetch = time.Now()
 		}
 		s := ks.State()
-		if !ks.Leads() || (!s.Keys.Rotating() && !s.Keys.Due) {
+		if !ks.Leads() || (!s.Keys.Rotating() && !s.Keys.IsRotationDue) {
 			ks.setProgress(rotationProgress{})
 			return keyRequestInterval
 		}
@@ -263,7 +263,7 @@ func (ks *KeyManager) advanceRotation(ctx context.Context, s state.State, queryH
 		return err
 	}
 	cmd := state.KeyRotate{Step: state.KeyUse, ID: s.Keys.NewestKeyID()}
-	if s.Keys.Use == cmd.ID {
+	if s.Keys.SealingID == cmd.ID {
 		cmd.Step = state.KeyDrop
 	}
 	r := ks.currentProgress()

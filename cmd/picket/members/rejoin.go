@@ -103,6 +103,19 @@ func (adm *Admission) awaitRemoved(ctx context.Context, name ids.Node) error {
 	}
 }
 
+// The refusals of a machine that joins under the name of an existing node, which is their first argument.
+const (
+	mayBeSameMachine = "%s is already a node of this cluster and appears to be running: %s; if it is this machine and its daemon " +
+		"has just stopped, try again in %v; otherwise choose a different --name"
+	isOtherMachine    = "%s is already a node of this cluster and is running: %s; choose a different --name"
+	hasOtherAddresses = "%[1]s is already a node of this cluster, at %[2]s, and is down: to replace it with this machine, either use " +
+		"one of those addresses, or first remove %[1]s from the cluster configuration and run 'picket node remove %[1]s'; " +
+		"otherwise choose a different --name"
+	hasOtherRole      = "%[1]s is a %[2]s of this cluster: to replace it, join with --role %[2]s"
+	mayStillRunGroups = "%[1]s may still be running groups, because its previous system is not confirmed down (see picket status): " +
+		"power off this machine, run 'picket fence confirm %[1]s' on another node, then power it on and join again"
+)
+
 // checkReplaceable returns an error if the machine that requests admission a may not replace the node old.
 func (adm *Admission) checkReplaceable(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
 	name := string(old.Name)
@@ -113,23 +126,22 @@ func (adm *Admission) checkReplaceable(ctx context.Context, s state.State, old *
 	case err != nil:
 		return temporaryError{err}
 	case sign != "" && sharesAddr:
-		return temporaryError{fmt.Errorf("%s is already a node of this cluster and appears to be running: %s; if it is this machine and its daemon has just stopped, try again in %v; otherwise choose a different --name", name, sign, 2*adm.Timing(s).Dead)}
+		return temporaryError{fmt.Errorf(mayBeSameMachine, name, sign, 2*adm.Timing(s).Dead)}
 	case sign != "":
-		return fmt.Errorf("%s is already a node of this cluster and is running: %s; choose a different --name", name, sign)
+		return fmt.Errorf(isOtherMachine, name, sign)
 	case !sharesAddr:
 		var oldAddrs []string
 		for _, l := range old.Links {
 			oldAddrs = append(oldAddrs, l.Addr)
 		}
-		return fmt.Errorf("%s is already a node of this cluster, at %s, and is down: to replace it with this machine, either use one of those addresses, or first remove %s from the cluster configuration and run 'picket node remove %s'; otherwise choose a different --name",
-			name, strings.Join(oldAddrs, ", "), name, name)
+		return fmt.Errorf(hasOtherAddresses, name, strings.Join(oldAddrs, ", "))
 	}
 	if old.Role != a.Role {
-		return fmt.Errorf("%s is a %s of this cluster: to replace it, join with --role %s", name, old.Role, old.Role)
+		return fmt.Errorf(hasOtherRole, name, old.Role)
 	}
-	if owned := s.OwningBoots(old.Name); len(owned) > 0 ||
-		slices.ContainsFunc(s.Fences, func(f state.Fence) bool { return f.IsOpen() && f.Target.Node == old.Name }) {
-		return temporaryError{fmt.Errorf("%s may still be running groups, because its previous system is not confirmed down (see picket status): power off this machine, run 'picket fence confirm %s' on another node, then power it on and join again", name, name)}
+	isBeingFenced := slices.ContainsFunc(s.Fences, func(f state.Fence) bool { return f.IsOpen() && f.Target.Node == old.Name })
+	if len(s.OwningBoots(old.Name)) > 0 || isBeingFenced {
+		return temporaryError{fmt.Errorf(mayStillRunGroups, name)}
 	}
 	// Apply both commands to a copy of the state first, so that nothing is proposed that the state machine
 	// would refuse, and an invalid token cannot remove a node.

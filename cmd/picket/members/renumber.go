@@ -26,7 +26,6 @@ func (l *Locator) recordAddressSwaps(ctx context.Context) {
 	actual[l.Self()] = LinkAddrs(l.Conf.Links)
 	s := l.State()
 	cmd := state.Renumber{Nodes: nodesWithSwappedAddresses(s, actual)}
-	// Before format 9 the state machine refuses the command, and the nodes keep using the announced addresses.
 	if _, r := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
 		return
 	}

@@ -203,11 +203,6 @@ func (n *Node) createReplicaManager() {
 	}, n.handlers)
 }
 
-// replicaProgress queries the nodes for the progress of their replicas, which the Raft log does not record.
-func (n *Node) replicaProgress(ctx context.Context) status.ReplicaProgressByNode {
-	return n.resourceReplicas.CollectProgress(ctx)
-}
-
 // heartbeatAge returns the time since this process last received a heartbeat from the named node, or a negative
 // duration if it has received none.
 func (n *Node) heartbeatAge(ctx context.Context, name ids.Node) (time.Duration, error) {

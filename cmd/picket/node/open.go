@@ -3,19 +3,12 @@ package node
 import (
 	"context"
 	"log/slog"
-	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/alerts"
-	"github.com/picket-ha/picket/cmd/picket/alerts/send"
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/internal/finalize"
-	"github.com/picket-ha/picket/cmd/picket/internal/inbound"
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/cmd/picket/operate"
@@ -28,9 +21,6 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/udp"
-	"github.com/picket-ha/picket/resources/ip"
-	"github.com/picket-ha/picket/resources/kinds"
-	"github.com/picket-ha/picket/resources/reservation"
 )
 
 // openMesh creates the mesh of connections to the other nodes. The mesh does not listen yet.
@@ -255,141 +245,6 @@ func (n *Node) openHeartbeats() error {
 		Silent:      n.unreachablePeers,
 		Changed:     func() { cluster.Wake(n.stateChanged) },
 	}, n.handlers)
-	return nil
-}
-
-// createStatusComponents creates the components that report the state of this node and the cluster to users.
-func (n *Node) createStatusComponents() error {
-	n.conditions = &status.Conditions{}
-	n.finalizer = &finalize.Timer{
-		Cluster: n.cluster,
-		File:    filepath.Join(n.opt.StateDir, "upgrade.json"),
-		Now:     n.opt.Now,
-		Log:     n.log,
-		DueOn:   func(name ids.Node) time.Time { return n.reports.FinalizeDueOn(name) },
-	}
-	n.reports = status.NewReports(status.ReportsOptions{
-		FinalizeDue: n.finalizer.Due,
-		Cluster:     n.cluster,
-		Log:         n.log,
-		Conditions:  n.conditions,
-		Ring:        n.trust.Keys.Ring,
-		NICs:        n.links.NICs(),
-		Drilled:     n.watchdogGuard.LastDrillTime,
-		Monitored:   func() bool { return n.conf.Metrics.IsValid() || n.meters.HasReader() },
-		Ways:        n.mesh.Ways,
-		Skewed:      members.ClockSkewConditions,
-		Now:         n.opt.Now,
-	}, n.handlers)
-	n.observer = &status.Observer{
-		Driver:  n.driver,
-		Reports: n.reports,
-		ShutOut: func() []plan.Condition { return n.peerStores.Conditions(n.self) },
-	}
-	n.leaderless = status.NewLeaderless(status.LeaderlessOptions{
-		Cluster:    n.cluster,
-		Raft:       n.raft,
-		Mesh:       n.mesh,
-		Port:       n.conf.Port,
-		View:       n.observer.View,
-		Voters:     n.trust.Votes.OtherVoters,
-		Silent:     n.unreachablePeers,
-		Fails:      n.reports.FailedStarts.StartError,
-		SetBack:    func() bool { return len(n.trust.Votes.Conditions()) > 0 },
-		Tell:       n.report,
-		IsRejected: inbound.IsRejected,
-
-		FenceReadings: n.fences.LatestReadings,
-		IsRenumbered: func() bool {
-			s := n.lastKnown.State()
-			self := s.Node(n.self)
-			return self != nil && !slices.Equal(self.Links, members.LinkAddrs(n.conf.Links))
-		},
-	}, n.handlers)
-	host, err := os.Hostname()
-	if err != nil {
-		host = string(n.self)
-	}
-	sender := send.Sender{Host: host, Canonical: net.DefaultResolver.LookupCNAME, Page: n.conf.WebURL(), Run: n.runProgram, Now: time.Now}
-	n.examiner = operate.NewExaminer(operate.ExaminerOptions{
-		Cluster:      n.cluster,
-		Resources:    n.inspector,
-		Probe:        n.inspector.Probe,
-		ProbeService: n.inspector.ProbeService,
-		Replica:      n.inspector.Replica,
-		TryDisk: func(ctx context.Context, path string, step reservation.TrialStep) (reservation.Observation, error) {
-			return kinds.TryDisk(ctx, path, step, reservation.KeyFileIn(n.opt.StateDir))
-		},
-		ObserveDisks: func(ctx context.Context, device string) ([]reservation.Observation, error) {
-			return kinds.ObserveDisks(ctx, device, reservation.KeyFileIn(n.opt.StateDir))
-		},
-		Deadline:     n.inspector.CheckServiceDeadline,
-		Alerts:       sender.CheckTargets,
-		Watchdog:     n.watchdogGuard.CheckUsable,
-		Attachment:   ip.AttachmentOf,
-		FindNeighbor: ip.FindNeighbor,
-		Shadow:       n.ca.Shadow,
-		Look:         n.observer.View,
-		Post:         n.driver.Post,
-		Log:          n.log,
-	}, n.handlers)
-	n.status = status.New(status.Options{
-		Past:        n.lastKnown,
-		Name:        n.conf.Cluster,
-		ID:          n.conf.ClusterID,
-		Version:     Version,
-		Shadow:      n.ca.Shadow,
-		Began:       n.startedAt,
-		FinalizeDue: n.finalizer.DueInCluster,
-		Observer:    n.observer,
-		Ways:        n.mesh.Ways,
-		Raft:        n.raft,
-		Timing:      n.timing,
-		Silent:      n.unreachablePeers,
-		Conditions:  n.conditions,
-		Keys:        n.trust.Keys.Conditions,
-		Drilled:     n.watchdogGuard.LastDrillTime,
-		Agents:      n.inspector.Containment,
-		Reports:     n.reports,
-		Leaderless:  n.leaderless,
-		Log:         n.events,
-		Looks:       n.replicaProgress,
-
-		FailedActions: n.failedActions.List,
-		Defects:       n.defects,
-	}, n.handlers)
-	n.alerts = alerts.New(alerts.Options{
-		Cluster:      n.cluster,
-		Log:          n.log,
-		ID:           n.conf.ClusterID,
-		Look:         n.observer.View,
-		Render:       n.status.Render,
-		Returns:      n.status.Recoveries,
-		Known:        n.lastKnown.State,
-		LeaderStatus: n.status.Status,
-		RaftTerm:     n.raft.Term,
-		Events:       n.events.All,
-		Repairs:      n.repairs.Warnings,
-		Event:        func(e control.Event) { n.events.Append(e) },
-		Clock:        BootClock,
-		Sender:       sender,
-		Defects:      n.defects,
-	}, n.handlers)
-	n.meters.RegisterSource(status.MetricsSource{
-		Context:  n.lifecycle.Context,
-		Look:     n.observer.View,
-		Render:   n.status.Render,
-		Lately:   n.status.RecentIncidents,
-		Looks:    n.replicaProgress,
-		UDP:      n.udp,
-		Raft:     n.raft,
-		RaftDir:  n.raftDir(),
-		Lost:     n.driver.DroppedEventCount,
-		Watchdog: n.localWatchdog,
-	})
-	if n.ca.Shadow {
-		return n.openShadowComparison()
-	}
 	return nil
 }
 

@@ -72,7 +72,7 @@ func (m *testMachine) setupFlags() string {
 // because the cluster writes entries of its own.
 func (tc *testCluster) recordedCommands() string {
 	s := tc.waitForLeader().runningNode().replica.State()
-	return fmt.Sprint(s.Revision, s.Done, len(s.Tokens))
+	return fmt.Sprint(s.Revision, s.AppliedCommands, len(s.Tokens))
 }
 
 // TestRepeatedCommands runs each state-setting command twice, first on a follower and then on the leader. The

@@ -72,7 +72,7 @@ func (n *Node) backend() backend {
 		UDP:            n.udp,
 		Reports:        n.reports,
 		Log:            n.log,
-		Look:           n.observer.View,
+		Observer:       n.observer,
 		Realtime:       n.realtimeStatus,
 		Watchdog:       n.localWatchdog,
 		HealthEndpoint: n.localHealthEndpoint,

@@ -35,22 +35,6 @@ var (
 	applyCheck = Verb{Kind: ApplyCheck, Object: "text", Run: runApply}
 )
 
-// Examination holds the results of examining the nodes on which applying a cluster configuration depends.
-type Examination struct {
-	// Cannot lists the resources that a node certainly cannot start.
-	Cannot []plan.StartBlocker
-	// Watchdogs records whether each node has the watchdog that the configuration assigns to it. Nodes that
-	// could not tell are omitted.
-	Watchdogs map[ids.Node]bool
-	// Running maps each group that is already running, although the cluster has not started it, to its node.
-	Running map[ids.Group]ids.Node
-	// Adopted maps each resource that is already running, although the cluster has not started it, to its node.
-	// Unlike Running, it covers the resources that are added to a running group.
-	Adopted map[ids.Resource]ids.Node
-	// Restarts describes, for each group, the restart that its database needs for a new virtual IP.
-	Restarts map[ids.Group]string
-}
-
 // runApply validates the cluster configuration in op.Text, examines the nodes and forecasts the effects. Unless
 // op is a dry run, it then commits the configuration as a new revision.
 func runApply(ctx context.Context, r *Operations, op control.Operation) (answer control.Answer, err error) {
@@ -97,8 +81,9 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 		base = s.Revision
 	}
 	a := control.Answer{Warnings: c.Warnings, Revision: s.Revision}
+	op.DryRun = op.DryRun || op.Kind == ApplyCheck
 	exam, err := r.Examine(ctx, &c, s, op, &a)
-	a.Changes = append(withRestarts(s.DescribeChanges(&c.Config), exam.Restarts), describeReplicaChanges(&s, &c.Config)...)
+	a.Changes = append(WithRestarts(s.DescribeChanges(&c.Config), exam.Restarts), describeReplicaChanges(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, minStandbysWarnings(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, droppedReplicaWarnings(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, slowerTimingWarnings(&s, c.Config.Timing)...)
@@ -120,11 +105,11 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 	if err := r.forecastApply(ctx, s, set, exam, op.Force, &a); err != nil {
 		return a, err
 	}
-	a.Steps = withRestartSteps(a.Steps, exam.Restarts)
+	a.Steps = WithRestartSteps(a.Steps, exam.Restarts)
 	if err := r.refuseLossySwitchover(ctx, op, set); err != nil {
 		return a, err
 	}
-	if op.Kind == ApplyCheck || op.DryRun {
+	if op.DryRun {
 		a.Changed, a.Text = true, "the file is valid; nothing was changed"
 		return a, nil
 	}

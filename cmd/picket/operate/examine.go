@@ -17,6 +17,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
@@ -60,9 +61,8 @@ type ExaminerOptions struct {
 	FindNeighbor func(ctx context.Context, iface string, addr netip.Addr) (mac string, err error)
 	// Shadow is true in shadow mode, where another cluster manager runs the services and their location does
 	// not matter.
-	Shadow bool
-	// Look returns this node's current view of the cluster.
-	Look func(context.Context) (core.View, error)
+	Shadow   bool
+	Observer cluster.Observer
 	// Post sends an event to the consensus core.
 	Post func(core.Event)
 	Log  *slog.Logger
@@ -180,7 +180,7 @@ func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[i
 	defer cancel()
 	out := examineResults{map[ids.Node]examineResponse{}, map[ids.Node]string{}}
 	states := map[ids.Node]string{}
-	if v, err := r.Look(ctx); err == nil {
+	if v, err := r.Observer.View(ctx); err == nil {
 		for _, x := range v.Plan.Nodes {
 			states[x.Name] = x.State
 		}
@@ -254,7 +254,7 @@ func describeCallError(err error) string {
 // configuration with a group that none of its nodes can run, that is already running where the cluster must not
 // run it, or whose virtual IP cannot be announced on all of its nodes.
 func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state.State, op control.Operation, a *control.Answer) (Examination, error) {
-	dry := op.Kind == ApplyCheck || op.DryRun
+	dry := op.DryRun
 	requests := buildExamineRequests(c.Config, s.Config, s.Nodes, dry)
 	var unstarted map[ids.Group][]state.ResourceConfig
 	if !r.Shadow {
@@ -296,4 +296,20 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	}
 	adopted := results.findAdoptedResources(&c.Config, unstarted)
 	return Examination{Cannot: v.blockers, Watchdogs: results.watchdogAvailability(), Running: running, Adopted: adopted, Restarts: restarts}, nil
+}
+
+// Examination holds the results of examining the nodes on which applying a cluster configuration depends.
+type Examination struct {
+	// Cannot lists the resources that a node certainly cannot start.
+	Cannot []plan.StartBlocker
+	// Watchdogs records whether each node has the watchdog that the configuration assigns to it. Nodes that
+	// could not tell are omitted.
+	Watchdogs map[ids.Node]bool
+	// Running maps each group that is already running, although the cluster has not started it, to its node.
+	Running map[ids.Group]ids.Node
+	// Adopted maps each resource that is already running, although the cluster has not started it, to its node.
+	// Unlike Running, it covers the resources that are added to a running group.
+	Adopted map[ids.Resource]ids.Node
+	// Restarts describes, for each group, the restart that its database needs for a new virtual IP.
+	Restarts map[ids.Group]string
 }

@@ -49,7 +49,7 @@ func TestApplyProbesChecks(t *testing.T) {
 			Cluster:   &clustertest.Cluster{Name: "node1"},
 			Resources: fakeInspector{},
 			Probe:     func(context.Context, state.ResourceConfig) string { return "PROBE-FAILED" },
-			Look:      func(context.Context) (core.View, error) { return core.View{}, nil },
+			Observer:  clustertest.ObserverFunc(func(context.Context) (core.View, error) { return core.View{}, nil }),
 			Log:       slog.New(slog.DiscardHandler),
 		}, cluster.CallMux{})
 		var a control.Answer
@@ -108,7 +108,7 @@ func TestApplyProbesClientCheck(t *testing.T) {
 			Cluster:      &clustertest.Cluster{Name: "node1"},
 			Resources:    fakeInspector{},
 			ProbeService: func(context.Context, core.ProbeService) core.ServiceProbed { return x.result },
-			Look:         func(context.Context) (core.View, error) { return core.View{}, nil },
+			Observer:     clustertest.ObserverFunc(func(context.Context) (core.View, error) { return core.View{}, nil }),
 			Log:          slog.New(slog.DiscardHandler),
 		}, cluster.CallMux{})
 		var a control.Answer

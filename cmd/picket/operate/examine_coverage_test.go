@@ -35,7 +35,7 @@ func TestNodeWithoutCgroups(t *testing.T) {
 			Resources: fakeInspector{},
 			Deadline:  func(state.ResourceConfig) error { return errors.New("this machine uses cgroup v1") },
 			Log:       slog.New(slog.DiscardHandler),
-			Look:      func(context.Context) (core.View, error) { return core.View{}, nil },
+			Observer:  clustertest.ObserverFunc(func(context.Context) (core.View, error) { return core.View{}, nil }),
 		}, cluster.CallMux{})
 		s := state.State{Format: state.Format, Nodes: []state.Node{{Name: "node1", Role: state.Member}}}
 		var a control.Answer

@@ -52,9 +52,9 @@ func newDiskCluster(t *testing.T, proof, resource string) *diskCluster {
 			c.tests++
 			return c.seen, c.err
 		},
-		Look: func(context.Context) (core.View, error) { return core.View{}, nil },
-		Post: func(core.Event) {},
-		Log:  slog.New(slog.DiscardHandler),
+		Observer: clustertest.ObserverFunc(func(context.Context) (core.View, error) { return core.View{}, nil }),
+		Post:     func(core.Event) {},
+		Log:      slog.New(slog.DiscardHandler),
 	}, cluster.CallMux{})
 	c.setOwner("node2", state.PhaseStarted)
 	return c

@@ -46,7 +46,7 @@ func TestInspectionForFailback(t *testing.T) {
 		options := ExaminerOptions{
 			Cluster:   &clustertest.Cluster{Name: "node1"},
 			Resources: lateDiskInspector{appearsAt: time.Now().Add(15 * time.Second)},
-			Look:      func(context.Context) (core.View, error) { return core.View{}, nil },
+			Observer:  clustertest.ObserverFunc(func(context.Context) (core.View, error) { return core.View{}, nil }),
 			Log:       slog.New(slog.DiscardHandler),
 			Post: func(e core.Event) {
 				mu.Lock()

@@ -96,8 +96,8 @@ func (e examineResults) reportListeners(c *state.Config, s *state.State, v *exam
 	return restarts
 }
 
-// withRestarts adds the restarts of databases to the description of a new configuration, which cannot foresee them.
-func withRestarts(changes []string, restarts map[ids.Group]string) []string {
+// WithRestarts adds the restarts of databases to the description of a new configuration, which cannot foresee them.
+func WithRestarts(changes []string, restarts map[ids.Group]string) []string {
 	for _, g := range slices.Sorted(maps.Keys(restarts)) {
 		for i, line := range changes {
 			if rest, ok := strings.CutPrefix(line, fmt.Sprintf("group %s keeps running: ", g)); ok {
@@ -109,8 +109,8 @@ func withRestarts(changes []string, restarts map[ids.Group]string) []string {
 	return changes
 }
 
-// withRestartSteps adds the restarts of databases to the steps of a forecast, which cannot foresee them either.
-func withRestartSteps(steps []control.Step, restarts map[ids.Group]string) []control.Step {
+// WithRestartSteps adds the restarts of databases to the steps of a forecast, which cannot foresee them either.
+func WithRestartSteps(steps []control.Step, restarts map[ids.Group]string) []control.Step {
 	for _, g := range slices.Sorted(maps.Keys(restarts)) {
 		steps = append(steps, control.Step{Kind: plan.StepChange, Group: string(g), Text: restarts[g]})
 	}

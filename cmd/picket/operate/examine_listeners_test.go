@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/status"
+	"github.com/picket-ha/picket/cmd/picket/status/statustest"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
@@ -36,13 +37,13 @@ func TestListenChecks(t *testing.T) {
 		"only a colocated group":         {groups: bare + app, asked: "[10.2.0.9/24]", restarts: true},
 		"only a colocated group, closed": {groups: bare + app, asked: "[10.2.0.9/24]", closed: true, warns: true},
 	} {
-		w := groupState{groups: db}.newWorld()
-		next, err := config.ParseCluster("cluster.yaml", []byte(clusterText(c.groups)))
-		if err != nil || w.setupErr != nil {
-			t.Fatal(name, err, w.setupErr)
-		}
+		s := statustest.NewScene(t, parseGroups(t, db)...)
+		s.ReportReplica("postgresql:15/main", state.Copy{Node: "node1", Is: state.CopyReady, Origin: "a", Primary: true})
+		s.ReportReplica("postgresql:15/main", state.Copy{Node: "node2", Is: state.CopyBusy, Why: "it is being copied"}).GrantAndStart("web", "node1")
+		next := s.State.Config
+		next.Groups = parseGroups(t, c.groups)
 		requests, results, asked := map[ids.Node]examineRequest{}, examineResults{responses: map[ids.Node]examineResponse{}}, ""
-		addListenChecks(requests, &next.Config, &w.state.Config)
+		addListenChecks(requests, &next, &s.State.Config)
 		for n, q := range requests {
 			check := q.Listeners[0]
 			f := postgresql.ListenForecast{Unbound: []netip.Addr{check.VirtualIPs[0].Addr()}}
@@ -55,10 +56,10 @@ func TestListenChecks(t *testing.T) {
 			results.responses[n] = examineResponse{Listeners: map[ids.Resource]postgresql.ListenForecast{check.Resource.ID: f}}
 		}
 		var v examineReport
-		restarts := results.reportListeners(&next.Config, &w.state, &v)
-		changes := withRestarts(w.state.DescribeChanges(&next.Config), restarts)
-		forecast, _ := plan.SimulateEntry(w.state, w.facts(), state.Entry{Cmd: state.ConfigSet{Base: w.state.Revision, Config: next.Config}}, plan.Assumptions{})
-		steps := fmt.Sprint(withRestartSteps(status.ForecastSteps(forecast), restarts))
+		restarts := results.reportListeners(&next, &s.State, &v)
+		changes := WithRestarts(s.State.DescribeChanges(&next), restarts)
+		forecast, _ := plan.SimulateEntry(s.State, s.Facts, state.Entry{Cmd: state.ConfigSet{Base: s.State.Revision, Config: next}}, plan.Assumptions{})
+		steps := fmt.Sprint(WithRestartSteps(status.ForecastSteps(forecast), restarts))
 		if strings.Contains(steps, "postgresql:15/main restarts") != c.restarts || c.restarts && strings.Contains(steps, "keeps running") {
 			t.Errorf("%s: the steps are %s", name, steps)
 		}
@@ -70,4 +71,12 @@ func TestListenChecks(t *testing.T) {
 			t.Errorf("%s: asked about %q, reports %+v, changes %q", name, asked, v, changes)
 		}
 	}
+}
+
+func parseGroups(t *testing.T, groups string) []state.GroupConfig {
+	c, err := config.ParseCluster("cluster.yaml", []byte("cluster: prod\nnodes: [node1, node2]\ngroups:\n"+groups))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c.Config.Groups
 }

@@ -35,7 +35,7 @@ func TestFindStartBlockers(t *testing.T) {
 		return ExaminerOptions{
 			Cluster:   &clustertest.Cluster{Name: name},
 			Resources: fakeInspector{webIP},
-			Look:      view,
+			Observer:  clustertest.ObserverFunc(view),
 			Post:      func(e core.Event) { known[name] = e.(core.StartBlockers) },
 			Log:       slog.New(slog.DiscardHandler),
 		}

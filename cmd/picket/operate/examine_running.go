@@ -2,6 +2,7 @@ package operate
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -234,4 +235,16 @@ func (e examineResults) noteUnknownRunState(c config.Cluster, gc state.GroupConf
 			v.notes = append(v.notes, d.OneLine())
 		}
 	}
+}
+
+// FindRunning asks each node which of the given resources are running on it.
+func (r *Examiner) FindRunning(ctx context.Context, asked map[ids.Node][]state.ResourceConfig) map[ids.Node]map[ids.Resource]bool {
+	requests, running := map[ids.Node]examineRequest{}, map[ids.Node]map[ids.Resource]bool{}
+	for n, list := range asked {
+		requests[n] = examineRequest{Running: list[:min(len(list), maxExaminedResources)]}
+	}
+	for n, response := range r.queryNodes(ctx, r.State(), requests).responses {
+		running[n] = response.Running
+	}
+	return running
 }

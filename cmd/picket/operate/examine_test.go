@@ -332,7 +332,7 @@ func TestExamineConfig(t *testing.T) {
 		return NewExaminer(ExaminerOptions{
 			Cluster:   &clustertest.Cluster{Name: name, Answer: answer},
 			Resources: inspector,
-			Look:      view,
+			Observer:  clustertest.ObserverFunc(view),
 			Log:       slog.New(slog.DiscardHandler),
 		}, calls), calls
 	}
@@ -386,7 +386,7 @@ func TestIdentityConflictRefusesApply(t *testing.T) {
 		},
 		Resources: fakeInspector{},
 		Log:       slog.New(slog.DiscardHandler),
-		Look:      func(context.Context) (core.View, error) { return core.View{}, nil },
+		Observer:  clustertest.ObserverFunc(func(context.Context) (core.View, error) { return core.View{}, nil }),
 	}
 	r := NewExaminer(host, calls)
 	var a control.Answer

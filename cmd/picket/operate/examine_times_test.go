@@ -137,7 +137,7 @@ func TestUnreadTimeouts(t *testing.T) {
 					s.Nodes, calls[n] = append(s.Nodes, state.Node{Name: n, Role: state.Member}), cluster.CallMux{}
 					if inspector != nil {
 						examiners[n] = NewExaminer(ExaminerOptions{Cluster: &clustertest.Cluster{Name: n, Answer: answer}, Resources: inspector,
-							Look: func(context.Context) (core.View, error) { return core.View{}, nil }, Log: slog.New(slog.DiscardHandler)}, calls[n])
+							Observer: clustertest.ObserverFunc(func(context.Context) (core.View, error) { return core.View{}, nil }), Log: slog.New(slog.DiscardHandler)}, calls[n])
 					}
 				}
 				slices.SortFunc(s.Nodes, func(a, b state.Node) int { return cmp.Compare(a.Name, b.Name) })

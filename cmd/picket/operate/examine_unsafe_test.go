@@ -40,7 +40,7 @@ func TestUnsafeResource(t *testing.T) {
 	r := NewExaminer(ExaminerOptions{
 		Cluster:   log,
 		Resources: machine,
-		Look:      func(context.Context) (core.View, error) { return core.View{}, nil },
+		Observer:  clustertest.ObserverFunc(func(context.Context) (core.View, error) { return core.View{}, nil }),
 		Post:      func(core.Event) {},
 		Log:       slog.New(slog.DiscardHandler),
 	}, cluster.CallMux{})

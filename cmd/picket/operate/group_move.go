@@ -86,7 +86,7 @@ func isMovingTo(g *state.Group, op control.Operation) bool {
 	to := ids.Node(op.To)
 	return g.MoveTo == to && g.MoveTerm.For == op.For &&
 		!slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Node == to }) &&
-		!slices.ContainsFunc(g.Left, func(e state.Eviction) bool { return e.Node == to })
+		!slices.ContainsFunc(g.Evictions, func(e state.Eviction) bool { return e.Node == to })
 }
 
 // moveWaits returns the waits that keep a group from running on the target of a move.

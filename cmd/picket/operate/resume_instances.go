@@ -37,18 +37,6 @@ func (x strayInstance) refusal() error {
 		fmt.Sprintf("stop it on %s, and repeat the command; afterward, you can run: picket group move %s --to %[1]s", x.node, x.group))
 }
 
-// FindRunning asks each node which of the given resources are running on it.
-func (r *Examiner) FindRunning(ctx context.Context, asked map[ids.Node][]state.ResourceConfig) map[ids.Node]map[ids.Resource]bool {
-	requests, running := map[ids.Node]examineRequest{}, map[ids.Node]map[ids.Resource]bool{}
-	for n, list := range asked {
-		requests[n] = examineRequest{Running: list[:min(len(list), maxExaminedResources)]}
-	}
-	for n, response := range r.queryNodes(ctx, r.State(), requests).responses {
-		running[n] = response.Running
-	}
-	return running
-}
-
 // findStrayInstance returns a resource that would be started a second time because cmd resumes the management of its group.
 func (r *Operations) findStrayInstance(ctx context.Context, cmd state.Command) (strayInstance, bool) {
 	before := r.State()

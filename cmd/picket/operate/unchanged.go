@@ -51,9 +51,9 @@ func withoutProvenance(s state.State) state.State {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		n.StandbyTerm, n.MaintenanceTerm = duration(n.StandbyTerm), duration(n.MaintenanceTerm)
-		n.Cleared = 0
-		if len(n.Falls) == 0 {
-			n.Falls = nil
+		n.QuarantineClearedAt = 0
+		if len(n.Crashes) == 0 {
+			n.Crashes = nil
 		}
 	}
 	for i := range s.Groups {

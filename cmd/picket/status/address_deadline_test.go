@@ -10,7 +10,7 @@ import (
 
 func TestDeadlineCoverage(t *testing.T) {
 	address := state.ResourceConfig{IP: &state.IPResource{Lifetime: time.Second}}
-	service := state.ResourceConfig{Twice: true, NetworkLife: time.Second}
+	service := state.ResourceConfig{MayRunTwice: true, NetworkLife: time.Second}
 	covered := state.ServiceCoverage{At: 9, Covered: true}
 	for _, c := range []struct {
 		second    state.ResourceConfig
@@ -21,7 +21,7 @@ func TestDeadlineCoverage(t *testing.T) {
 		{service, state.Group{}, control.UncoveredUnverified},
 		{service, state.Group{Coverage: covered, RestartAt: 10}, control.UncoveredUnverified},
 		{service, state.Group{Coverage: state.ServiceCoverage{At: 9, Gap: "a container"}}, control.UncoveredEscapes},
-		{state.ResourceConfig{Twice: true}, state.Group{}, control.UncoveredNotEnabled},
+		{state.ResourceConfig{MayRunTwice: true}, state.Group{}, control.UncoveredNotEnabled},
 		{address, state.Group{}, control.UncoveredNoServices},
 	} {
 		got := renderDeadlineCoverage(&c.group, &state.GroupConfig{Resources: []state.ResourceConfig{address, c.second}})

@@ -68,15 +68,3 @@ func explainClientCheck(v core.View, g *state.Group) (out []control.WhyLine) {
 	}
 	return out
 }
-
-func collectClientCheckMetrics(s metricSink, st control.Status) {
-	for _, g := range st.Groups {
-		if g.ClientCheck == nil {
-			continue
-		}
-		s.put(metricClientCheckMoves, float64(g.ClientCheck.Moves), g.Name)
-		for _, p := range g.ClientCheck.Probers {
-			s.putEnumSamples(metricClientCheckState, proberStates, p.State, g.Name, p.Node)
-		}
-	}
-}

@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/statustest"
@@ -39,26 +37,5 @@ func TestClientCheckStatus(t *testing.T) {
 	e, err := Explain(s.View, "web", time.Time{}, nil)
 	if n := len(e.Lines); err != nil || n != 4 || e.Lines[2].Verdict != "unreachable" || e.Lines[3].Verdict != "unknown" {
 		t.Errorf("the explanation has the lines %+v (error %v), want one for each node and each prober", e.Lines, err)
-	}
-
-	ch := make(chan prometheus.Metric, 20)
-	collectClientCheckMetrics(ch, control.Status{Groups: []control.GroupStatus{g, {Name: "db"}}})
-	close(ch)
-	var set []string
-	for m := range ch {
-		var d dto.Metric
-		if err := m.Write(&d); err != nil {
-			t.Fatal(err)
-		}
-		labels := ""
-		for _, l := range d.Label {
-			labels += "/" + l.GetValue()
-		}
-		if d.Gauge.GetValue() == 1 {
-			set = append(set, labels)
-		}
-	}
-	if d := cmp.Diff([]string{"/web", "/web/node1/unreachable", "/web/node3/unknown"}, set); d != "" {
-		t.Errorf("metrics with the value 1 (-want +got):\n%s", d)
 	}
 }

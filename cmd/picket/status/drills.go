@@ -53,8 +53,8 @@ func renderDrill(s *state.State, f *state.Fence, now time.Time) *control.Drill {
 	case proven < len(f.Devices):
 		describeFailedDrill(d, s, f, deviceNames)
 	default:
-		if f.Back > poweredOnAt && poweredOnAt > 0 {
-			d.BackMS = f.Back - poweredOnAt
+		if f.PoweredOnAt > poweredOnAt && poweredOnAt > 0 {
+			d.BackMS = f.PoweredOnAt - poweredOnAt
 		}
 		describeDrillAfterPowerCut(d, s, f, deviceNames, now)
 	}
@@ -114,11 +114,11 @@ func describeDrillAfterPowerCut(d *control.Drill, s *state.State, f *state.Fence
 	n := s.Node(f.Target.Node)
 	isProven := func(x state.FenceDevice) bool { return n != nil && n.Drilled.Covers(f.Devices, x) }
 	switch {
-	case f.Back > 0 && f.Identifies && !slices.ContainsFunc(f.Devices, isProven):
+	case f.PoweredOnAt > 0 && f.Identifies && !slices.ContainsFunc(f.Devices, isProven):
 		d.State = control.DrillFailed
 		d.Text += "; that is no proof of identity, because the machine or the device has changed, or the node came back too early"
 		d.Action = "run: picket fence drill " + d.Node
-	case f.Back > 0 && pendingDevice == "" && !busy:
+	case f.PoweredOnAt > 0 && pendingDevice == "" && !busy:
 		// A machine with two power supplies boots as soon as the first is on, so also wait for the other.
 		d.State = control.DrillOK
 		if d.BackMS > 0 {

@@ -33,8 +33,7 @@ type LocalOptions struct {
 	UDP      *udp.Service
 	Reports  *Reports
 	Log      *slog.Logger
-	// Look returns the core's current view.
-	Look     func(context.Context) (core.View, error)
+	Observer cluster.Observer
 	Realtime func() control.LocalRealtime
 	Watchdog func() control.LocalWatchdog
 	// HealthEndpoint returns the value for control.Local.HealthEndpoint. It may be nil.
@@ -49,7 +48,7 @@ type Local struct{ LocalOptions }
 // Local returns this node's measurements, together with the details that it must request from each other node,
 // such as clock offsets and MTUs.
 func (r *Local) Local(ctx context.Context) (control.Local, error) {
-	v, err := r.Look(ctx)
+	v, err := r.Observer.View(ctx)
 	if err != nil {
 		return control.Local{}, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -26,20 +27,22 @@ type scrapeCollector struct{ MetricsSource }
 
 // MetricsSource gives access to the parts of a node that are read at each scrape.
 type MetricsSource struct {
-	Context context.Context // canceled when the node stops
-	// Look returns the core's current view.
-	Look func(context.Context) (core.View, error)
-	// Render converts a view to a status. Sharing it ensures that the metrics and the status never disagree.
-	Render func(core.View) control.Status
-	// Lately returns the recent incidents, newest first.
-	Lately func() []control.Happening
-	// Looks requests the progress of the replicas from the nodes.
-	Looks    func(context.Context) ReplicaProgressByNode
+	Context  context.Context // canceled when the node stops
+	Observer cluster.Observer
+	Status   Renderer
 	UDP      *udp.Service
 	Raft     *raftnode.Node
 	RaftDir  string
 	Lost     func() uint64 // number of heartbeats dropped because the core's queue was full
 	Watchdog func() control.LocalWatchdog
+}
+
+// Renderer is the part of *status.Status that a scrape uses. Sharing it ensures that the metrics and the status never
+// disagree.
+type Renderer interface {
+	Render(core.View) control.Status
+	RecentIncidents() []control.Happening
+	AddReplicaProgress(context.Context, []control.GroupStatus)
 }
 
 // RegisterSource adds the metrics that are read from s at each scrape.
@@ -128,7 +131,7 @@ var (
 		metricReplicaState, metricReplicaInSync, metricReplicaBehind, metricReplicaLag, metricConfirmLeft, metricRolledBack, metricNodeDrain, metricSafeToStop}
 	nodeStates    = ids.Strings(state.NodeStates())
 	groupStates   = ids.Strings(state.GroupStates())
-	replicaStates = []string{"ready", "busy", "failed", "lost", "stopped", replicaStateUnknown}
+	replicaStates = []string{"ready", "busy", "failed", "lost", "stopped", "unknown"}
 	serviceStates = []string{string(control.Served), string(control.NotServed), string(control.ServiceUnknown)}
 	troubleStates = []string{control.TroubleDown, control.TroubleUnknown, control.TroubleDanger}
 	clusterStates = []string{control.StateOK, control.StateDegraded, control.StateNoQuorum}
@@ -172,7 +175,7 @@ func (r scrapeCollector) Collect(ch chan<- prometheus.Metric) {
 	r.collectWatchdog(s)
 	ctx, cancel := context.WithTimeout(r.Context, scrapeTimeout)
 	defer cancel()
-	v, err := r.Look(ctx)
+	v, err := r.Observer.View(ctx)
 	s.put(metricCoreAnswers, boolToFloat(err == nil))
 	if err == nil {
 		r.collectView(s, v)
@@ -272,7 +275,7 @@ func (r scrapeCollector) collectView(s metricSink, v core.View) {
 	for n, age := range v.Ticks {
 		s.put(metricRenewalAge, age.Seconds(), string(n))
 	}
-	st := r.Render(v)
+	st := r.Status.Render(v)
 	r.collectStatus(s, st)
 	collectClientCheckMetrics(s, st)
 	s.put(metricRolledBack, boolToFloat(st.RolledBack != nil))
@@ -281,7 +284,7 @@ func (r scrapeCollector) collectView(s metricSink, v core.View) {
 	}
 	if v.Leading {
 		collectTroubleCauseMetrics(s, v, st)
-		r.Looks(r.Context).addToGroups(st.Groups)
+		r.Status.AddReplicaProgress(r.Context, st.Groups)
 		collectReplicaMetrics(s, st)
 		collectDrainMetrics(s, st)
 	}
@@ -354,7 +357,7 @@ func (r scrapeCollector) collectStatus(s metricSink, st control.Status) {
 			trouble[g], down[g] = t.State, t.ForMS
 		}
 	}
-	for _, h := range slices.Backward(r.Lately()) { // Iterate backward so that the newest incident, which is listed first, wins.
+	for _, h := range slices.Backward(r.Status.RecentIncidents()) { // Iterate backward so that the newest incident, which is listed first, wins.
 		if h = h.WithNewestOutage(); h.DownMS > 0 && !h.Planned {
 			outage[h.Group] = h.DownMS
 		}
@@ -371,6 +374,18 @@ func (r scrapeCollector) collectStatus(s metricSink, st control.Status) {
 		}
 		if g.Owner != "" && g.Epoch != 0 {
 			s.put(metricGroupOwner, 1, g.Name, g.Owner)
+		}
+	}
+}
+
+func collectClientCheckMetrics(s metricSink, st control.Status) {
+	for _, g := range st.Groups {
+		if g.ClientCheck == nil {
+			continue
+		}
+		s.put(metricClientCheckMoves, float64(g.ClientCheck.Moves), g.Name)
+		for _, p := range g.ClientCheck.Probers {
+			s.putEnumSamples(metricClientCheckState, proberStates, p.State, g.Name, p.Node)
 		}
 	}
 }

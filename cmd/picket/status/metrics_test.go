@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
@@ -77,9 +78,7 @@ func TestMeters(t *testing.T) {
 func TestOutageMetrics(t *testing.T) {
 	happened := func(group string, down int64) control.Happening { return control.Happening{Group: group, DownMS: down} }
 	r := scrapeCollector{MetricsSource{
-		Lately: func() []control.Happening {
-			return []control.Happening{happened("web", 0), happened("web", 450), happened("web", 9000)}
-		},
+		Status: fixedIncidents{list: []control.Happening{happened("web", 0), happened("web", 450), happened("web", 9000)}},
 	}}
 	st := control.Status{
 		Source: control.SourceLeader,
@@ -122,5 +121,38 @@ func TestOutageMetrics(t *testing.T) {
 	st.Source = control.SourceLog
 	if _, ok := read()["trouble web down"]; ok {
 		t.Error("a follower exports trouble metrics")
+	}
+}
+
+type fixedIncidents struct {
+	Renderer
+	list []control.Happening
+}
+
+func (f fixedIncidents) RecentIncidents() []control.Happening { return f.list }
+
+func TestClientCheckMetrics(t *testing.T) {
+	g := control.GroupStatus{Name: "web", ClientCheck: &control.ClientCheckStatus{Moves: 1, Probers: []control.ProberStatus{
+		{Node: "node1", State: "unreachable"}, {Node: "node3", State: "unknown"},
+	}}}
+	ch := make(chan prometheus.Metric, 20)
+	collectClientCheckMetrics(ch, control.Status{Groups: []control.GroupStatus{g, {Name: "db"}}})
+	close(ch)
+	var set []string
+	for m := range ch {
+		var d dto.Metric
+		if err := m.Write(&d); err != nil {
+			t.Fatal(err)
+		}
+		labels := ""
+		for _, l := range d.Label {
+			labels += "/" + l.GetValue()
+		}
+		if d.Gauge.GetValue() == 1 {
+			set = append(set, labels)
+		}
+	}
+	if d := cmp.Diff([]string{"/web", "/web/node1/unreachable", "/web/node3/unknown"}, set); d != "" {
+		t.Errorf("metrics with the value 1 (-want +got):\n%s", d)
 	}
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"context"
 	"log/slog"
 	"testing"
 	"time"
@@ -30,7 +31,13 @@ func TestObservedOutageSurvivesElectionAndRestart(t *testing.T) {
 	observeCarrier(first, at(0), false, true)
 	second.merge(first.encode(at(1)), at(skew+1))
 	file := &EventsFile{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
-	if err := file.write(first.log.All()); err != nil {
+	stopped, cancel := context.WithCancel(t.Context())
+	cancel() // Run then writes what is queued, and returns.
+	queue := make(chan *control.Event, len(first.log.All()))
+	for _, e := range first.log.All() {
+		queue <- e
+	}
+	if err := file.Run(stopped, queue); err != nil {
 		t.Fatal(err)
 	}
 	file.Load(restarted.log.AppendHistory)

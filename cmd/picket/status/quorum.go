@@ -97,7 +97,7 @@ func witnessVoteConditions(v core.View) []plan.Condition {
 // relies on heartbeats and on whether TCP connections work.
 func (r *Status) CanStoreEntries(v core.View, name ids.Node) bool {
 	if !v.Leading {
-		return HasHeartbeats(v, name) && !IsTCPBlocked(r.Ways(), name) && !r.Leaderless.IsAtFault(name)
+		return HasHeartbeats(v, name) && !IsTCPBlocked(r.Mesh.Ways(), name) && !r.Leaderless.IsAtFault(name)
 	}
 	t := r.Timing(v.State)
 	if slices.ContainsFunc(v.Facts.Nodes, func(f plan.NodeFact) bool { return f.Name == name && !f.IsReplicating(t) }) {

@@ -43,7 +43,7 @@ func (r *Status) Render(v core.View) control.Status {
 		v.Plan, v.Facts = plan.Plan{Nodes: localNodeViews(v)}, plan.Facts{}
 		s.Source, s.AgeMS = r.followerStateSourceAndAge(v)
 	}
-	s.RotatingKey = v.State.Keys.Due || v.State.Keys.Rotating()
+	s.RotatingKey = v.State.Keys.IsRotationDue || v.State.Keys.Rotating()
 	s.PendingConfirmation, s.RolledBack = RenderConfirmation(&v.State, v.Facts), renderRollback(&v.State)
 	s.Quorum, s.Witness = r.reportedQuorum(v), renderWitness(v)
 	for _, x := range v.State.Nodes {

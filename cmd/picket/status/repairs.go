@@ -71,7 +71,7 @@ func (r *Repairs) Run(ctx context.Context, c cluster.Cluster) error {
 		clear(r.unsent)
 		r.mu.Unlock()
 		if len(unsent) > 0 {
-			ctx, cancel := context.WithTimeout(ctx, backfillTimeout)
+			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			body, _ := json.Marshal(unsent) // The type always encodes.
 			cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(c.State(), c.Self()), c.Call, callRepairs, body)

@@ -13,7 +13,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
-	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources/ip"
@@ -80,8 +79,8 @@ type ReportsOptions struct {
 	FinalizeDue func() time.Time
 	// Monitored reports whether something may be reading this node's metrics. It may be nil.
 	Monitored func() bool
-	// Ways returns the state of TCP on each path to a peer.
-	Ways func() []mesh.PathStatus
+	// Mesh has the state of TCP on each path to a peer.
+	Mesh Mesh
 	// Skewed returns a condition if the given offset of a node's clock from this node's clock is excessive.
 	Skewed func(ids.Node, time.Duration) []plan.Condition
 	// Now returns the wall clock time.
@@ -126,7 +125,7 @@ func (r *Reports) localReport() Report {
 		WallMS:     r.Now().UnixMilli(),
 		Passwords:  UnusableFencePasswords(r.Self(), r.State(), r.Log),
 		DrilledMS:  r.Drilled(),
-		Shut:       TCPBlockedPeers(r.Ways()),
+		Shut:       TCPBlockedPeers(r.Mesh.Ways()),
 		Monitored:  r.Monitored != nil && r.Monitored(),
 	}
 	if ip.NetlinkStall() < ip.NetlinkStallLimit { // While netlink is stalled, reading the MTUs would block the report.

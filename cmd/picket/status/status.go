@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
 )
 
 // Options holds the dependencies of a Status.
@@ -38,9 +39,9 @@ type Options struct {
 	Observer *Observer
 	// Source, if set, replaces Past and Observer. The simulator uses it to check the status of its nodes.
 	Source Source
-	// Ways returns the state of TCP on each path to a peer. Raft provides Raft's knowledge of the other nodes
+	// Mesh has the state of TCP on each path to a peer. Raft provides Raft's knowledge of the other nodes
 	// and of the local store.
-	Ways func() []mesh.PathStatus
+	Mesh Mesh
 	Raft interface {
 		Voters
 		StoreStall() time.Duration
@@ -60,13 +61,19 @@ type Options struct {
 	Reports    *Reports
 	Leaderless *Leaderless
 	Log        *control.EventLog
-	// Looks requests the progress of the replicas from the nodes. It waits only briefly, and sends no requests
-	// if no resource is replicated.
-	Looks func(context.Context) ReplicaProgressByNode
+	Replicas   Replicas // may be nil
 	// FailedActions returns the failed actions of this node. It may be nil.
 	FailedActions func() []control.FailedAction
 	// Defects contains the panics of background computations. It may be nil.
 	Defects *Defects
+}
+
+// Mesh is the part of *mesh.Mesh that the status reads.
+type Mesh interface{ Ways() []mesh.PathStatus }
+
+// Replicas is the part of *replicas.Replicas that the status reads.
+type Replicas interface {
+	CollectProgress(context.Context) map[ids.Node]map[ids.Resource]resources.ReplicaProgress
 }
 
 // Status answers an operator's read-only queries about the cluster.
@@ -77,6 +84,19 @@ type Status struct {
 	review   configReview
 	survival survivalCache
 	recorder *outageRecorder
+}
+
+// replicaProgress requests the progress of the replicas from the nodes, and waits only briefly.
+func (r *Status) replicaProgress(ctx context.Context) ReplicaProgressByNode {
+	if r.Replicas == nil {
+		return nil
+	}
+	return r.Replicas.CollectProgress(ctx)
+}
+
+// AddReplicaProgress adds the progress of their replicas to groups.
+func (r *Status) AddReplicaProgress(ctx context.Context, groups []control.GroupStatus) {
+	r.replicaProgress(ctx).addToGroups(groups)
 }
 
 // RPC methods that other nodes call on the leader.
@@ -180,7 +200,7 @@ func (r *Status) callLeader(ctx context.Context, method string, body []byte, out
 func (r *Status) Status(ctx context.Context) (control.Status, error) {
 	// Run concurrently with the call to the leader, because a node that has just failed delays both.
 	progress := make(chan ReplicaProgressByNode, 1)
-	go func() { progress <- r.Looks(ctx) }()
+	go func() { progress <- r.replicaProgress(ctx) }()
 	s, err := r.fetchStatus(ctx)
 	warnIfLeaderUnconfirmed(&s)
 	addServices(&s) // The source may have changed.
@@ -240,7 +260,7 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 		if answered || err != nil && !cluster.IsNoLeader(err) || !r.pauseForNextLeader(ctx, deadline) {
 			r.addEvidence(ctx, &e)
 			if len(e.Copies) > 0 {
-				r.Looks(ctx).addToReplicas(e.Copies)
+				r.replicaProgress(ctx).addToReplicas(e.Copies)
 			}
 			return e, err
 		}

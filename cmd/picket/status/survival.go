@@ -170,7 +170,7 @@ func equalIgnoringRenewals(a, b state.State) bool {
 	}
 	for i := range a.Nodes {
 		x, y := a.Nodes[i], b.Nodes[i]
-		x.TickK, x.TickIndex, y.TickK, y.TickIndex = 0, 0, 0, 0
+		x.LastLeaseTick, x.TickIndex, y.LastLeaseTick, y.TickIndex = 0, 0, 0, 0
 		if !reflect.DeepEqual(x, y) {
 			return false
 		}

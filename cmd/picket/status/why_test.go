@@ -100,7 +100,7 @@ func TestWhyNamesFailoverTarget(t *testing.T) {
 // waiting for.
 func TestExplainHeldResources(t *testing.T) {
 	address := state.ResourceConfig{ID: "ip:10.0.0.1", IP: &state.IPResource{Lifetime: 2 * time.Second}}
-	proxy := state.ResourceConfig{ID: "systemd:haproxy.service", Twice: true, Systemd: &state.SystemdResource{}}
+	proxy := state.ResourceConfig{ID: "systemd:haproxy.service", MayRunTwice: true, Systemd: &state.SystemdResource{}}
 	disk := state.ResourceConfig{ID: "filesystem:/srv", Filesystem: &state.FilesystemResource{}}
 	group := func(lapse uint64, r ...state.ResourceConfig) *state.Group {
 		return &state.Group{

@@ -22,25 +22,25 @@ func FormatState(s state.State) string {
 		if n.Quarantined != 0 {
 			fmt.Fprintf(&b, " quarantined=%d", n.Quarantined)
 		}
-		for _, f := range n.Falls {
+		for _, f := range n.Crashes {
 			fmt.Fprintf(&b, " fell@%d", f.Entry)
-			writeFlag(&b, "fresh", f.Fresh)
-			writeFlag(&b, "alone", f.Alone)
+			writeFlag(&b, "fresh", f.MayShareCause)
+			writeFlag(&b, "alone", f.CountsForQuarantine)
 		}
 		writeFlag(&b, "maintenance", n.Maintenance)
 		writeExpiry(&b, n.MaintenanceTerm)
 		if n.TickIndex != 0 {
-			fmt.Fprintf(&b, " tick=%d@%d", n.TickK, n.TickIndex)
+			fmt.Fprintf(&b, " tick=%d@%d", n.LastLeaseTick, n.TickIndex)
 		}
 		if n.Watchdog != nil {
 			fmt.Fprintf(&b, " watchdog=%s", formatWatchdog(n.Watchdog, n.Guard))
 		}
-		writeBoots(&b, "condemned", n.Condemned)
-		writeBoots(&b, "past", n.Past)
+		writeBoots(&b, "condemned", n.MarkedBoots)
+		writeBoots(&b, "past", n.PastBoots)
 		for _, level := range n.Drilled {
 			fmt.Fprintf(&b, " drilled=%s", level[0].ID)
 		}
-		for _, c := range n.Cuts {
+		for _, c := range n.PowerCuts {
 			fmt.Fprintf(&b, " cut=%s@%d", c.Device, c.Fence)
 		}
 		b.WriteString("\n")
@@ -50,7 +50,7 @@ func FormatState(s state.State) string {
 		writeGroup(&b, g)
 	}
 	for _, f := range s.FormerOwners {
-		fmt.Fprintf(&b, "former owner of %s: %s epoch=%d lasting=%v\n", f.Group, f.Owner, f.Epoch, f.Lasting)
+		fmt.Fprintf(&b, "former owner of %s: %s epoch=%d lasting=%v\n", f.Group, f.Owner, f.Epoch, f.StillRunning)
 	}
 	writeReplicas(&b, s)
 	for _, f := range s.Fences {
@@ -71,7 +71,7 @@ func FormatState(s state.State) string {
 	}
 	for _, k := range s.Keys.Keys {
 		fmt.Fprintf(&b, "key %d", k.ID)
-		writeFlag(&b, "in-use", k.ID == s.Keys.Use)
+		writeFlag(&b, "in-use", k.ID == s.Keys.SealingID)
 		fmt.Fprintf(&b, " of %d\n", s.Keys.Changed)
 	}
 	for _, r := range s.History {
@@ -172,7 +172,7 @@ func writeGroup(b *strings.Builder, g state.Group) {
 		writeFlag(b, "barred", f.Barred && !f.Start)
 		writeFlag(b, "away", f.Away && !f.ExcludesNode())
 	}
-	for _, l := range g.Left {
+	for _, l := range g.Evictions {
 		fmt.Fprintf(b, " left=%s*%d@%d", l.Node, l.Count, l.Entry)
 	}
 	if f := g.ClientFailures; f.Entry != 0 {
@@ -196,8 +196,8 @@ func writeGroup(b *strings.Builder, g state.Group) {
 		fmt.Fprintf(b, " added=%s", a.Resource)
 		writeFlag(b, "(fails)", a.Why != "")
 	}
-	if g.Fenced != nil {
-		fmt.Fprintf(b, " fenced=%s@%d", g.Fenced.Node, g.Fenced.Fence)
+	if g.StopFence != nil {
+		fmt.Fprintf(b, " fenced=%s@%d", g.StopFence.Node, g.StopFence.Fence)
 	}
 	if !g.Why.IsZero() {
 		fmt.Fprintf(b, " why=[%s]", g.Why)

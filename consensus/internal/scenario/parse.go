@@ -130,7 +130,7 @@ func ParseResource(w string) state.ResourceConfig {
 	if w, ok := strings.CutSuffix(w, "^"); ok {
 		r := ParseResource(w)
 		switch {
-		case r.Twice || r.ProofLife > 0: // A second mark adds a service deadline.
+		case r.MayRunTwice || r.ProofLife > 0: // A second mark adds a service deadline.
 			r.NetworkLife = 3 * time.Second
 		case r.IP != nil:
 			r.IP.Lifetime = 3 * time.Second
@@ -139,7 +139,7 @@ func ParseResource(w string) state.ResourceConfig {
 		case r.Copies == state.Promoted:
 			r.ProofLife = 3 * time.Second
 		default:
-			r.Twice = true
+			r.MayRunTwice = true
 		}
 		return r
 	}

@@ -275,7 +275,7 @@ func TestRandomProblems(t *testing.T) {
 				t.Fatalf("the resolution of %s was not reported; sent %q", x.Key, d.sent)
 			}
 		}
-		if m := d.s.Alerts.Messages; len(m) > 0 && !m[len(m)-1].Well {
+		if m := d.s.Alerts.Messages; len(m) > 0 && !m[len(m)-1].IsAllClear {
 			t.Fatalf("the last message does not report that the cluster is healthy; sent %q", d.sent)
 		}
 	})

@@ -29,7 +29,7 @@ func TestYoungOutagePreventsAllClear(t *testing.T) {
 	d := newHarness(t)
 	d.poll(10, Snapshot{Wrong: []state.AlertItem{problemItem(reason.DiskFull, "n1", "the disk is full")}})
 	d.poll(40, youngOutage("web"))
-	if len(d.sent) != 2 || d.s.Alerts.Messages[1].Well {
+	if len(d.sent) != 2 || d.s.Alerts.Messages[1].IsAllClear {
 		t.Errorf("got %q", d.sent)
 	}
 }

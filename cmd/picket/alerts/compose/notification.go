@@ -63,7 +63,7 @@ func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget
 		Number:    m.ID,
 		At:        time.UnixMilli(m.At).UTC(),
 		By:        by,
-		Well:      m.Well,
+		Well:      m.IsAllClear,
 		More:      m.More,
 		NodeIDs:   map[ids.Node]uint64{},
 		clusterID: clusterID,

@@ -40,7 +40,7 @@ func firingAndResolved(target *state.AlertTarget, at time.Time, n int, text stri
 	conf := state.Config{Cluster: "prod"}
 	open, over := state.State{Config: conf}, state.State{Config: conf}
 	first := state.AlertMessage{ID: 7, Thread: 7, At: at.UnixMilli()}
-	last := state.AlertMessage{ID: 9, Thread: 7, At: at.UnixMilli(), Well: true,
+	last := state.AlertMessage{ID: 9, Thread: 7, At: at.UnixMilli(), IsAllClear: true,
 		Deliveries: []state.AlertDelivery{{Target: target.ID, Closes: []state.AlertIncident{{Thread: 7, Severity: reason.Critical}}}}}
 	for k := range n {
 		i := state.AlertItem{Kind: state.AlertProblem, Code: reason.DiskFull, Severity: reason.Critical, Text: text, Action: text, Subject: fmt.Sprintf("n%02d", k)}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -102,3 +103,9 @@ func (c *Cluster) Call(_ context.Context, to ids.Node, method string, body []byt
 func (c *Cluster) CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
 	return c.Call(ctx, to, method, body)
 }
+
+// ObserverFunc is a cluster.Observer that calls a function.
+type ObserverFunc func(context.Context) (core.View, error)
+
+// View returns the result of f.
+func (f ObserverFunc) View(ctx context.Context) (core.View, error) { return f(ctx) }

@@ -55,7 +55,7 @@ func TestReadTracker(t *testing.T) {
 			n, now := newNode("n2", database), time.Hour+time.Duration(at)*time.Second
 			n.replica = Replica{Ready: true, CheckedUntil: now + 1, ReportedUntil: now + 1}
 			n.state.Groups[0].Phase = state.PhaseStarted
-			n.state.Groups = append(n.state.Groups, state.Group{Name: gc.Name, Reads: []state.ReadReport{{Node: "n1", Is: was}}})
+			n.state.Groups = append(n.state.Groups, state.Group{Name: gc.Name, ReadReports: []state.ReadReport{{Node: "n1", Is: was}}})
 			n.state.Replicas = []state.Replica{{Resource: database.ID, Version: 1, Complete: []ids.Node{"n1", "n2"}}}
 			if at >= 0 {
 				if c.change(at, n); at == c.reloadAt {

@@ -83,44 +83,6 @@ func IsQuorumAtRiskWithout(s *control.Status, node string) bool {
 	return 2*(remaining-1) <= s.Quorum.Voters
 }
 
-// markCovered marks the conditions in s.Brief that headline h states or that result from its cause, and adds
-// their codes to h. p is the headline's problem, and down is set if the headline is about an
-// outage.
-func markCovered(s *control.Status, h *control.Headline, p *reason.Problem, down bool) {
-	for i := range s.Brief.Conditions {
-		c := &s.Brief.Conditions[i]
-		hasOwnRemedy := !p.Remedy.Includes(c.Problem.Remedy)
-		code, aboutNode := reason.Code(c.Code), h.Node != "" && c.Subject == h.Node
-		switch {
-		case c.Told:
-			continue
-		case s.LacksLeaderOrQuorum() && code.Has(reason.AboutLeadership):
-		case code == reason.NodesApart && p.Code == reason.NoQuorum && !s.LacksLeaderOrQuorum(): // That is why quorum is at risk.
-		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && hasOwnRemedy && hasCondition(s, reason.ForeignCluster):
-			// The headline has its own remedy, which warns against following this one.
-		case code == reason.LinkMTU && p.Code == reason.ClientLinkMTU && isPathOf(c.Problem.Causes[0], p.Causes[0]):
-		case aboutNode && code == reason.VoterDown:
-			if !down {
-				addQuorumWarning(h)
-			}
-		case aboutNode && code == reason.FenceDeviceFailed && areDevicesUnresponsive(s, h.Node):
-			if !down && h.Codes[0] != string(reason.FenceUnproven) && !slices.Contains(h.Codes, c.Code) {
-				h.Why = append(h.Why, "its fence device is not responding either")
-			}
-		case aboutNode && (c.Code == h.Codes[0] || !hasOwnRemedy):
-		case down && slices.Contains(h.Groups, c.Subject) && (code == reason.GroupFailed || code == reason.NoCandidate || c.Code == h.Codes[0]):
-		case code == reason.WaitsForFence && code == p.Code && slices.Contains(h.Groups, c.Subject): // The daemon may still return.
-		case !hasOwnRemedy && reason.Seen(p.Causes).HasFact(c.Problem.Causes[0]):
-		default:
-			continue
-		}
-		c.Told = true
-		if !slices.Contains(h.Codes, c.Code) {
-			h.Codes = append(h.Codes, c.Code)
-		}
-	}
-}
-
 // isPathOf reports whether a fault of the path between two nodes involves the interface that port names.
 func isPathOf(path, port reason.Cause) bool {
 	node := port.Get("node")

@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status/statustest"
 	"github.com/picket-ha/picket/consensus/core"
@@ -21,14 +23,7 @@ const absentGauge = -1
 // scrapeGauge returns the value that a node with the view v exports for a gauge without labels.
 func scrapeGauge(t *testing.T, v core.View, family metricFamily) float64 {
 	t.Helper()
-	r := scrapeCollector{MetricsSource{
-		Render: newSceneStatus().Render,
-		Lately: func() []control.Happening { return nil },
-		Looks:  func(context.Context) ReplicaProgressByNode { return nil },
-	}}
-	if !v.Leading {
-		r.Render = func(v core.View) control.Status { return renderLeaderless(v, time.Now()) }
-	}
+	r := scrapeCollector{MetricsSource{Status: sceneStatus{}}}
 	ch := make(chan prometheus.Metric, 500)
 	r.collectView(ch, v)
 	close(ch)
@@ -87,3 +82,33 @@ func TestConfirmationMetrics(t *testing.T) {
 	apply(0) // An operator restores the last confirmed configuration.
 	want("after a manual rollback", absentGauge, 0)
 }
+
+// sceneStatus renders the view of a statustest.Scene.
+type sceneStatus struct{ Renderer }
+
+func (sceneStatus) RecentIncidents() []control.Happening                      { return nil }
+func (sceneStatus) AddReplicaProgress(context.Context, []control.GroupStatus) {}
+
+func (sceneStatus) Render(v core.View) control.Status {
+	if !v.Leading {
+		v.Leader, v.Servers = "", nil
+	}
+	self := &clustertest.Cluster{Name: "node3"}
+	return (&Status{Options: Options{
+		Past:       &cluster.Past{Member: &cluster.Member{Name: "node3"}},
+		Source:     sceneSource{self, v},
+		Agents:     func() string { return "" },
+		Keys:       func(state.State) []plan.Condition { return nil },
+		Conditions: &Conditions{},
+		Reports:    &Reports{ReportsOptions: ReportsOptions{Cluster: self}},
+		Leaderless: &Leaderless{},
+	}}).Render(v)
+}
+
+type sceneSource struct {
+	*clustertest.Cluster
+	view core.View
+}
+
+func (s sceneSource) Known() (state.State, time.Time)         { return s.view.State, time.Now() }
+func (s sceneSource) View(context.Context) (core.View, error) { return s.view, nil }

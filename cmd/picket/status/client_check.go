@@ -13,10 +13,6 @@ import (
 // proberStateUnknown is the state of a prober that has no fresh result.
 const proberStateUnknown = "unknown"
 
-var proberStates = []string{
-	string(plan.ProbeReachable), string(plan.ProbeUnreachable), string(plan.ProbePending), string(plan.ProbeUnavailable), proberStateUnknown,
-}
-
 // renderClientCheck returns the status of a group's client check, or nil if it has none.
 func renderClientCheck(v core.View, g *state.Group) *control.ClientCheckStatus {
 	conf := v.State.Config.Group(g.Name)

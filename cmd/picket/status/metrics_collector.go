@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
@@ -388,4 +389,8 @@ func collectClientCheckMetrics(s metricSink, st control.Status) {
 			s.putEnumSamples(metricClientCheckState, proberStates, p.State, g.Name, p.Node)
 		}
 	}
+}
+
+var proberStates = []string{
+	string(plan.ProbeReachable), string(plan.ProbeUnreachable), string(plan.ProbePending), string(plan.ProbeUnavailable), "unknown",
 }

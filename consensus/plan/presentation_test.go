@@ -26,6 +26,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 var printHeadlines = flag.Bool("headlines", false, "print the headlines and conditions of every scenario, to compare two versions")
@@ -58,7 +59,7 @@ func presentStatus(s state.State, f plan.Facts) (core.View, control.Status) {
 		Conditions: &status.Conditions{},
 		Reports:    status.NewReports(status.ReportsOptions{Cluster: leader}, calls),
 		Leaderless: &status.Leaderless{},
-		Log:        control.NewEventLog(1),
+		Log:        events.NewEventLog(1),
 	}, calls).Render(v)
 	headline.AddToStatus(&out)
 	return v, out

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -16,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // statusNode connects the daemon's status package to a simulated process. Calls between nodes take no time.
@@ -27,7 +27,7 @@ type statusNode struct {
 	peers   func(*process) *statusNode
 	calls   cluster.CallMux
 	status  *status.Status
-	events  *control.EventLog
+	events  *events.EventLog
 	stop    context.CancelFunc
 
 	// applied is the newest entry at the last check, and judged the newest one whose downtime was checked.
@@ -41,7 +41,7 @@ var errNoAnswer = errors.New("no answer")
 
 func newStatusNode(p *process, worldMu *sync.Mutex, peers func(*process) *statusNode) *statusNode {
 	ctx, stop := context.WithCancel(context.Background())
-	n := &statusNode{p: p, worldMu: worldMu, peers: peers, calls: cluster.CallMux{}, events: control.NewEventLog(512), stop: stop,
+	n := &statusNode{p: p, worldMu: worldMu, peers: peers, calls: cluster.CallMux{}, events: events.NewEventLog(512), stop: stop,
 		completeSince: p.m.w.now}
 	silent := func() []ids.Node { return p.currentHeartbeat().Silent }
 	leaderless := status.NewLeaderless(status.LeaderlessOptions{

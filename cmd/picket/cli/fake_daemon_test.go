@@ -18,6 +18,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/server"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // testHooks returns fake hooks whose results echo their arguments.
@@ -79,7 +81,7 @@ func testHooks() Hooks {
 
 // fakeBackend is a control.Backend that responds with canned data and records the operations that it receives.
 type fakeBackend struct {
-	*control.EventLog
+	*events.EventLog
 	state       string
 	lastOp      atomic.Pointer[control.Operation]
 	statusCalls atomic.Int32
@@ -87,7 +89,7 @@ type fakeBackend struct {
 	ops         []string // kind, group, resource and target node of each operation
 }
 
-var _ control.Backend = (*fakeBackend)(nil)
+var _ server.Backend = (*fakeBackend)(nil)
 
 func (b *fakeBackend) Status(context.Context) (control.Status, error) {
 	b.statusCalls.Add(1)
@@ -227,14 +229,14 @@ func (b *fakeBackend) Operate(_ context.Context, op control.Operation) (control.
 
 // startFakeDaemon serves a fakeBackend on the socket at path, and returns a function that stops it.
 func startFakeDaemon(path, state string) (*fakeBackend, func() error, error) {
-	b := &fakeBackend{EventLog: control.NewEventLog(16), state: state}
+	b := &fakeBackend{EventLog: events.NewEventLog(16), state: state}
 	b.Append(control.Event{Time: testTime(0), Kind: "fence", Node: "node2", Code: "PROVEN_OFF", Text: "node2 is fenced: ipmi-1 confirmed that its power is off", Args: []control.Arg{{Key: "node", Value: "node2"}}})
 	b.Append(control.Event{Time: testTime(1), Kind: "group", Node: "node1", Group: "web", Text: "started\x1b[2J"})
-	ln, err := control.Listen(path, "root", slog.New(slog.DiscardHandler))
+	ln, err := server.Listen(path, "root", slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, nil, err
 	}
-	s := control.NewServer(b, slog.New(slog.DiscardHandler), control.Options{PeerOf: func(net.Conn) control.Peer { return control.Peer{Known: true} }})
+	s := server.NewServer(b, slog.New(slog.DiscardHandler), server.Options{PeerOf: func(net.Conn) server.Peer { return server.Peer{Known: true} }})
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(ln) }()
 	return b, func() error {

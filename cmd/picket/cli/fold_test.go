@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/terminal"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // crowdedStatus returns the status of a cluster in which 20 groups are held and 57 are running.
@@ -106,7 +107,7 @@ func TestWatchOnTerminal(t *testing.T) {
 
 // TestFoldEvents checks that repeated failed attempts, and identical events of many groups, are combined.
 func TestFoldEvents(t *testing.T) {
-	log := control.NewEventLog(1000)
+	log := events.NewEventLog(1000)
 	second := 0
 	add := func(kind, subject string, step state.Step, why reason.Reason, format string, args ...any) {
 		e := control.NewEvent(kind, why)

@@ -65,9 +65,4 @@
 //
 // Fields whose names end in MS are in milliseconds, and those that end in S are in seconds. A time that is unknown
 // is the zero time. A slice that is documented as never null is an empty array in JSON if it has no elements.
-//
-// # Server side
-//
-// The package also contains the daemon's side of the API, including [Server], [Backend], [Listen], [EventLog] and
-// [LimitClients]. Programs that only call the API do not need it.
 package control

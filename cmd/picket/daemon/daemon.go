@@ -22,6 +22,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/fencing/watchdog"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/daemon/watchdogs"
 	"github.com/picket-ha/picket/resources/systemd"
 )
 
@@ -280,11 +281,11 @@ const watchdogFDName = "watchdog"
 const healthFDName = "health"
 
 // nodeWatchdog returns the node's interface to the machine's watchdog, or nil if no watchdog is used.
-func (d *daemon) nodeWatchdog() *machine.Watchdog {
+func (d *daemon) nodeWatchdog() *watchdogs.Watchdog {
 	if d.watchdogDevice == nil {
 		return nil
 	}
-	return &machine.Watchdog{
+	return &watchdogs.Watchdog{
 		Device:  d.watchdogDevice,
 		Systemd: func(ctx context.Context) watchdog.Systemd { return watchdog.System{}.ReadSystemdSettings(ctx) },
 		Keep: func(fd int) error {

@@ -20,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/web"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 // File is the name of the file in the state directory that stores the list of logins.
@@ -87,7 +88,7 @@ func (r *Registry) Make(ctx context.Context, by string, ttl time.Duration) (cont
 	a := control.Answer{Text: "anyone who has the token can view the web UI"}
 	var watchers []ids.Node
 	if user, watched := parseUser(by); watched {
-		if isMember, err := control.IsUserInGroup(ctx, user, r.Operators); isMember || err != nil {
+		if isMember, err := server.IsUserInGroup(ctx, user, r.Operators); isMember || err != nil {
 			watchers = []ids.Node{r.Self}
 		} else if ttl > maxUnwatchedTTL {
 			// The process has the group but the user does not, as with a shell that outlived the membership or
@@ -221,7 +222,7 @@ func (r *Registry) endLoginsOfFormerOperators(ctx context.Context) {
 		}
 	}
 	for user, records := range byUser {
-		isMember, err := control.IsUserInGroup(ctx, user, r.Operators)
+		isMember, err := server.IsUserInGroup(ctx, user, r.Operators)
 		if err != nil {
 			r.Log.Debug("cannot look up the Unix groups of a user", "user", user, "err", err)
 			continue

@@ -1,6 +1,5 @@
-// Package machine carries out the core's actions on the local machine. It runs resources, feeds the watchdog,
-// operates the fence devices of other nodes, accesses witness stores and monitors the network links. The
-// decisions behind these actions are made in consensus/core and consensus/lease.
+// Package machine runs this node's resources and enforces their deadlines. The decisions behind these actions are
+// made in consensus/core and consensus/lease.
 package machine
 
 import (

@@ -15,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 )
@@ -41,7 +42,7 @@ func (p *fakeResource) Describe() string              { return p.description }
 type resourcesTest struct {
 	t            *testing.T
 	node         *Resources
-	events       *control.EventLog
+	events       *events.EventLog
 	runner       *resources.Runner
 	conf         map[ids.Resource]state.ResourceConfig
 	disk         *fakeResource
@@ -57,7 +58,7 @@ func newResourcesTest(t *testing.T) *resourcesTest {
 		conf: map[ids.Resource]state.ResourceConfig{},
 		log:  &strings.Builder{},
 	}
-	s.events = control.NewEventLog(100)
+	s.events = events.NewEventLog(100)
 	s.node = NewResources(ResourceOptions{
 		Self:    "node1",
 		State:   func() state.State { return s.state },

@@ -10,10 +10,10 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/members"
-	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/heartbeat/udp"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // FuzzRecords checks that the files that a daemon leaves for its successor are parsed, refused or treated as
@@ -54,7 +54,7 @@ func FuzzRecords(f *testing.F) {
 		if readStateFile(dir, members.TimingFile, &timing) == nil {
 			_ = state.CheckTiming(timing)
 		}
-		kept := status.EventsFile{Dir: dir, Log: slog.New(slog.DiscardHandler)}
+		kept := events.EventsFile{Dir: dir, Log: slog.New(slog.DiscardHandler)}
 		kept.Load(func(e control.Event) {
 			if e.Time.IsZero() || e.Seq != 0 {
 				t.Fatalf("a loaded event has no time, or kept the sequence number of an earlier daemon: %+v", e)

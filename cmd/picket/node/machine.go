@@ -23,6 +23,8 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 	"github.com/picket-ha/picket/fencing/names"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/internal/daemon/fencers"
+	"github.com/picket-ha/picket/internal/daemon/links"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/deadline"
 	"github.com/picket-ha/picket/resources/ocf"
@@ -71,10 +73,10 @@ type machineParts struct {
 	inherited        []core.RunEntry            // the groups that an earlier process may have left running
 	wasKilled        bool                       // whether a deadline has killed the previous process
 	repairs          *status.Repairs
-	clientNetwork    *machine.ClientNetwork
-	links            *machine.Links
-	fences           *machine.FenceDevices
-	voteStores       *machine.VoteStores
+	clientNetwork    *links.ClientNetwork
+	links            *links.Links
+	fences           *fencers.FenceDevices
+	voteStores       *fencers.VoteStores
 	kernelProber     *cluster.KernelProber
 }
 
@@ -115,7 +117,7 @@ func (n *Node) createMachineComponents() {
 	n.resources.Register(n.handlers)
 	n.lifecycle.OnStop("resources", n.resources.Close)
 
-	links := machine.LinkOptions{
+	linkOptions := links.LinkOptions{
 		Self:     n.self,
 		Links:    n.conf.Links,
 		Port:     n.conf.Port,
@@ -128,12 +130,12 @@ func (n *Node) createMachineComponents() {
 		Ranks:    n.linkRanks,
 		Log:      n.log,
 	}
-	n.clientNetwork = machine.NewClientNetwork(links, func(r core.Connectivity) { n.driver.Post(r) })
-	links.Walled = n.clientNetwork.SetHeartbeatBlockedNICs
-	n.links = machine.NewLinks(links)
+	n.clientNetwork = links.NewClientNetwork(linkOptions, func(r core.Connectivity) { n.driver.Post(r) })
+	linkOptions.Walled = n.clientNetwork.SetHeartbeatBlockedNICs
+	n.links = links.NewLinks(linkOptions)
 
 	nameCache := names.Open(filepath.Join(n.opt.StateDir, "devices.json"), n.log)
-	n.fences = machine.NewFenceDevices(machine.FenceOptions{
+	n.fences = fencers.NewFenceDevices(fencers.FenceOptions{
 		Context: n.lifecycle.Context,
 		Self:    n.self,
 		State:   n.replica.State,
@@ -219,9 +221,9 @@ func (n *Node) heartbeatAge(ctx context.Context, name ids.Node) (time.Duration, 
 // machine.
 type driverMachine struct {
 	resourceRunner
-	*machine.FenceDevices
-	*machine.VoteStores
-	*machine.Links
+	*fencers.FenceDevices
+	*fencers.VoteStores
+	*links.Links
 	*Node
 }
 

@@ -16,10 +16,10 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/internal/report/metrics"
 )
 
 // TestMetricsListener checks that the metrics listener in the node configuration is opened even if its port is
@@ -72,7 +72,7 @@ func TestMetricsListener(t *testing.T) {
 		t.Errorf("GET /v1/status returned %d, want 404: the listener must serve only metrics", code)
 	}
 	var open []net.Conn
-	for range status.MaxConns {
+	for range metrics.MaxConns {
 		c, err := net.Dial("tcp", at.String())
 		if err != nil {
 			t.Fatal(err)

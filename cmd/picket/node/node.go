@@ -21,7 +21,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/finalize"
 	"github.com/picket-ha/picket/cmd/picket/logins"
-	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/cmd/picket/replicas"
@@ -38,6 +37,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/heartbeat/udp"
+	"github.com/picket-ha/picket/internal/api/examine"
+	"github.com/picket-ha/picket/internal/daemon/links"
+	"github.com/picket-ha/picket/internal/daemon/watchdogs"
+	"github.com/picket-ha/picket/internal/report/events"
+	"github.com/picket-ha/picket/internal/report/metrics"
 	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -65,7 +69,7 @@ type Options struct {
 	Turns func(within time.Duration)
 	// Watchdog is the machine's watchdog. If it is nil, the node uses no watchdog, regardless of the cluster
 	// configuration. A test must never open the watchdog of its host.
-	Watchdog *machine.Watchdog
+	Watchdog *watchdogs.Watchdog
 	// HealthSocket is the result of the previous process's Node.HealthSocketForReload, or nil. The node closes it.
 	HealthSocket *os.File
 	// Trial tests the binary that a reload would start. If it is nil, this process cannot be reloaded.
@@ -98,13 +102,13 @@ type Node struct {
 	savedTiming state.Timing // timing that was active when the previous process ended
 	loaded      startFiles   // what New has read; the components have the current values
 
-	events        *control.EventLog
+	events        *events.EventLog
 	runRecord     runRecordWriter
 	resets        *resetRecord
 	resetEvents   *status.ResetEvents
-	eventsFile    *status.EventsFile
+	eventsFile    *events.EventsFile
 	decisions     *decisionLog
-	meters        *status.Meters
+	meters        *metrics.Meters
 	files         *stateFiles
 	peerStores    *peerStoreTracker
 	lifecycle     *cluster.Lifecycle
@@ -116,18 +120,18 @@ type Node struct {
 	peers    *members.Peers
 	handlers cluster.CallMux // for RPCs from other nodes
 
-	linkRanks        *machine.LinkRanks
+	linkRanks        *links.LinkRanks
 	strangers        *members.ForeignHostTracker
 	listenerFailures listenerFailures
 	mesh             *mesh.Mesh
 	caller           *mesh.Caller
 
-	session       uint64                 // random ID of this process
-	watchdogGuard *machine.WatchdogGuard // nil if there is no watchdog
-	heldVotes     core.Hold              // witness votes that the previous process held
+	session       uint64                   // random ID of this process
+	watchdogGuard *watchdogs.WatchdogGuard // nil if there is no watchdog
+	heldVotes     core.Hold                // witness votes that the previous process held
 	driver        *driver.Driver
 	health        healthParts
-	missedEvents  *status.MissedEvents
+	missedEvents  *events.MissedEvents
 	raft          *raftnode.Node
 	cluster       *cluster.Member
 	lastKnown     *cluster.Past
@@ -148,7 +152,7 @@ type Node struct {
 	reports    *status.Reports
 	observer   *status.Observer
 	leaderless *status.Leaderless
-	examiner   *operate.Examiner
+	examiner   *examine.Examiner
 	finalizer  *finalize.Timer
 	status     *status.Status
 	alerts     *alerts.Notifier
@@ -202,19 +206,19 @@ func New(o Options) (n *Node, err error) {
 		startedAt:    time.Now(),
 		savedTiming:  f.timing,
 		loaded:       f,
-		events:       control.NewEventLog(control.DefaultEvents),
+		events:       events.NewEventLog(events.DefaultEvents),
 		exited:       make(chan bool, 1),
 		stateChanged: make(chan struct{}, 1),
 		replica:      replica,
 		names:        names,
 		handlers:     cluster.CallMux{},
-		meters:       status.NewMeters(Version),
+		meters:       metrics.NewMeters(Version),
 	}
 	n.events.OfShadow = n.ca.Shadow
 	n.lifecycle = cluster.NewLifecycle(n.Fatal)
 	n.defects = &status.Defects{Self: n.self, Log: n.log, Clock: BootClock}
 	n.decisions = newDecisionLog(o.StateDir, n.self, Version, n.log)
-	n.eventsFile = &status.EventsFile{Dir: o.StateDir, Log: n.log, Node: n}
+	n.eventsFile = &events.EventsFile{Dir: o.StateDir, Log: n.log, Node: n}
 	n.eventsFile.Load(n.events.AppendHistory)
 	n.events.MergeIntoHistory() // Sort the history by time, because events that were missed at first are stored after later ones.
 	if o.Host != nil {

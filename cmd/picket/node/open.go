@@ -21,11 +21,15 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/udp"
+	"github.com/picket-ha/picket/internal/daemon/links"
+	"github.com/picket-ha/picket/internal/daemon/watchdogs"
+	"github.com/picket-ha/picket/internal/report/events"
+	"github.com/picket-ha/picket/internal/report/metrics"
 )
 
 // openMesh creates the mesh of connections to the other nodes. The mesh does not listen yet.
 func (n *Node) openMesh() error {
-	n.linkRanks = machine.NewLinkRanks()
+	n.linkRanks = links.NewLinkRanks()
 	n.strangers = members.NewForeignHostTracker(n.self, n.report)
 	var links []mesh.Link
 	for _, l := range n.conf.Links {
@@ -79,7 +83,7 @@ func (n *Node) openCore() error {
 		Wall:    func() int64 { return n.opt.Now().UnixMilli() },
 		Raw:     rawClock,
 		Decided: n.decisions.Offer,
-		OnTurn:  n.meters.LatenessObserver(status.LoopCore),
+		OnTurn:  n.meters.LatenessObserver(metrics.LoopCore),
 		Turned:  n.livenessCallback(),
 		Serve:   n.health.endpoint.Publish,
 		Core: core.Options{
@@ -99,7 +103,7 @@ func (n *Node) openCore() error {
 		},
 	}
 	if n.opt.Watchdog != nil {
-		n.watchdogGuard = machine.NewWatchdogGuard(machine.WatchdogOptions{
+		n.watchdogGuard = watchdogs.NewWatchdogGuard(watchdogs.WatchdogOptions{
 			Watchdog: *n.opt.Watchdog,
 			Name:     n.conf.Watchdog,
 			Self:     n.self,
@@ -135,7 +139,7 @@ func (n *Node) openCore() error {
 // openRaftLog opens the Raft log with this node's votes held back. The entries that it replays are passed to the
 // core.
 func (n *Node) openRaftLog() error {
-	n.missedEvents = status.NewMissedEvents(n.events, n.handlers)
+	n.missedEvents = events.NewMissedEvents(n.events, n.handlers)
 	n.cluster = &cluster.Member{Caller: n.caller, Name: n.self, Replica: n.replica, Now: n.opt.Now}
 	n.createReplicaManager()
 	n.poolGuard = n.newPoolGuard()
@@ -207,7 +211,7 @@ func (n *Node) openHeartbeats() error {
 		OnOffPath:  n.handleOffPathHeartbeat,
 		OnSetBack:  n.handleRolledBackHeartbeat,
 		OnLate:     func(by time.Duration) { n.driver.TryPost(core.ProcessDelayed{By: by}) },
-		OnTurn:     n.meters.LatenessObserver(status.LoopHeartbeat),
+		OnTurn:     n.meters.LatenessObserver(metrics.LoopHeartbeat),
 		OnPaths:    n.handleNetworkPathsChange,
 
 		OnDestinations: n.handleDestinationsChange,
@@ -296,7 +300,7 @@ func (n *Node) createOperationHandlers() {
 		Dirs:    []string{n.pkiDir()},
 		Belongs: func() bool { return len(n.trust.Standing.Conditions()) == 0 },
 	}
-	signs := &machine.LifeSigns{
+	signs := &links.LifeSigns{
 		Cluster:    n.cluster,
 		View:       n.observer.View,
 		Timing:     n.timing,
@@ -305,7 +309,7 @@ func (n *Node) createOperationHandlers() {
 	}
 	signs.Register(n.handlers)
 	stepDown := func(ctx context.Context) error { return stepDownWithRetries(ctx, n.cluster, log.StepDown) }
-	drills := &machine.WatchdogDrills{
+	drills := &watchdogs.WatchdogDrills{
 		Cluster:  n.cluster,
 		Guard:    n.watchdogGuard,
 		Feeder:   n.driver,
@@ -366,7 +370,7 @@ func (n *Node) startDriver() {
 		n.resourceReplicas.NotifyClusterChanged()
 	}}
 	network.RegisterHandlers(n.handlers, n.driver.HandleMessage)
-	log := status.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}
+	log := metrics.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}
 	n.driver.Start(log, network, driverMachine{n.resources, n.fences, n.voteStores, n.links, n})
 	n.lifecycle.OnStop("driver", func() error { n.driver.Stop(); return nil })
 	collector := &cluster.Collector{

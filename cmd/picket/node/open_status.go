@@ -14,10 +14,11 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/internal/finalize"
 	"github.com/picket-ha/picket/cmd/picket/internal/inbound"
 	"github.com/picket-ha/picket/cmd/picket/members"
-	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/internal/api/examine"
+	"github.com/picket-ha/picket/internal/report/metrics"
 	"github.com/picket-ha/picket/resources/ip"
 	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/reservation"
@@ -99,7 +100,7 @@ func (n *Node) newAlertSender() send.Sender {
 }
 
 func (n *Node) createExaminer(sender send.Sender) {
-	n.examiner = operate.NewExaminer(operate.ExaminerOptions{
+	n.examiner = examine.NewExaminer(examine.ExaminerOptions{
 		Cluster:      n.cluster,
 		Resources:    n.inspector,
 		Probe:        n.inspector.Probe,
@@ -172,7 +173,7 @@ func (n *Node) createAlerts(sender send.Sender) {
 }
 
 func (n *Node) registerMetrics() {
-	n.meters.RegisterSource(status.MetricsSource{
+	n.meters.RegisterSource(metrics.MetricsSource{
 		Context:  n.lifecycle.Context,
 		Observer: n.observer,
 		Status:   n.status,

@@ -17,6 +17,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/server"
+	"github.com/picket-ha/picket/internal/report/metrics"
 )
 
 // servePeerRPCs starts serving RPCs from other nodes and join requests from new machines.
@@ -50,16 +52,16 @@ type backend struct {
 	*statusBackend
 	*operationsBackend
 	*localBackend
-	*status.Meters
+	*metrics.Meters
 	*alertsBackend
 	shadowBackend
 	*inbound.Tester
 }
 
 var (
-	_ control.Backend        = backend{}
-	_ control.InboundBackend = backend{}
-	_ control.HistoryBackend = backend{}
+	_ server.Backend        = backend{}
+	_ server.InboundBackend = backend{}
+	_ server.HistoryBackend = backend{}
 )
 
 func (n *Node) backend() backend {
@@ -104,15 +106,15 @@ func (n *Node) realtimeStatus() control.LocalRealtime {
 func (n *Node) serveControl() error {
 	group := cmp.Or(n.conf.Group, config.DefaultGroup)
 	operators := cmp.Or(n.conf.Operators, config.DefaultOperators)
-	ln, err := control.Listen(n.opt.Socket, group, n.log)
+	ln, err := server.Listen(n.opt.Socket, group, n.log)
 	if err != nil {
 		return err
 	}
-	if err := control.GrantGroupAccess(n.opt.Socket, operators); err != nil {
+	if err := server.GrantGroupAccess(n.opt.Socket, operators); err != nil {
 		n.log.Warn("failed to give the operators group access to the control socket; operators must also belong to the socket's group",
 			"code", reason.SocketPermissions, "operators", operators, "group", group, "err", err)
 	}
-	srv := control.NewServer(n.backend(), n.log, control.Options{Operators: operators, Hide: n.names.hide, MaskConfig: status.MaskForReaders})
+	srv := server.NewServer(n.backend(), n.log, server.Options{Operators: operators, Hide: n.names.hide, MaskConfig: status.MaskForReaders})
 	n.lifecycle.Go("control socket", func(context.Context) error { return srv.Serve(ln) })
 	n.lifecycle.OnStop("control socket", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)

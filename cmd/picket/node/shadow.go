@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/shadow"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/daemon/watchdogs"
 )
 
 // initShadow sets up a node of a shadow cluster. It gives the node a simulated boot, which Reset ends instead
@@ -19,7 +19,7 @@ func (n *Node) initShadow() error {
 		return err
 	}
 	if wd := n.opt.Watchdog; wd != nil {
-		n.opt.Watchdog = &machine.Watchdog{Device: wd.Device.DryRunCopy(), Systemd: wd.Systemd}
+		n.opt.Watchdog = &watchdogs.Watchdog{Device: wd.Device.DryRunCopy(), Systemd: wd.Systemd}
 	}
 	return nil
 }

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/fencing/watchdog"
+	"github.com/picket-ha/picket/internal/daemon/watchdogs"
 )
 
 // installFakeWatchdogs gives every machine a fake watchdog that outlives its daemon. It returns the watchdogs
@@ -27,7 +27,7 @@ func installFakeWatchdogs(tc *testCluster) map[string]*watchdog.Fake {
 		f := fakes[o.StateDir]
 		f.SimulateProcessExit() // Simulate the death of the previous process, which may have left the device open.
 		devices[o.StateDir] = watchdog.New(f, BootClock)
-		o.Watchdog = &machine.Watchdog{Device: devices[o.StateDir], Systemd: func(context.Context) watchdog.Systemd { return watchdog.Systemd{} }}
+		o.Watchdog = &watchdogs.Watchdog{Device: devices[o.StateDir], Systemd: func(context.Context) watchdog.Systemd { return watchdog.Systemd{} }}
 	}
 	return fakes
 }

@@ -15,13 +15,13 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/config"
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/logins"
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/cmd/picket/web"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 // rpcWebAddrs is the RPC that asks a node for the addresses of its web UI, which only that node's own
@@ -59,7 +59,7 @@ func (n *Node) serveWebUI() {
 	if !n.conf.Web.IsValid() {
 		return
 	}
-	api := control.NewServer(n.backend(), n.log, control.Options{Hide: n.names.hide, MaskConfig: status.MaskForReaders})
+	api := server.NewServer(n.backend(), n.log, server.Options{Hide: n.names.hide, MaskConfig: status.MaskForReaders})
 	site := &web.Site{
 		Keys:   n.webLoginSigningKeys,
 		Admit:  n.logins.AuthorizeGrant,

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -17,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/stores"
 	"github.com/picket-ha/picket/consensus/vote/witness"
 	"github.com/picket-ha/picket/fencing/names"
+	"github.com/picket-ha/picket/internal/daemon/fencers"
 )
 
 // heldVotesRecord is the content of the file that lists the witness votes that this boot has taken. The file is
@@ -72,7 +72,7 @@ func (n *Node) openVoteStores(nameCache *names.Cache) {
 			return keys
 		},
 	}
-	n.voteStores = &machine.VoteStores{
+	n.voteStores = &fencers.VoteStores{
 		Fit: func() bool { return n.raft.CanLead() && len(n.trust.Votes.Conditions()) == 0 },
 		Use: func() stores.Options {
 			// Use the last known state: the log is not applied without a leader, and the BMCs are needed to

@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/examine"
 )
 
 // Kinds of operation whose command line is in package cli, which reads the configuration file and moves any
@@ -83,7 +84,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 	a := control.Answer{Warnings: c.Warnings, Revision: s.Revision}
 	op.DryRun = op.DryRun || op.Kind == ApplyCheck
 	exam, err := r.Examine(ctx, &c, s, op, &a)
-	a.Changes = append(WithRestarts(s.DescribeChanges(&c.Config), exam.Restarts), describeReplicaChanges(&s, &c.Config)...)
+	a.Changes = append(examine.WithRestarts(s.DescribeChanges(&c.Config), exam.Restarts), describeReplicaChanges(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, minStandbysWarnings(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, droppedReplicaWarnings(&s, &c.Config)...)
 	a.Warnings = append(a.Warnings, slowerTimingWarnings(&s, c.Config.Timing)...)
@@ -105,7 +106,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (answer 
 	if err := r.forecastApply(ctx, s, set, exam, op.Force, &a); err != nil {
 		return a, err
 	}
-	a.Steps = WithRestartSteps(a.Steps, exam.Restarts)
+	a.Steps = examine.WithRestartSteps(a.Steps, exam.Restarts)
 	if err := r.refuseLossySwitchover(ctx, op, set); err != nil {
 		return a, err
 	}
@@ -159,7 +160,7 @@ const applyForecastTimeout = 10 * time.Second
 // forecastApply adds to a the groups that a configuration would start, stop and move, based on the leader's own
 // facts. It returns an error if the state machine refuses the configuration or, unless force is set, if a
 // running group would be started a second time.
-func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state.ConfigSet, exam Examination, force bool, a *control.Answer) error {
+func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state.ConfigSet, exam examine.Examination, force bool, a *control.Answer) error {
 	v, err := r.View(ctx)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/examine"
 )
 
 // TestSameTimeouts checks that changed timeouts are detected, so that the same text is applied again if the
@@ -124,8 +125,8 @@ func TestApplyWithoutForecast(t *testing.T) {
 	}})
 	cmd := state.ConfigSet{Config: state.Config{Cluster: "prod", Timing: p, Nodes: []state.NodeConfig{{Name: "n1"}}}}
 	r := &Operations{Options: Options{View: func(context.Context) (core.View, error) { return core.View{}, nil }}}
-	running := Examination{Running: map[ids.Group]ids.Node{"db": "n1"}}
-	if err := r.forecastApply(t.Context(), s, cmd, Examination{}, false, &control.Answer{}); err != nil {
+	running := examine.Examination{Running: map[ids.Group]ids.Node{"db": "n1"}}
+	if err := r.forecastApply(t.Context(), s, cmd, examine.Examination{}, false, &control.Answer{}); err != nil {
 		t.Errorf("with nothing running: %v", err)
 	}
 	if err := r.forecastApply(t.Context(), s, cmd, running, true, &control.Answer{}); err != nil {

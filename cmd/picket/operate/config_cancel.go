@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/examine"
 )
 
 // ConfigCancel is the kind of operation that rolls an unconfirmed configuration back at once.
@@ -26,7 +27,7 @@ func runConfigCancel(ctx context.Context, r *Operations, op control.Operation) (
 	}
 	a := control.Answer{Changed: true, Revision: s.Revision, Changes: s.DescribeChanges(&p.Previous)}
 	set := state.ConfigSet{Base: p.Revision, Config: p.Previous, Operator: state.RollbackOperatorLabel(op.Operator, op.Target), Summary: a.Changes}
-	if err := r.forecastApply(ctx, s, set, Examination{}, op.Force, &a); err != nil {
+	if err := r.forecastApply(ctx, s, set, examine.Examination{}, op.Force, &a); err != nil {
 		return a, err
 	}
 	if op.DryRun {

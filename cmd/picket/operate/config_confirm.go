@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/examine"
 )
 
 // Kinds of operation for a configuration that is rolled back unless it is confirmed.
@@ -51,7 +52,7 @@ func runApplyUnconfirmed(ctx context.Context, r *Operations, op control.Operatio
 
 // addTimeLimit makes set subject to confirmation if op requests that. It refuses a change whose rollback an
 // operator could not run in the same way. The state machine checks everything that depends only on the state.
-func (r *Operations) addTimeLimit(set *state.ConfigSet, s state.State, op control.Operation, exam Examination) error {
+func (r *Operations) addTimeLimit(set *state.ConfigSet, s state.State, op control.Operation, exam examine.Examination) error {
 	if p := s.Confirmation; op.For == 0 || p != nil && p.Previous.Source == set.Config.Source {
 		return nil // The last confirmed configuration needs no second confirmation.
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/examine"
 )
 
 // confirmationTest runs operations on a leader whose examination finds the resources in adopted.
@@ -24,8 +25,8 @@ func newConfirmationTest(t *testing.T, format int) *confirmationTest {
 	c := &confirmationTest{T: t}
 	c.Operations, _ = newTestOperations(newLeaderWithFormat(format))
 	c.Options.Name = "prod"
-	c.Examine = func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examination, error) {
-		return Examination{Adopted: c.adopted}, nil
+	c.Examine = func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (examine.Examination, error) {
+		return examine.Examination{Adopted: c.adopted}, nil
 	}
 	return c
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/internal/api/examine"
 	"github.com/picket-ha/picket/resources/ocf"
 )
 
@@ -316,8 +317,8 @@ func (w *simCluster) newOperations() *Operations {
 			}
 			return v, nil
 		},
-		Examine: func(_ context.Context, c *config.Cluster, _ state.State, _ control.Operation, _ *control.Answer) (Examination, error) {
-			return Examination{Cannot: w.startBlockers(&c.Config)}, nil
+		Examine: func(_ context.Context, c *config.Cluster, _ state.State, _ control.Operation, _ *control.Answer) (examine.Examination, error) {
+			return examine.Examination{Cannot: w.startBlockers(&c.Config)}, nil
 		},
 		Lacks: func(context.Context) []plan.StartBlocker { return w.startBlockers(&w.state.Config) },
 		FindRunning: func(_ context.Context, asked map[ids.Node][]state.ResourceConfig) map[ids.Node]map[ids.Resource]bool {

@@ -18,6 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/internal/api/examine"
 	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources/ocf"
 )
@@ -46,7 +47,7 @@ type Options struct {
 	StepDown func(context.Context) error
 	// Examine checks the nodes against a new cluster configuration and adds their missing prerequisites to the
 	// answer.
-	Examine func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examination, error)
+	Examine func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (examine.Examination, error)
 	// Lacks examines the nodes now and returns the resources that they cannot start.
 	Lacks func(context.Context) []plan.StartBlocker
 	// FindRunning asks each node which of the given resources are running on it.

@@ -1,6 +1,5 @@
 // Package operate implements the commands with which an operator controls the cluster. Each command is a Verb,
-// defined in one file together with its command line, its validation and its implementation on the leader. The
-// package also examines the nodes for the prerequisites of a cluster configuration.
+// defined in one file together with its command line, its validation and its implementation on the leader.
 package operate
 
 import (

@@ -8,6 +8,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 const secretMask = "***"
@@ -17,10 +18,10 @@ var commentPattern = lazyregexp.New(`(?m)(?:^|[\s\p{Zs}\x{feff}"'\]},])#(.*\S)`)
 
 // MaskedConfig is like Config, but masks comments and secrets, and adds the list of revisions. It is meant for the web UI, whose
 // users need not have an account on any node.
-func (f *Files) MaskedConfig(ctx context.Context, revision uint64) (control.MaskedConfig, error) {
+func (f *Files) MaskedConfig(ctx context.Context, revision uint64) (server.MaskedConfig, error) {
 	text, err := f.Config(ctx, revision)
 	if err != nil {
-		return control.MaskedConfig{}, err
+		return server.MaskedConfig{}, err
 	}
 	masked, ok := maskSecrets(text.Source, secretMask)
 	text.Source = masked
@@ -31,7 +32,7 @@ func (f *Files) MaskedConfig(ctx context.Context, revision uint64) (control.Mask
 			r.Summary[i] = redact.Replace(sentence, found, secretMask)
 		}
 	}
-	return control.MaskedConfig{ConfigText: text, Withheld: !ok, Revisions: revisions}, err
+	return server.MaskedConfig{ConfigText: text, Withheld: !ok, Revisions: revisions}, err
 }
 
 // MaskForReaders returns a cluster configuration as users other than root may see it. Only a revision that an older

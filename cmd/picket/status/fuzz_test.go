@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // FuzzEvidence checks that another node's resets are attributed only to that node and recorded only once, and that its failed
@@ -16,7 +17,7 @@ func FuzzEvidence(f *testing.F) {
 	f.Add([]byte(`[{"resource":"script:/a","action":"start","nodes":["node2"],"output":["12:00:00 [1234] failed"]},null]`))
 	f.Add([]byte(`{"web":{"node":"node1","code":"NODE_RESET","time":"2026-03-01T03:00:00Z"}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		log, calls := control.NewEventLog(1+len(body)), cluster.CallMux{}
+		log, calls := events.NewEventLog(1+len(body)), cluster.CallMux{}
 		NewResetEvents(log, calls)
 		var counts [2]int
 		for i := range counts {

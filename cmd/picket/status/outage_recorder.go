@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 // outageRecorder records the outages for which the Raft log has no entry. The leader adds its observations to its events, and
 // exchanges them with the other nodes, so that every node and every later leader reports the same downtime.
 type outageRecorder struct {
-	log *control.EventLog
+	log *events.EventLog
 	mu  sync.Mutex // serializes merge
 
 	// The remaining fields belong to Status.Run.
@@ -52,7 +53,7 @@ type sharedObservation struct {
 	Args  []control.Arg `json:"args"`
 }
 
-func newOutageRecorder(log *control.EventLog, calls cluster.CallMux) *outageRecorder {
+func newOutageRecorder(log *events.EventLog, calls cluster.CallMux) *outageRecorder {
 	o := &outageRecorder{log: log, informed: map[ids.Node]ids.Incarnation{}}
 	calls.Handle(callObservations, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		o.merge(c.Body, time.Now())

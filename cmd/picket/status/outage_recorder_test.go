@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // observeCarrier lets o observe a group that has just lost its carrier, or that has one.
@@ -26,11 +27,11 @@ func observeCarrier(o *outageRecorder, at time.Time, hasCarrier, hasReports bool
 func TestObservedOutageSurvivesElectionAndRestart(t *testing.T) {
 	at := func(seconds int64) time.Time { return time.Unix(1_000_000+seconds, 0) }
 	const skew = 3600
-	newNode := func() *outageRecorder { return &outageRecorder{log: control.NewEventLog(10)} }
+	newNode := func() *outageRecorder { return &outageRecorder{log: events.NewEventLog(10)} }
 	first, second, restarted := newNode(), newNode(), newNode()
 	observeCarrier(first, at(0), false, true)
 	second.merge(first.encode(at(1)), at(skew+1))
-	file := &EventsFile{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
+	file := &events.EventsFile{Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
 	stopped, cancel := context.WithCancel(t.Context())
 	cancel() // Run then writes what is queued, and returns.
 	queue := make(chan *control.Event, len(first.log.All()))
@@ -58,11 +59,11 @@ func TestObservedOutageSurvivesElectionAndRestart(t *testing.T) {
 
 // FuzzObservations checks that any message from a peer can be replayed, and is merged only once.
 func FuzzObservations(f *testing.F) {
-	now, seed := time.Unix(1_000_000, 0), &outageRecorder{log: control.NewEventLog(10)}
+	now, seed := time.Unix(1_000_000, 0), &outageRecorder{log: events.NewEventLog(10)}
 	observeCarrier(seed, now, false, true)
 	f.Add(seed.encode(now))
 	f.Fuzz(func(t *testing.T, message []byte) {
-		o := &outageRecorder{log: control.NewEventLog(len(message))}
+		o := &outageRecorder{log: events.NewEventLog(len(message))}
 		o.merge(message, now)
 		findRecoveries(o.log.All(), &state.Config{})
 		if added := o.merge(message, now); added != 0 {
@@ -72,7 +73,7 @@ func FuzzObservations(f *testing.F) {
 }
 
 func TestEventsAreReplayedOnlyAfterAChange(t *testing.T) {
-	o, s := &outageRecorder{log: control.NewEventLog(1)}, &state.State{}
+	o, s := &outageRecorder{log: events.NewEventLog(1)}, &state.State{}
 	add := func() { o.log.Append(control.Event{}) }
 	for i, change := range []func(){add, add, func() { o.log.MergeIntoHistory(control.Event{}) }, func() { s.Revision++ }} {
 		before := o.replay(s)

@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 // Repairs informs the cluster of the virtual IPs that this node has restored. The Raft log has no entry for such a repair,
 // because the group keeps running.
 type Repairs struct {
-	log  *control.EventLog
+	log  *events.EventLog
 	wake chan struct{}
 
 	mu             sync.Mutex
@@ -30,7 +31,7 @@ type Repairs struct {
 }
 
 // NewRepairs returns a Repairs that appends to log, and registers its RPC handler with calls.
-func NewRepairs(log *control.EventLog, calls cluster.CallMux) *Repairs {
+func NewRepairs(log *events.EventLog, calls cluster.CallMux) *Repairs {
 	r := &Repairs{log: log, wake: make(chan struct{}, 1), latest: map[string]control.Event{}, unsent: map[string]control.Event{}}
 	calls.Handle(callRepairs, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		var events map[string]control.Event

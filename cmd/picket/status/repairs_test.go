@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // linkToPeer is the cluster of node1, whose calls reach the handlers of node2.
@@ -32,7 +33,7 @@ func (l linkToPeer) Call(ctx context.Context, _ ids.Node, method string, body []
 func TestRepairsReachEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		link := linkToPeer{peer: cluster.CallMux{}}
-		owner, peer := NewRepairs(control.NewEventLog(9), cluster.CallMux{}), NewRepairs(control.NewEventLog(9), link.peer)
+		owner, peer := NewRepairs(events.NewEventLog(9), cluster.CallMux{}), NewRepairs(events.NewEventLog(9), link.peer)
 		go owner.Run(t.Context(), link)
 		for _, code := range []reason.Code{reason.ResourceAcquired, reason.ResourcePutBack, reason.ResourcePutBack} {
 			owner.RecordEvent(control.Event{Time: time.Now(), Code: string(code), Node: "node1", Group: "web"})

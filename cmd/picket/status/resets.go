@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // Reset records that picket has reset a machine, or has ended only its daemon.
@@ -44,11 +45,11 @@ const (
 // because a node that has reset itself often has no quorum.
 type ResetEvents struct {
 	mu  sync.Mutex
-	log *control.EventLog
+	log *events.EventLog
 }
 
 // NewResetEvents returns a ResetEvents that appends to log, and registers its RPC handler with calls.
-func NewResetEvents(log *control.EventLog, calls cluster.CallMux) *ResetEvents {
+func NewResetEvents(log *events.EventLog, calls cluster.CallMux) *ResetEvents {
 	r := &ResetEvents{log: log}
 	calls.Handle(callResets, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		var list []Reset

@@ -1,5 +1,5 @@
 // Package status produces the information that picket shows to operators: the cluster status, explanations
-// (picket why), forecasts, events, metrics and the history of the cluster configuration. It renders the core's
+// (picket why), forecasts and the history of the cluster configuration. It renders the core's
 // view (core.View) and the nodes' reports, and never changes the cluster.
 package status
 
@@ -19,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -60,7 +61,7 @@ type Options struct {
 	Agents     func() string
 	Reports    *Reports
 	Leaderless *Leaderless
-	Log        *control.EventLog
+	Log        *events.EventLog
 	Replicas   Replicas // may be nil
 	// FailedActions returns the failed actions of this node. It may be nil.
 	FailedActions func() []control.FailedAction

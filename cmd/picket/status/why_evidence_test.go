@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 func TestMergeFailedActions(t *testing.T) {
@@ -26,7 +27,7 @@ func TestMergeFailedActions(t *testing.T) {
 }
 
 func TestResetIsReportedOnce(t *testing.T) {
-	log, now := control.NewEventLog(8), time.Now()
+	log, now := events.NewEventLog(8), time.Now()
 	r := NewResetEvents(log, cluster.CallMux{})
 	for range 2 {
 		r.add("node1", []Reset{{Boot: "old", At: now, Cause: reason.StopTooLong}})

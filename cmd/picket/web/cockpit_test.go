@@ -20,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/integration/freeport"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 const cockpitWS = "/usr/lib/cockpit/cockpit-ws"
@@ -80,11 +81,11 @@ func TestCockpit(t *testing.T) {
 	socket := filepath.Join(run, "p.sock")
 	installCockpitPackage(t, filepath.Join(home, "cockpit", "picket"), socket)
 	s := healthyCluster(3, 3)
-	ln, err := control.Listen(socket, "root", slog.New(slog.DiscardHandler))
+	ln, err := server.Listen(socket, "root", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv := control.NewServer(s, slog.New(slog.DiscardHandler), control.Options{PeerOf: func(net.Conn) control.Peer { return control.Peer{Known: true} }})
+	srv := server.NewServer(s, slog.New(slog.DiscardHandler), server.Options{PeerOf: func(net.Conn) server.Peer { return server.Peer{Known: true} }})
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(ln) }()
 	defer func() {

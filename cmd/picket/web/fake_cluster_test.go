@@ -14,13 +14,15 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/history"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/server"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // fakeCluster is a control.Backend whose state a test sets directly. It implements only the methods that the
 // page needs.
 type fakeCluster struct {
-	control.Backend
-	*control.EventLog
+	server.Backend
+	*events.EventLog
 	mu     sync.Mutex
 	status control.Status
 	fences []control.FenceRecord
@@ -42,10 +44,10 @@ func (s *fakeCluster) History(ctx context.Context) (control.History, error) {
 	return history.Replay(s.All(), &state.Config{}).Until(&status), err
 }
 
-func (s *fakeCluster) MaskedConfig(_ context.Context, revision uint64) (control.MaskedConfig, error) {
+func (s *fakeCluster) MaskedConfig(_ context.Context, revision uint64) (server.MaskedConfig, error) {
 	revision, applied := cmp.Or(revision, 7), time.Now().Add(-50*time.Hour)
 	source := fmt.Sprintf("groups:\n  web:\n    resources:\n      - script: /etc/picket/scripts/shop-%d --listen-address 192.168.60.100 <b>\n", revision)
-	return control.MaskedConfig{ConfigText: control.ConfigText{Revision: revision, Source: source}, Revisions: []control.ConfigRevision{
+	return server.MaskedConfig{ConfigText: control.ConfigText{Revision: revision, Source: source}, Revisions: []control.ConfigRevision{
 		{Revision: 5, Applied: applied, By: "root(uid 0)", Summary: []string{"group web is new"}},
 		{Revision: 7, Applied: applied, By: "alice as root(uid 0)", Summary: []string{"group db is new"}, InForce: true},
 	}}, nil
@@ -99,8 +101,8 @@ func (s *fakeCluster) Simulate(_ context.Context, q control.SimulateQuery) (cont
 }
 
 // newControlServer returns a server for the control API of s, which is closed when the test ends.
-func (s *fakeCluster) newControlServer(t testing.TB) *control.Server {
-	srv := control.NewServer(s, slog.New(slog.DiscardHandler), control.Options{})
+func (s *fakeCluster) newControlServer(t testing.TB) *server.Server {
+	srv := server.NewServer(s, slog.New(slog.DiscardHandler), server.Options{})
 	t.Cleanup(func() { _ = srv.Close(context.Background()) })
 	return srv
 }
@@ -109,7 +111,7 @@ func (s *fakeCluster) newControlServer(t testing.TB) *control.Server {
 func healthyCluster(nodes, groups int) *fakeCluster {
 	now := time.Now()
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	s := &fakeCluster{EventLog: control.NewEventLog(1000)}
+	s := &fakeCluster{EventLog: events.NewEventLog(1000)}
 	s.status = control.Status{
 		Cluster:   "prod",
 		Node:      "node1",

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 // These constants limit the connections to the web UI that the daemon serves to the network. The daemon runs
@@ -40,7 +40,7 @@ func ServeHTTPS(ctx context.Context, ln net.Listener, site *Site, cert func(now 
 	certs := &certCache{issue: cert, issuer: issuer, now: site.now, log: site.Log}
 	conf := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}, GetCertificate: certs.get}
 	site.Log.Info("serving the web UI", "url", "https://"+ln.Addr().String()+"/")
-	ln = control.LimitClients(control.LimitAcceptRate(ln, rateInterval, rateBurst), MaxPerClient, MaxConns, control.ConnClientKey)
+	ln = server.LimitClients(server.LimitAcceptRate(ln, rateInterval, rateBurst), MaxPerClient, MaxConns, server.ConnClientKey)
 	return srv.Serve(tls.NewListener(ln, conf))
 }
 

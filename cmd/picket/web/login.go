@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/server"
 	"github.com/picket-ha/picket/internal/bounded"
 )
 
@@ -120,7 +120,7 @@ func (s *Site) newCookie(name, value string, end time.Time) *http.Cookie {
 func (s *Site) handleLogin(w http.ResponseWriter, r *http.Request) {
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	from, carried := parseHostIP(r.RemoteAddr), strings.Contains(token, passSeparator)
-	cookie, page, g, ok := s.Keys.newSession(token, control.ClientKey(from), s.now())
+	cookie, page, g, ok := s.Keys.newSession(token, server.ClientKey(from), s.now())
 	l := Login{From: from, Carried: carried, Until: g.Until}
 	if ok && s.Admit != nil {
 		l.ID = g.ID

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // openCluster serves a cluster until the test ends, and opens its page.
@@ -180,7 +181,7 @@ func TestPageReplicas(t *testing.T) {
 // their own.
 func TestPageFoldsEvents(t *testing.T) {
 	s := healthyCluster(3, 3)
-	s.EventLog = control.NewEventLog(100)
+	s.EventLog = events.NewEventLog(100)
 	now := time.Now()
 	add := func(ago time.Duration, kind, node, group, text string) {
 		s.Append(control.Event{Time: now.Add(-ago), Kind: kind, Node: node, Group: group, Text: text})

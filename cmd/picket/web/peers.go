@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 // Peer describes where another node serves the web UI.
@@ -89,7 +89,7 @@ func (s *Site) handleFailoverInfo(w http.ResponseWriter, r *http.Request, login 
 			others = append(others, peerLink{Node: o.Node, URL: "https://" + nearestAddress(o.At, parseHostIP(r.Host)).String() + "/", Silent: o.Silent})
 		}
 	}
-	cookie, half := s.Keys.newFailoverPass(login, control.ClientKey(parseHostIP(r.RemoteAddr)))
+	cookie, half := s.Keys.newFailoverPass(login, server.ClientKey(parseHostIP(r.RemoteAddr)))
 	c := s.newCookie(s.cookieName(r)+"-pass", cookie, login.expiry())
 	c.HttpOnly = false
 	http.SetCookie(w, c)

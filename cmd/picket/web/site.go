@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 //go:embed page/*.html page/*.css page/*.js page/*.svg
@@ -77,7 +78,7 @@ type Site struct {
 	Others *PeerCache
 
 	// anonymousLimiter delays requests from clients that are not logged in.
-	anonymousLimiter             control.RateLimiter
+	anonymousLimiter             server.RateLimiter
 	loginReports, refusalReports reportLimiter
 }
 

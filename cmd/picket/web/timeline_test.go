@@ -10,6 +10,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 var screenshot = flag.String("screenshot", "", "write the manual's screenshot of the web UI to this `file`")
@@ -45,7 +46,7 @@ func recoveredCluster() *fakeCluster {
 	ago := func(minutes, ms int) time.Time {
 		return now.Add(time.Duration(ms)*time.Millisecond - time.Duration(minutes)*time.Minute)
 	}
-	s.EventLog, s.status.Lately = control.NewEventLog(100), nil
+	s.EventLog, s.status.Lately = events.NewEventLog(100), nil
 	for _, e := range []control.Event{
 		groupRunsEvent(ago(50, 0), "web", "node1"),
 		groupRunsEvent(ago(50, 0), "db", "node3"),

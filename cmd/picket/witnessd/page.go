@@ -7,7 +7,7 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 // ServeStatusPage serves a read-only status page over HTTP until ctx is done. It serves the text that render returns
@@ -20,12 +20,12 @@ func (w *Witness) ServeStatusPage(ctx context.Context, ln net.Listener, render f
 		_, _ = io.WriteString(out, render(w.List()))
 	})
 	mux.HandleFunc("GET /metrics", func(out http.ResponseWriter, _ *http.Request) {
-		out.Header().Set("Content-Type", control.MetricsType)
+		out.Header().Set("Content-Type", server.MetricsType)
 		w.List().writeMetrics(out)
 	})
 	srv := &http.Server{Handler: mux, ReadTimeout: firstRequestTimeout, WriteTimeout: firstRequestTimeout, MaxHeaderBytes: firstRequestMaxBytes}
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
-	_ = srv.Serve(control.LimitConnections(ln, 8))
+	_ = srv.Serve(server.LimitConnections(ln, 8))
 }
 
 // writeMetrics writes the list in the Prometheus text format.

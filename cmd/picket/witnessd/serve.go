@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/vote/witness"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 // These limits apply to every client that can reach the port.
@@ -55,7 +55,7 @@ func (w *Witness) Serve(ctx context.Context, nodes net.Listener, ready func()) e
 	var wg sync.WaitGroup
 	wg.Go(func() { w.acceptLoop(ctx, admin, func(net.Conn) bool { return true }, w.serveAdmin) })
 	ready()
-	w.acceptLoop(ctx, control.LimitClients(nodes, maxConns, maxConns, remoteIP),
+	w.acceptLoop(ctx, server.LimitClients(nodes, maxConns, maxConns, remoteIP),
 		func(c net.Conn) bool {
 			return limiters[maphash.Comparable(seed, remoteIP(c))%uint64(len(limiters))].allow(handshakeRate, w.now())
 		},

@@ -16,11 +16,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/consensus/vote/witness"
+	"github.com/picket-ha/picket/internal/api/server"
 )
 
 // DefaultDir is the state directory that picket-witness.service uses.
@@ -154,7 +154,7 @@ func (w *Witness) admitRequest(conn net.Conn, peer caller, req witness.Request) 
 		return nil, record{}, errRateLimited
 	}
 	if !slices.Contains(c.conns, conn) {
-		control.MarkAuthenticated(conn)
+		server.MarkAuthenticated(conn)
 		if c.conns = append(c.conns, conn); len(c.conns) > maxConnsPerCluster {
 			go c.conns[0].Close()
 			c.conns = slices.Delete(c.conns, 0, 1)

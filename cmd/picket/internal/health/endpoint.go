@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/server"
 	"github.com/picket-ha/picket/internal/bounded"
 )
 
@@ -89,7 +89,7 @@ func (e *Endpoint) Serving() *core.Serving { return e.serving.Load() }
 
 // Serve answers the requests that arrive on ln until ctx is done or ln fails. It closes ln.
 func (e *Endpoint) Serve(ctx context.Context, ln net.Listener) error {
-	ln = control.LimitClients(control.LimitAcceptRate(ln, acceptInterval, acceptBurst), maxPerClient, maxConns, control.ConnClientKey)
+	ln = server.LimitClients(server.LimitAcceptRate(ln, acceptInterval, acceptBurst), maxPerClient, maxConns, server.ConnClientKey)
 	defer ln.Close()
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
 	conns, closeConns := context.WithCancel(context.Background())

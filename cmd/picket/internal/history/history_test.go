@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // raftLogEvent returns an event that comes from the Raft log. args are pairs of keys and values.
@@ -37,9 +38,9 @@ func groupRunsEvent(at time.Time, group, node string) control.Event {
 	return groupEvent(at, group, reason.GroupRuns, "node", node)
 }
 
-func replay(events []control.Event) *History {
-	log := control.NewEventLog(1000)
-	log.MergeIntoHistory(events...)
+func replay(past []control.Event) *History {
+	log := events.NewEventLog(1000)
+	log.MergeIntoHistory(past...)
 	return Replay(log.All(), &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Timeout: 5 * time.Second, Fall: 3},
 		Resources: []state.ResourceConfig{{ID: "script:app", Monitor: 10 * time.Second}}}}})
 }
@@ -414,7 +415,7 @@ func TestSlowFencingBoundsDowntime(t *testing.T) {
 		"failed client check": {&state.ClientCheck{}, reason.ProvenOff, time.Minute, 61 * time.Second},
 		"operator's word":     {nil, reason.ProvenHuman, time.Minute, 61 * time.Second},
 	} {
-		lost, log := at.Add(time.Hour), control.NewEventLog(10)
+		lost, log := at.Add(time.Hour), events.NewEventLog(10)
 		log.MergeIntoHistory(groupRunsEvent(at, "db", "node1"), nodeEvent(lost, "fence", "node1", reason.LostSilent),
 			nodeEvent(lost.Add(tt.took), "fence", "node1", tt.proof), groupRunsEvent(lost.Add(tt.took+time.Second), "db", "node2"))
 		got := Replay(log.All(), &state.Config{Groups: []state.GroupConfig{{Name: "db", ClientCheck: tt.check}}}).Incidents

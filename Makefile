@@ -14,7 +14,7 @@ export GOVULNCHECK := v1.11.0
 export NFPM := v2.46.3
 
 VERSION ?= $(shell cat packaging/VERSION)$(shell git rev-parse --short=9 HEAD 2>/dev/null | sed 's/^/+g/')
-LDFLAGS := -s -w -X github.com/picket-ha/picket/cmd/picket/node.Version=$(VERSION)
+LDFLAGS := -s -w -X github.com/picket-ha/picket/internal/daemon/node.Version=$(VERSION)
 PREFIX ?= /usr
 DESTDIR ?=
 BIN ?= bin
@@ -69,12 +69,12 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 	$(COMPLETION) zsh > $(DESTDIR)$(SHARE)/zsh/site-functions/_picket
 	$(COMPLETION) fish > $(DESTDIR)$(SHARE)/fish/vendor_completions.d/picket.fish
 	@# The web UI for Cockpit, which discovers it by its directory if Cockpit is installed.
-	install -D -m 0644 -t $(DESTDIR)$(SHARE)/cockpit/picket $(filter-out %/web.js %/elsewhere.js %/worker.js,$(wildcard cmd/picket/web/page/*.js)) cmd/picket/web/page/{style.css,cockpit/*}
+	install -D -m 0644 -t $(DESTDIR)$(SHARE)/cockpit/picket $(filter-out %/web.js %/elsewhere.js %/worker.js,$(wildcard internal/api/web/page/*.js)) internal/api/web/page/{style.css,cockpit/*}
 	@# Messages refer to pages by their path in the repository, so the manual keeps its directory layout.
 	install -d $(DESTDIR)$(SHARE)/doc/picket
 	install -m 0644 README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE $(DESTDIR)$(SHARE)/doc/picket
 	find docs examples -type f -print0 | xargs -0 -I {} install -D -m 0644 {} $(DESTDIR)$(SHARE)/doc/picket/{}
-	grep -rhoE '(cmd|consensus|fencing|heartbeat|integration|packaging|resources)/[a-z/]*(DESIGN|README)\.md' docs | sort -u | \
+	grep -rhoE '(cmd|consensus|fencing|heartbeat|integration|internal|packaging|resources)/[a-z/]*(DESIGN|README)\.md' docs | sort -u | \
 		xargs -I {} install -D -m 0644 {} $(DESTDIR)$(SHARE)/doc/picket/{}
 	@[ -n "$(DESTDIR)" ] || for g in picket picket-operators; do getent group $$g >/dev/null || groupadd --system $$g || \
 		echo "note: cannot create the Unix group $$g, which gives access to users other than root; run: groupadd --system $$g"; done
@@ -134,7 +134,7 @@ vm: go ## only the tests on QEMU machines, which have their own kernels, BMCs an
 
 .PHONY: sim
 sim: go ## the simulator's general random worlds (SEEDS=2000)
-	go test -count=1 -timeout 24h ./consensus/sim -run 'TestSeeds$$' -seeds $${SEEDS:-2000}
+	go test -count=1 -timeout 24h ./integration/sim -run 'TestSeeds$$' -seeds $${SEEDS:-2000}
 
 ## Long-running tests, benchmarks and maintenance
 .PHONY: year
@@ -143,11 +143,11 @@ year: go namespaces ## a year of random failures and maintenance, compressed int
 
 .PHONY: sim-long
 sim-long: go ## the simulator, for hours: SCALE=40 times the random worlds of make test-all, beginning with seed FROM=1
-	go test -count=1 -tags slow -timeout 24h ./consensus/sim -scale $${SCALE:-40} -from $${FROM:-1}
+	go test -count=1 -tags slow -timeout 24h ./integration/sim -scale $${SCALE:-40} -from $${FROM:-1}
 
 .PHONY: model
 model: go ## model-check the real state machine in a small cluster (DEPTH=8, which takes minutes and gigabytes of memory)
-	go test -count=1 -tags slow -timeout 24h -v ./consensus/model -run EverySchedule -depth $${DEPTH:-8}
+	go test -count=1 -tags slow -timeout 24h -v ./integration/model -run EverySchedule -depth $${DEPTH:-8}
 
 .PHONY: cluster-long
 cluster-long: go namespaces ## repeat every cluster test in namespaces (COUNT=20)
@@ -195,7 +195,7 @@ compare-docs: ## copy the tables and the chart of the last "make compare" into t
 
 .PHONY: golden
 golden: go ## regenerate the golden files and the generated reference pages, and list what changed
-	go test -count=1 ./cmd/picket/config ./cmd/picket/convert/heartbeat ./cmd/picket/convert/keepalived ./cmd/picket/convert/pacemaker ./cmd/picket/cli ./consensus/reason -update
+	go test -count=1 ./internal/config ./internal/importer/heartbeat ./internal/importer/keepalived ./internal/importer/pacemaker ./cmd/picket/cli ./consensus/reason -update
 	@for p in $$(grep -rl --include='*_test.go' cockroachdb/datadriven . | xargs -n 1 dirname | sort -u); do go test -count=1 -skip 'Seeds|Mutant' $$p -rewrite || exit 1; done
 	git diff --stat -- '*testdata*' docs
 

@@ -57,7 +57,7 @@ func TestStatesAreTyped(t *testing.T) {
 // inspectProduct calls visit for every syntax node of the product's source files, apart from tests.
 func inspectProduct(t *testing.T, visit func(sourceFile, ast.Node)) {
 	for _, f := range sourceFiles(t) {
-		if f.isTest || !isWithin(f.dir, []string{"cmd/picket", "consensus", "fencing", "heartbeat", "resources"}) {
+		if f.isTest || !isWithin(f.dir, []string{"cmd/picket", "consensus", "fencing", "heartbeat", "internal", "resources"}) {
 			continue
 		}
 		ast.Inspect(f.ast, func(n ast.Node) bool {

@@ -41,7 +41,7 @@ func TestUnit(t *testing.T) {
 		"StateDirectoryMode":       "0700",    // the directory holds keys
 		"OOMScoreAdjust":           "-1000",
 		"LimitMEMLOCK":             "infinity",          // with any other limit, the daemon locks no memory
-		"LimitRTPRIO":              "1",                 // rtPriority in cmd/picket/machine
+		"LimitRTPRIO":              "1",                 // rtPriority in internal/daemon/machine
 		"Delegate":                 "yes",               // agents have control groups under the unit's
 		"OOMPolicy":                "continue",          // an OOM kill of one service must stop nothing else
 		"Environment":              "PICKET_CONFINED=1", // otherwise agents inherit the daemon's sandbox

@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/cli"
-	"github.com/picket-ha/picket/cmd/picket/daemon"
-	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap"
-	"github.com/picket-ha/picket/cmd/picket/machine"
-	"github.com/picket-ha/picket/cmd/picket/members"
-	"github.com/picket-ha/picket/cmd/picket/node"
+	"github.com/picket-ha/picket/internal/daemon"
+	"github.com/picket-ha/picket/internal/daemon/bootstrap"
+	"github.com/picket-ha/picket/internal/daemon/machine"
+	"github.com/picket-ha/picket/internal/daemon/members"
+	"github.com/picket-ha/picket/internal/daemon/node"
 	"github.com/picket-ha/picket/packaging"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 func TestExpressionsAreValid(t *testing.T) {

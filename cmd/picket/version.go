@@ -4,7 +4,7 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // commitLength is the number of digits of the commit ID in a version. The Makefile uses the same number, so that

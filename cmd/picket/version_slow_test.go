@@ -97,6 +97,6 @@ func TestGoInstall(t *testing.T) {
 	run(checkout, nil, "go", "build", "-o", tmp, "./cmd/picket")
 	wantVersion(source + "+g" + commit + ".dirty")
 
-	run(checkout, nil, "go", "install", "-ldflags", "-X "+modulePath+"/cmd/picket/node.Version=9.8.7", "./cmd/picket")
+	run(checkout, nil, "go", "install", "-ldflags", "-X "+modulePath+"/internal/daemon/node.Version=9.8.7", "./cmd/picket")
 	wantVersion("9.8.7")
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // raisedFormatState returns a cluster that began with format 1 and has been raised to the newest format.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // fenceFixture is a leader n1 together with a simulated machine n2 that it can power off and on.

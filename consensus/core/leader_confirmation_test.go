@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestConfirmationTimeAdvancesBesideLaterExpiry checks that the leader keeps recording and reporting the time of a pending

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestSlowDrainIsRenewed checks that a drain does not expire as long as its requester is waiting. The leader's own

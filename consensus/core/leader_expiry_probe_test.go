@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestProbeOverlapsDeadlineWait checks that the next owner probes once, just before the wait for a deadline ends, and that

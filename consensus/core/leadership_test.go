@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // A beatModifier changes a simulated heartbeat before it is delivered.

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 	"github.com/picket-ha/picket/resources/deadline"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 	"github.com/picket-ha/picket/resources"
 )
 

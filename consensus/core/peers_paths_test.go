@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // stateWithOwnerN2 returns a cluster in which n2 runs web.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/integration/scenario"
 	"github.com/picket-ha/picket/resources"
 )
 

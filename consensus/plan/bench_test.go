@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // clusterWithGroups returns the state of a three-node cluster that runs n groups with one virtual IP each.

@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // runDrainCommand runs the commands "stop" and "drain" of TestScenarios. With the argument "waiting", the request

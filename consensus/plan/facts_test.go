@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // parseFacts parses the leader's facts from text, one fact per line. By default the leader is n3, and every

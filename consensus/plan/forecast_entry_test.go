@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestSimulateEntryUpdatesInPlace checks that the forecast for a configuration change stops and starts the

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestEveryOrderHasADeadline checks that each log index in a group either orders the owner to do something within a deadline, or is

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 	"github.com/picket-ha/picket/integration/tier"
 )
 

@@ -14,19 +14,19 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/picket-ha/picket/cmd/picket/alerts"
-	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
-	"github.com/picket-ha/picket/cmd/picket/cluster"
-	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
+	"github.com/picket-ha/picket/internal/daemon/cluster/clustertest"
+	"github.com/picket-ha/picket/internal/report/alerts"
+	"github.com/picket-ha/picket/internal/report/alerts/compose"
 	"github.com/picket-ha/picket/internal/report/events"
+	"github.com/picket-ha/picket/internal/report/headline"
+	"github.com/picket-ha/picket/internal/report/status"
 )
 
 var printHeadlines = flag.Bool("headlines", false, "print the headlines and conditions of every scenario, to compare two versions")

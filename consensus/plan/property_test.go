@@ -9,9 +9,9 @@ import (
 
 	"github.com/picket-ha/picket/integration/property"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 	"github.com/picket-ha/picket/integration/tier"
 )
 

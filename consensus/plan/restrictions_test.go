@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestPlannerFollowsRestrictions checks the decisions under each restriction of node n1 against its row of the table in

@@ -11,10 +11,10 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestScenarios runs the golden scenarios in testdata/scenarios. Each begins with an empty cluster in the newest

@@ -7,13 +7,13 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
+	"github.com/picket-ha/picket/internal/report/status"
 )
 
 // checkWhyAnswers runs picket why for every node and group, both as the leader and as a node without a leader.

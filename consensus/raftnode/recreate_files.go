@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 // A file that is deleted under a running node remains usable through its open descriptor, but it disappears

@@ -11,7 +11,7 @@ import (
 )
 
 // CheckConfig checks the properties of a configuration on which Apply relies, regardless of its origin: names,
-// references, uniqueness of resources and the timing inequalities. Package cmd/picket/config produces the
+// references, uniqueness of resources and the timing inequalities. Package internal/config produces the
 // user-friendly errors.
 func CheckConfig(c *Config) error {
 	if err := ids.CheckName("cluster name", c.Cluster); err != nil {

@@ -16,11 +16,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden bytes: only for a new format version")

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Config is the validated, replicated cluster configuration. Package cmd/picket/config produces it from the
+// Config is the validated, replicated cluster configuration. Package internal/config produces it from the
 // cluster file, and a ConfigSet entry carries all of it. Slices are sorted by name, except where their order is
 // significant (GroupConfig.Nodes, GroupConfig.Resources, NodeConfig.Fence and Alerts).
 type Config struct {

@@ -13,11 +13,11 @@ import (
 	"github.com/picket-ha/picket/integration/property"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // initialState returns the state from which every random walk begins: a cluster of three members and a witness,

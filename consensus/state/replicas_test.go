@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // replicationModel simulates three replicas with a client that writes. The owner follows the contract of

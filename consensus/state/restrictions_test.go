@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 func threeNodes(t *testing.T, format int, config string, commands ...string) state.State {

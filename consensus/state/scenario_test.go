@@ -11,9 +11,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestScenarios runs the data-driven scenarios in testdata/scenarios and checks every invariant after every

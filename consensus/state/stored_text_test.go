@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/scenario"
 )
 
 // TestHaltedKeepsItsWording checks the exact text of Group.Halted. Nodes compare a hash of their state across

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/agent/known"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/clusterfile"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/internal/schema"
 )
 

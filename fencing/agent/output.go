@@ -7,11 +7,11 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/agent/known"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 var (

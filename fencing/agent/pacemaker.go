@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/fencing/agent/known"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/display"
 )
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/launcher"
 )
 
 // Dir is the directory in which fence agents are installed. Tests override it.

@@ -3,10 +3,10 @@ package ipmi
 import (
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/internal/schema"
 )

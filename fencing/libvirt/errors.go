@@ -5,8 +5,8 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/fencing/call"
+	"github.com/picket-ha/picket/internal/clusterfile"
 )
 
 var clip = clusterfile.Clip

@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/internal/schema"
 )

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/devices"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 func clusterFile(node1, node2 string) string {

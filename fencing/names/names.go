@@ -20,11 +20,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 const (

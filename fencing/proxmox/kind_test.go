@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/fencing/devices"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // This file parses the responses of Proxmox VE. Every response has the form {"data": ...}. The server is

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/fencing/devices"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // clusterFile returns a cluster configuration in which node1 has the given fence entry.

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/https"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/internal/secretfile"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // Limits of a monitor.

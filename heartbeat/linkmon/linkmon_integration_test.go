@@ -17,10 +17,10 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/integration/testlog"
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // startMonitor runs a monitor in a namespace and returns its events.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // Manager identifies the program that configures an interface, as far as its state files show. Each of these

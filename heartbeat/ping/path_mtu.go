@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 const (

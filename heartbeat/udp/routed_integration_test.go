@@ -12,10 +12,10 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // TestRoutedLinks checks the kernel's part in routed paths. Two hosts have two links each, all of which lead to one router.

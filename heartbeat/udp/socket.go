@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // linuxSystem is the production system. It uses the network namespace of the calling process.

@@ -20,12 +20,12 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cli"
-	"github.com/picket-ha/picket/cmd/picket/config"
-	"github.com/picket-ha/picket/cmd/picket/daemon"
-	"github.com/picket-ha/picket/cmd/picket/members"
-	"github.com/picket-ha/picket/cmd/picket/node"
 	"github.com/picket-ha/picket/integration/harness"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/internal/config"
+	"github.com/picket-ha/picket/internal/daemon"
+	"github.com/picket-ha/picket/internal/daemon/members"
+	"github.com/picket-ha/picket/internal/daemon/node"
 )
 
 // profileDir is the directory to which a profiled daemon writes, as seen on its node. On the host, it is the

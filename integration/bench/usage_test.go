@@ -90,7 +90,7 @@ type diskWrites struct {
 // straceLine matches a line of "strace -y" for a system call on a file that has a path.
 var straceLine = regexp.MustCompile(`^(\w+)\(\d+<(/[^>]*)>.* = (\d+)$`)
 
-// tempFileName matches the name of a temporary file that consensus/atomicfile renames once it is complete.
+// tempFileName matches the name of a temporary file that internal/atomicfile renames once it is complete.
 var tempFileName = regexp.MustCompile(`\.([^/]+)\.\d+$`)
 
 // tracedSyscalls selects the system calls that change a file's contents or make them durable. bbolt maps its

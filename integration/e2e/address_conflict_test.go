@@ -163,7 +163,7 @@ func TestAddressConflict(t *testing.T) {
 		})
 		s.awaitConditionCleared("LINK_ADDRESS_CONFLICT")
 	})
-	// TestOnlyAddressOwnerReportsConflict in cmd/picket/machine checks the details of this report.
+	// TestOnlyAddressOwnerReportsConflict in internal/daemon/machine checks the details of this report.
 	tc.runSlowScenario("by-hand-on-another-node", func(s *scenario) {
 		other := s.otherMembers()[0]
 		mac := netlab.MAC(s.NodeIndex(other), netlab.LinkPublic)

@@ -1,5 +1,5 @@
 // Package hooksim simulates webhook receivers for tests. Each receiver rejects the requests that the real
-// service rejects according to its documentation or source code, which cmd/picket/alerts/send/DESIGN.md lists.
+// service rejects according to its documentation or source code, which internal/report/alerts/send/DESIGN.md lists.
 // It also rejects requests that the real service would accept but misinterpret, such as text that would become
 // a mention.
 package hooksim

@@ -19,7 +19,7 @@ import (
 // marginInterval is the time between two readings of the deadlines.
 const marginInterval = 5 * time.Millisecond
 
-// deadlineEntry is a value in the eBPF map of cmd/picket/internal/addrfilter, whose layout is fixed.
+// deadlineEntry is a value in the eBPF map of resources/deadline/addrfilter, whose layout is fixed.
 type deadlineEntry struct {
 	From, Until time.Duration
 	Lock, Pad   uint32

@@ -112,7 +112,7 @@ func (s *scenario) awaitTakeover(from string) {
 func TestAddressFilter(t *testing.T) {
 	s := startDeadlineLab(t, suiteWithTCX, func(o *Options, distro Distro) {
 		binary := filepath.Join(t.TempDir(), "test")
-		buildGuestTests(t, binary, "integration", "../../cmd/picket/internal/addrfilter")
+		buildGuestTests(t, binary, "integration", "../../resources/deadline/addrfilter")
 		o.Names, o.VIP, o.Files = []string{"node1"}, netip.Addr{}, map[string]string{"bin/addrfilter.test": binary}
 		o.Modules = []string{"veth", "tun", "nf_tables", "sch_ingress", "nft_chain_nat", "nft_nat", "nft_fib_inet", "nf_conntrack_netlink"}
 		for _, program := range []string{"usr/bin/ip", "usr/sbin/tc", "usr/sbin/nft", "usr/bin/unshare", "usr/bin/setpriv"} {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
-	"github.com/picket-ha/picket/cmd/picket/convert/heartbeat"
 	"github.com/picket-ha/picket/integration/vmlab/proto"
+	"github.com/picket-ha/picket/internal/config"
+	"github.com/picket-ha/picket/internal/importer/heartbeat"
 )
 
 // TestImportedGroup checks that the group which the lab's machines run equals the import of a typical Heartbeat

@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 	"time"
 )
 

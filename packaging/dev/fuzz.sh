@@ -20,7 +20,7 @@ module=$(go list -m)
 # counted lists the packages whose coverage guides a target: its own package, its validation code and its parsing library.
 counted() {
 	case $1 in
-	cmd/picket/config) echo "$module/$1" github.com/goccy/go-yaml/... ;;
+	internal/config) echo "$module/$1" go.yaml.in/yaml/v4/... ;;
 	fencing/ipmi) echo "$module/$1" github.com/bougou/go-ipmi/... ;;
 	resources/ip) echo "$module/$1" github.com/mdlayher/... ;;
 	consensus/raftnode/pki) echo "$module/$1" crypto/x509 encoding/asn1 encoding/pem ;;

@@ -20,34 +20,34 @@ var decoderCalls = []string{"json.Unmarshal", "json.NewDecoder", "yaml.Unmarshal
 
 // exemptFiles lists the files that call a decoder but need no fuzz target of their own, each with the reason.
 var exemptFiles = map[string]string{
-	"cmd/picket/doctor/probe.go":               "decodes a file that FuzzRecords also covers",
-	"cmd/picket/operate/operate.go":            "decodes messages from cluster nodes into the types of package control, which FuzzOperate and FuzzAnswers cover",
-	"cmd/picket/operate/fence_check.go":        "decodes fence device checks from cluster nodes, which are only displayed or decide whether a drill is attempted",
-	"cmd/picket/cluster/errors.go":             "decodes errors from cluster nodes into control.Error, which FuzzAnswers covers",
-	"cmd/picket/status/status.go":              "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
-	"cmd/picket/witnessd/admin.go":             "decodes requests from the local root user, whose names are validated, and responses from the local witness server",
-	"cmd/picket/config/node.go":                "decodes one value of a file that FuzzParseNode covers",
-	"cmd/picket/machine/connections.go":        "decodes addresses and ports from cluster nodes, which are only used to address packets",
-	"resources/ip/clients.go":                  "sums a header that it has built itself",
-	"resources/ip/connections.go":              "decodes fixed-size structures from the kernel",
-	"cmd/picket/node/host.go":                  "decodes random bytes that it has generated itself",
+	"cmd/picket/doctor/probe.go":                  "decodes a file that FuzzRecords also covers",
+	"internal/api/operate/operate.go":             "decodes messages from cluster nodes into the types of package control, which FuzzOperate and FuzzAnswers cover",
+	"internal/api/operate/fence_check.go":         "decodes fence device checks from cluster nodes, which are only displayed or decide whether a drill is attempted",
+	"internal/daemon/cluster/errors.go":           "decodes errors from cluster nodes into control.Error, which FuzzAnswers covers",
+	"internal/report/status/status.go":            "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
+	"internal/witnessd/admin.go":                  "decodes requests from the local root user, whose names are validated, and responses from the local witness server",
+	"internal/config/node.go":                     "decodes one value of a file that FuzzParseNode covers",
+	"internal/daemon/machine/connections.go":      "decodes addresses and ports from cluster nodes, which are only used to address packets",
+	"resources/ip/clients.go":                     "sums a header that it has built itself",
+	"resources/ip/connections.go":                 "decodes fixed-size structures from the kernel",
+	"internal/daemon/node/host.go":                "decodes random bytes that it has generated itself",
 	"internal/daemon/links/life_signs.go":         "decodes human-readable messages from cluster nodes; an invalid response is ignored",
-	"cmd/picket/machine/hardware_addrs.go":     "decodes hardware addresses from cluster nodes, which are only compared",
-	"internal/daemon/watchdogs/watchdog_drill.go":     "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
-	"cmd/picket/status/reports.go":             "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
-	"cmd/picket/internal/finalize/finalize.go": "decodes two times and a number from the node's own file, which is discarded if it is invalid",
-	"cmd/picket/operate/display_names.go":      "decodes an answer that it has just encoded itself",
-	"cmd/picket/operate/switchover_loss.go":    "decodes one string from a cluster node, which is only displayed",
-	"resources/postgresql/tls.go":              "reads only the signature algorithm of the server's own certificate",
-	"consensus/state/diff.go":                  "decodes a resource that it has just encoded itself",
-	"resources/process/keeper.go":              "decodes messages on the pipes between the daemon and a keeper process that the daemon started",
-	"consensus/raftnode/fsm.go":                "reads a fixed-length header, protected by Raft's checksum, in front of the bytes that FuzzDecodeState covers",
-	"consensus/raftnode/snapshots.go":          "reads a fixed-length header, protected by Raft's checksum, in front of the bytes that FuzzDecodeState covers",
+	"internal/daemon/machine/hardware_addrs.go":   "decodes hardware addresses from cluster nodes, which are only compared",
+	"internal/daemon/watchdogs/watchdog_drill.go": "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
+	"internal/report/status/reports.go":           "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
+	"internal/daemon/finalize/finalize.go":        "decodes two times and a number from the node's own file, which is discarded if it is invalid",
+	"internal/api/operate/display_names.go":       "decodes an answer that it has just encoded itself",
+	"internal/api/operate/switchover_loss.go":     "decodes one string from a cluster node, which is only displayed",
+	"resources/postgresql/tls.go":                 "reads only the signature algorithm of the server's own certificate",
+	"consensus/state/diff.go":                     "decodes a resource that it has just encoded itself",
+	"resources/process/keeper.go":                 "decodes messages on the pipes between the daemon and a keeper process that the daemon started",
+	"consensus/raftnode/fsm.go":                   "reads a fixed-length header, protected by Raft's checksum, in front of the bytes that FuzzDecodeState covers",
+	"consensus/raftnode/snapshots.go":             "reads a fixed-length header, protected by Raft's checksum, in front of the bytes that FuzzDecodeState covers",
 }
 
 // productRoots lists the directories whose decoders must be fuzzed. The integration directory is left out
 // because, apart from integration/report, it decodes only data that it has produced itself.
-var productRoots = []string{"cmd/picket", "consensus", "fencing", "heartbeat", "resources"}
+var productRoots = []string{"cmd/picket", "consensus", "fencing", "heartbeat", "internal", "resources"}
 
 type fuzzTarget struct{ class, dir, name string }
 
@@ -136,7 +136,7 @@ func TestEveryDecoderIsFuzzed(t *testing.T) {
 	used := map[string]bool{}
 	for _, root := range productRoots {
 		forEachGoFile(t, root, func(name string, file *ast.File) {
-			if strings.HasSuffix(name, "_test.go") || strings.HasPrefix(name, "consensus/sim/") || strings.Contains(name, "/testdata/") {
+			if strings.HasSuffix(name, "_test.go") || strings.Contains(name, "/testdata/") {
 				return
 			}
 			call := ""

@@ -39,18 +39,18 @@ with_goroutines() {
 except() { go list -e -tags "$1" $2 | grep -vxFf <([ -z "$3" ] || go list -e -tags "$1" $3); }
 
 module=$(go list -m)
-product="./cmd/picket/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
+product="./cmd/picket/... ./internal/... ./consensus/... ./fencing/... ./heartbeat/... ./resources/..."
 # go test starts packages in the order given, so each tier begins with those that take longest.
-integration=$(with_integration_tests ./cmd/picket/node ./packaging/release ./resources/{script,ocf,process} $product ./packaging/...)
+integration=$(with_integration_tests ./internal/daemon/node ./packaging/release ./resources/{script,ocf,process} $product ./packaging/...)
 cluster=$(with_integration_tests ./integration/e2e ./integration/... ./cmd/picket-lab)
-concurrent=$(with_goroutines ./resources/postgresql ./cmd/picket/{node,web} ./resources/{ocf,script,process} $product)
+concurrent=$(with_goroutines ./resources/postgresql ./internal/daemon/node ./internal/api/web ./resources/{ocf,script,process} $product)
 # The race detector would slow these tests down tenfold. They spend their time in database servers, helper processes or a search.
 without_race="TestDebianAgents|TestEffects|"$(grep -lE '^//go:build .*slow' resources/{postgresql,ocf}/*_test.go | xargs grep -ohP '^func \KTest\w+(?=\(t )' | paste -sd '|')
-simulation="./consensus/sim ./consensus/model/..."
-labs="./integration/e2e ./integration/packages ./integration/year ./integration/... ./cmd/picket-lab"
+simulation="./integration/sim ./integration/model/..."
+labs=$(except integration,slow "./integration/e2e ./integration/packages ./integration/year ./integration/... ./cmd/picket-lab" "$simulation")
 # These packages turn numbers into bytes for the network, a disk or the kernel.
 encodings="./heartbeat/wire ./consensus/state ./consensus/raftnode ./consensus/raftnode/mesh ./consensus/vote/disk ./consensus/vote/sel
-	./fencing/ipmi ./resources/reservation ./cmd/picket/internal/addrfilter"
+	./fencing/ipmi ./resources/reservation ./resources/deadline/addrfilter"
 # These of their tests take long under emulation, and encode nothing that the others do not.
 independent_of_byte_order="ApplyRandomCommands|CommandIDAppliesOnce|Overruled|LeaderlessTime|UnresponsivePeers|Silent|WitnessRequestKeepsWaiting"
 # These tests of the VM tier have one machine each. The two lists run side by side.
@@ -65,8 +65,8 @@ covered=
 # simulate runs the simulator and the models. They use no real time, so they get only what other tiers leave of the processors.
 simulate() {
 	renice 19 -p $BASHPID >/dev/null && chrt --idle --pid 0 $BASHPID
-	go_test slow ./consensus/sim -timeout 4h -from "$first_seed"
-	go_test slow ./consensus/model/... -timeout 4h
+	go_test slow ./integration/sim -timeout 4h -from "$first_seed"
+	go_test slow ./integration/model/... -timeout 4h
 }
 
 # await_background waits for the jobs in $background. A plain wait would ignore their exit status.
@@ -84,7 +84,7 @@ for tier; do
 			"$OUT/report" step -out "$OUT/$tier.json" -tier "$tier" -name "$check" -- packaging/dev/verify.sh "$check" || exit
 		done
 		;;
-	unit) go_test "" "$(except "" "./consensus/sim ./..." "$covered")" ;;
+	unit) go_test "" "$(except "" "./integration/sim ./..." "$covered")" ;;
 	integration) go_test integration "$integration" -p 4 -parallel 4 ;;
 	cluster) go_test integration "$cluster" -p 2 -parallel 5 -timeout 20m ;;
 	simulation)

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // config is the configuration of a resource in DRBD's own files, including the "common" section.

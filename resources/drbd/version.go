@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // moduleVersion is what picket knows about one series of the kernel module.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/internal/launcher"
 	"github.com/picket-ha/picket/resources/internal/mounttable"
 )
 

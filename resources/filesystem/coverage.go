@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/blockdev"
 )

@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/launcher"
 )
 
 // These are the values of Options.Fsck.

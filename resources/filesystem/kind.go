@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/reservation"

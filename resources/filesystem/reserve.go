@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/blockdev"
 	"github.com/picket-ha/picket/resources/reservation"

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // An announcement is repeated burstCount times, burstInterval apart. Otherwise a single lost frame, or a switch

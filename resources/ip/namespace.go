@@ -19,7 +19,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/internal/netif"
 	"github.com/picket-ha/picket/resources"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/redact"
 	"github.com/picket-ha/picket/internal/secretfile"
 	"github.com/picket-ha/picket/resources/process"
 )

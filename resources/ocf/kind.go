@@ -3,8 +3,8 @@ package ocf
 import (
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"

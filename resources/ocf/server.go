@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // A logReader shows whether a replica has received the last writes of a demoted primary.

@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // walFile identifies a WAL segment or, if segment is historySegment, the history file of a timeline.

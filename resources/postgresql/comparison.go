@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // Comparison is the configuration of all servers of a resource.

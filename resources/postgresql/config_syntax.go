@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // settings maps the names of PostgreSQL configuration parameters, in lower case, to their values.

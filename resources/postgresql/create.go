@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 	"github.com/picket-ha/picket/resources/process"
 )
 

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/atomicfile"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/process"
 )

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/clusterfile"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // This file checks the resource's keys as far as that is possible without a PostgreSQL installation.

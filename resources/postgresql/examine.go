@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 )
 

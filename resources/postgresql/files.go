@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 const maxFileSize = 16 << 20

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 )
 

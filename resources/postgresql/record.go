@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"reflect"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/atomicfile"
 	"github.com/picket-ha/picket/resources"
 )
 

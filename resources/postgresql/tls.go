@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/resources"
 )
 

@@ -3,7 +3,7 @@ package postgresql
 import (
 	"fmt"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // This file has everything that picket decides by the major version. Before you raise newestVersion, read the release notes, and

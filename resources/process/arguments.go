@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/redact"
 	"github.com/picket-ha/picket/internal/secretfile"
 )
 

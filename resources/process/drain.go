@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/internal/launcher"
 )
 
 // backlogThreshold is the number of bytes that must be waiting in a service's output pipe before the pipe is

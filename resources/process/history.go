@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 // history is what this daemon and its predecessors in the same boot know about a resource's service. A resource

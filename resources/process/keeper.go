@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/launcher"
-	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/launcher"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 // keeperName is argv[0] of a keeper. A keeper is this same binary, run as the parent of a program and of every

@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/atomicfile"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/launcher"
 )
 
 // gateScript is a shell script that waits for a line on descriptor 3 and then executes the program. The line is

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/internal/launcher"
 	"github.com/picket-ha/picket/resources"
 )
 

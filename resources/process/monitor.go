@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/internal/launcher"
 	"github.com/picket-ha/picket/resources"
 )
 

@@ -24,8 +24,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/launcher"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
 )

@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/integration/tempdir"
 	"github.com/picket-ha/picket/integration/wait"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/launcher"
 	"github.com/picket-ha/picket/resources/internal/mounttable"
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )

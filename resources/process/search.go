@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/launcher"
 )
 
 // This file finds a service that runs outside its cgroup because someone else restarted it: with its init

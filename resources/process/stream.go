@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/launcher"
 )
 
 // maxFinalRead is the most output, in bytes, that is read after a program has exited.

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 // MaxTail is the default number of bytes that are kept from the end of each output stream of a program. Earlier

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 const (

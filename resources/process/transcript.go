@@ -7,9 +7,9 @@ import (
 	"sync"
 	"unicode"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 // ScreenLines is the number of lines that [LastScreen] keeps.

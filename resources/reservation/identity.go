@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // This file deals with the identity under which a disk knows this machine.

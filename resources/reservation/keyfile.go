@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 // KeyFile is the path of a file that lists the keys that this machine has registered, newest last. Only this file distinguishes

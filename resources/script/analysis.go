@@ -8,7 +8,7 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/resources/process"
 )
 

@@ -15,10 +15,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/process"
 )

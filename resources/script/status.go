@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/resources/process"
 )
 

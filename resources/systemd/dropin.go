@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 // resourcesTarget is the target that is ordered between picket.service and the units that picket manages. At

@@ -14,11 +14,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/launcher"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/clusterfile"
+	"github.com/picket-ha/picket/internal/launcher"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/meter"
 )

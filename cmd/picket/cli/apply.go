@@ -15,11 +15,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/operate"
+	"github.com/picket-ha/picket/internal/atomicfile"
+	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/internal/display"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
+	"github.com/picket-ha/picket/internal/config"
+	"github.com/picket-ha/picket/internal/daemon/bootstrap/secret"
 )
 
 // TestSecretGivenAsBootstrapFile confuses --file with --secret-file. A parse error would quote the secret.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // changingCommands lists the commands that change the cluster or this machine. With --json, each of them prints

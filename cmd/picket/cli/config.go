@@ -10,12 +10,12 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 	"github.com/spf13/cobra"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
-	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/api/operate"
+	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 func (r *runner) configCommand() *cobra.Command {

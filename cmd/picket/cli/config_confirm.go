@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/internal/api/operate"
 )
 
 func (r *runner) configConfirmCommand() *cobra.Command {

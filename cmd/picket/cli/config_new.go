@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 

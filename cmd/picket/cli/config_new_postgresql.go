@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // postgreSQLName matches the names of PostgreSQL's units, and VERSION/NAME. It captures the version and the name, if there are any.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 

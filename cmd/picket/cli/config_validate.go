@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/internal/api/operate"
+	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/internal/display"
 )
 

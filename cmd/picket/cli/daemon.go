@@ -3,8 +3,8 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/internal/display"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 func (r *runner) debugCommand() *cobra.Command {

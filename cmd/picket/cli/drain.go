@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/operate"
 	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/report/headline"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/operate"
 )
 
 // drainResponse is the daemon's response to one request of a drain.

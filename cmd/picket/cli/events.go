@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 func (r *runner) eventsCommand() *cobra.Command {

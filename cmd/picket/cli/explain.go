@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/report/headline"
 )
 
 func (r *runner) explainCommand() *cobra.Command {

@@ -13,13 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/api/operate"
 	"github.com/picket-ha/picket/internal/api/server"
+	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/internal/report/events"
+	"github.com/picket-ha/picket/internal/report/headline"
 )
 
 // testHooks returns fake hooks whose results echo their arguments.

@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/convert"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/importer/convert"
 )
 
 func (r *runner) importCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/convert/heartbeat"
+	"github.com/picket-ha/picket/internal/importer/heartbeat"
 )
 
 func (r *runner) importHeartbeatCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/convert/keepalived"
+	"github.com/picket-ha/picket/internal/importer/keepalived"
 )
 
 func (r *runner) importKeepalivedCommand() *cobra.Command {

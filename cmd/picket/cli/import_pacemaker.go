@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/convert/pacemaker"
+	"github.com/picket-ha/picket/internal/importer/pacemaker"
 )
 
 func (r *runner) importPacemakerCommand() *cobra.Command {

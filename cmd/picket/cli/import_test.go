@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // TestImportWithoutFence checks that a migration step and the last line both warn if groups will not fail over

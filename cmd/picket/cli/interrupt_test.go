@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // newInterruptContext returns a context, a function that cancels it as a signal would, and a flag that

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // tokenFlagPattern matches the --token flag of a "picket join" command line and captures the token.

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/integration/terminal"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // TestJoinInstructions checks that a terminal shows the join command without the token, and the token once on a

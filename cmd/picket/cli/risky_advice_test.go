@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/internal/report/headline"
 )
 
 func TestRiskyAdviceHasItsWarning(t *testing.T) {

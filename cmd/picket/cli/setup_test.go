@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // TestMisplacedLinks checks that the error for a link that does not match this machine's interfaces contains

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // cannedShadow returns a shadow report that has a record of each kind.

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/report/headline"
 )
 
 func (r *runner) simulateCommand() *cobra.Command {

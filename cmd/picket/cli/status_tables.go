@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/report/headline"
 )
 
 // maxLogLag is the number of Raft log entries that a node may be behind before the table shows its lag. A few

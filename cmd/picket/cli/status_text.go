@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/report/headline"
 )
 
 // maxConditions is the maximum number of conditions that are listed with the label "also".

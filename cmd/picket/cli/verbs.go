@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
+	"github.com/picket-ha/picket/internal/api/operate"
 	"github.com/picket-ha/picket/internal/display"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/waitfor"
-	"github.com/picket-ha/picket/cmd/picket/status/headline"
 	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/report/headline"
 )
 
 const (

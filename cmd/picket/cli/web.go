@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/operate"
-	"github.com/picket-ha/picket/cmd/picket/web"
+	"github.com/picket-ha/picket/internal/api/operate"
+	"github.com/picket-ha/picket/internal/api/web"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 func (r *runner) webCommand() *cobra.Command {

@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/witnessd"
-	"github.com/picket-ha/picket/consensus/backlog"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/vote/witness"
+	"github.com/picket-ha/picket/internal/backlog"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/witnessd"
 )
 
 // addWitnessDirFlag gives a witness server command its own --state-dir flag, which replaces the global flag for

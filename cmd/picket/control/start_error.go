@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 // A daemon that cannot start has no socket on which to report the error, so it writes the error to a file in

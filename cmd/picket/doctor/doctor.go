@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/unitfiles"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/heartbeat/ping"
+	"github.com/picket-ha/picket/internal/daemon/unitfiles"
 )
 
 // Level is the severity of a finding.

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/fencing/watchdog"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/heartbeat/ping"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // healthyFacts returns the facts of a healthy node in a three-node cluster.

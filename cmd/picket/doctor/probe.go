@@ -14,12 +14,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/fencing/devices"
 	"github.com/picket-ha/picket/fencing/watchdog"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // Limits on the time and resources that probes use.

@@ -10,9 +10,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
+	"github.com/picket-ha/picket/internal/config"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // probeLink reads the kernel's state of one link from node.yaml.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/heartbeat/ping"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // roundTripSamples is the number of TCP connections from which the round-trip time of a path is taken.

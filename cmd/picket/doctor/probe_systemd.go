@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/picket-ha/picket/cmd/picket/unitfiles"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/daemon/unitfiles"
 )
 
 // runSystemctl runs systemctl and retries until it prints something or toolTimeout expires, because systemd

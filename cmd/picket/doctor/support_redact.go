@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 // redactionMarker is the text that replaces a secret.

@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"unicode/utf8"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/config"
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 const jsonLiteralExpr = `"(?:[^"\\\n]|\\.)*"`

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 func encodeSnapshot(t testing.TB, current, older string) []byte {

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/netif"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // maxSegmentSize is the maximum payload of a TCP segment in bytes. With the IPv6 and TCP headers, a segment

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 // These are the names of the files in a node's key directory. CACertFile and NodeCertFile are public. The

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // Address identifies a prefix in an S3 bucket.

@@ -1,5 +1,5 @@
 // Package witness stores the witness vote on a machine that runs "picket witness serve". It contains the client
-// and the wire protocol. The server is in cmd/picket/witnessd.
+// and the wire protocol. The server is in internal/witnessd.
 package witness
 
 import (
@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // DefaultPort is the default TCP port of a witness server.

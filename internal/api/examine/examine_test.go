@@ -11,13 +11,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
-	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/config"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
+	"github.com/picket-ha/picket/internal/daemon/cluster/clustertest"
 	"github.com/picket-ha/picket/resources"
 )
 

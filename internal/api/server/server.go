@@ -19,9 +19,9 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
-	"github.com/picket-ha/picket/consensus/redact"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 // The limits of the server.

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -21,6 +20,7 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/fencing/devices"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
 )
 
 // checkTimeout is the time limit for a device check, unless the device's type specifies its own.

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -22,6 +21,7 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 	"github.com/picket-ha/picket/integration/bmcsim"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
 )
 
 // fakeChassis is the power state of a simulated machine.

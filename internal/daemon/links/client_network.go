@@ -9,14 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/heartbeat/ping"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
+	"github.com/picket-ha/picket/internal/netif"
 	"github.com/picket-ha/picket/resources/ip"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/core"
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 // TestCarrierReturnAnnouncesAddresses checks that the addresses on a NIC are announced again when its carrier

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
 )
 
 const (

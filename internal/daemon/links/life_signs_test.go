@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/internal/daemon/cluster/clustertest"
 )
 
 // TestFindKernelResponses checks that a kernel is reported if it responded recently, after its daemon's

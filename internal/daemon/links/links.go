@@ -11,16 +11,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
+	"github.com/picket-ha/picket/internal/config"
+	"github.com/picket-ha/picket/internal/netif"
 )
 
 const (

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -16,6 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // TestPersistentFindingsAreReportedOnce checks that a finding is reported once, after enough rounds agree, and

@@ -13,13 +13,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/driver"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/watchdog"
+	"github.com/picket-ha/picket/internal/atomicfile"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // Watchdog holds the machine's watchdog device and the functions that coordinate its use with PID 1.

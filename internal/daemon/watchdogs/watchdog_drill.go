@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -17,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
 	"github.com/picket-ha/picket/resources"
 )
 

@@ -14,10 +14,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/fencing/watchdog"
+	"github.com/picket-ha/picket/internal/atomicfile"
 )
 
 const (

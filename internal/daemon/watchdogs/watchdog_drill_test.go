@@ -14,15 +14,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
-	"github.com/picket-ha/picket/cmd/picket/status/statustest"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/internal/daemon/cluster/clustertest"
+	"github.com/picket-ha/picket/internal/report/status/statustest"
 )
 
 // newDrillTest returns a guardTest whose watchdog has the shortest possible timeout.

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/lease"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/watchdog"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
 )
 
 // Facts returns the watchdog that this node should declare to the cluster, or nil and the reason why a

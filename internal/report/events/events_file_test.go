@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // loadEventsFile loads the events in dir as a new daemon would, and returns their texts.

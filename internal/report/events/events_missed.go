@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
 )
 
 // MissedEvents fetches from other nodes the events that this node missed because it received a snapshot, which

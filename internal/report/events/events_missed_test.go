@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/cluster"
-	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/daemon/cluster"
+	"github.com/picket-ha/picket/internal/daemon/cluster/clustertest"
 )
 
 // TestMissedEventsBackfill checks that a node queries its peers for missed events until all have responded, and

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // blocksFrom returns the blocks of text that begin with the given top-level key, without their indentation.

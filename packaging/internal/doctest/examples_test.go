@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // TestExamplesMatchManual checks that every example is for the cluster of the quick start, with the fence

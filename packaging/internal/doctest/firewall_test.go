@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/vote/witness"
+	"github.com/picket-ha/picket/internal/config"
 )
 
 // TestFirewallDefinitions checks that the firewalld services and the ufw profiles open the default ports.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/launcher"
+	"github.com/picket-ha/picket/internal/launcher"
 )
 
 const searchPath = "/usr/sbin:/sbin:/usr/local/sbin:/usr/bin:/bin"

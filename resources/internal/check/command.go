@@ -14,10 +14,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/clusterfile"
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/redact"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 )

@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
-	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/display"
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/redact"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/secretfile"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
-	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/internal/clusterfile"
+	"github.com/picket-ha/picket/internal/redact"
 	"github.com/picket-ha/picket/resources/internal/neterr"
 	"github.com/picket-ha/picket/resources/process"
 )

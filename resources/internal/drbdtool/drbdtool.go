@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/picket-ha/picket/consensus/launcher"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
+	"github.com/picket-ha/picket/internal/launcher"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // IDPrefix precedes the name of a DRBD resource in its resource ID.

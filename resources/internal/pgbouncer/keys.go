@@ -3,7 +3,7 @@ package pgbouncer
 import (
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/schema"
 )
 

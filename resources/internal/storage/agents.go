@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/internal/blockdev"

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/clusterfile"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/lazyregexp"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/internal/bounded"
+	"github.com/picket-ha/picket/internal/clusterfile"
+	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/internal/blockdev"

@@ -1,0 +1,181 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v4/plugin/loaderlimits"
+
+	"github.com/picket-ha/picket/internal/lazyregexp"
+	"github.com/picket-ha/picket/internal/plaintext"
+	"github.com/picket-ha/picket/internal/redact"
+)
+
+// document is a YAML file that is being parsed. It collects errors and warnings instead of stopping at the
+// first one.
+type document struct {
+	file  string
+	lines []string
+	errs  []Diag
+	warns []Diag
+	// unsafes holds the findings that make a new file invalid, but not a stored one.
+	unsafes []Diag
+	// hasInlineSecrets is set if a finding among unsafes is about a secret in the text.
+	hasInlineSecrets bool
+	// names holds the displayed names of the resources that have been read.
+	names redact.Names
+	// vocabulary supplies the advice for keys that belong elsewhere.
+	vocabulary vocabulary
+	// hasUnknownKey is set if the current entry has an unknown key. That key may be a misspelling of a required one,
+	// so missing keys are not reported.
+	hasUnknownKey bool
+	// number of errors beyond maxErrors
+	omittedErrs int
+	// isNodeFile is set for a node configuration, as opposed to a cluster configuration.
+	isNodeFile bool
+	// isBootstrapFile is set in addition to isNodeFile for a bootstrap configuration.
+	isBootstrapFile bool
+	// wasInUse is set for a file that picket has accepted before, which must keep its meaning. It is exempt from the
+	// checks that only guard against mistakes. storedLines holds single lines that are exempt for the same reason.
+	wasInUse    bool
+	storedLines map[string]bool
+	// isLenient selects the parser of stored_text.go.
+	isLenient bool
+	// oversized is the error for the first size limit that the file exceeds, or nil.
+	oversized *Diag
+}
+
+// Limits that protect the daemon, which parses the text that a client sends. docs/reference/limits.md lists them.
+const (
+	maxLineLength = 8 << 10 // in bytes; it bounds the cost of the patterns that look for secrets
+	maxDepth      = 32
+	// maxCommas bounds the parser's memory, because it can hold all entries of a list in brackets before it returns one.
+	maxCommas = 200_000
+	// maxListedNames limits one list of names, which can be written as a single value.
+	maxListedNames = 16384
+)
+
+// parse decodes data, whose text may be at most limit bytes long, and returns the text and the root of its syntax tree.
+// The root is nil if the file is empty or cannot be parsed.
+func (d *document) parse(data []byte, limit int) (text string, root *yaml.Node) {
+	isTooLarge := len(data) > 2*limit+2 // UTF-16 is twice as large as the decoded text.
+	if !isTooLarge {
+		text = plaintext.Decode(data)
+	}
+	if isTooLarge || len(text) > limit {
+		d.failOversized(0, 0, "check that it is the right file, or remove comments and entries", "the file is larger than the maximum of %d bytes", limit)
+		return "", nil
+	}
+	d.lines = strings.Split(text, "\n")
+	for _, check := range []func(){d.checkReadable, d.checkLines, d.checkFinished, d.checkTypography} {
+		if check(); len(d.errs) > 0 {
+			return "", nil
+		}
+	}
+	if d.isLenient {
+		return text, d.loadLeniently(text)
+	}
+	root = d.loadTree(text)
+	if d.rejectUnusedFeatures(root); len(d.errs) > 0 {
+		return "", nil
+	}
+	return text, root
+}
+
+// failOversized records that the file exceeds a size limit. The first such error is the only one that is reported.
+func (d *document) failOversized(line, col int, fix, format string, args ...any) {
+	if d.oversized == nil {
+		g := d.newDiag(line, col, fmt.Sprintf(format, args...), fix+" (docs/reference/limits.md)")
+		d.oversized = &g
+		d.recordError(g)
+	}
+}
+
+// checkLines enforces maxLineLength and maxCommas.
+func (d *document) checkLines() {
+	commas := 0
+	for i, l := range d.lines {
+		commas += strings.Count(l, ",")
+		if len(l) > maxLineLength {
+			d.failOversized(i+1, 1, "split it into several lines", "the line is %d bytes long, but the maximum is %d", len(l), maxLineLength)
+			return
+		}
+		if commas > maxCommas && !d.isLenient {
+			d.failOversized(i+1, 1, "remove entries, or write long lists with one entry on each line", "the file has more than %d commas", maxCommas)
+			return
+		}
+	}
+}
+
+// loadTree returns the root of the only document in text that is not empty, or nil.
+func (d *document) loadTree(text string) (root *yaml.Node) {
+	loader, err := yaml.NewLoader(strings.NewReader(text), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthValue(maxDepth))))
+	for err == nil {
+		var doc yaml.Node
+		if err = loader.Load(&doc); err != nil || isNull(doc.Content[0]) {
+			continue
+		}
+		if root != nil {
+			d.fail(&doc, "join the documents: remove only the '---' or '...' lines between them, and merge any repeated keys",
+				"the file contains more than one YAML document")
+			return nil
+		}
+		root = doc.Content[0]
+	}
+	if !errors.Is(err, io.EOF) {
+		d.failSyntax(err)
+	}
+	return root
+}
+
+// bracketedAddressPattern matches an IPv6 address in brackets with its port or prefix length, and without quotes.
+var bracketedAddressPattern = lazyregexp.New(`: +(\[[0-9A-Fa-f.]*:[0-9A-Fa-f:.]*\][:/][0-9]+)`)
+
+// failSyntax records an error of the YAML parser.
+func (d *document) failSyntax(err error) {
+	e, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok {
+		d.failAt(0, 0, "", "not valid YAML: %s", redactAndClip(err.Error()))
+		return
+	}
+	at, problem := e.Mark, clip(redactLine(e.Message, ""))
+	fix := "check the indentation and the colons here and on the line above, and put quotes around a value that contains ': '"
+	bracketed := bracketedAddressPattern.FindStringSubmatch(d.line(at.Line))
+	switch indent := strings.TrimLeft(d.line(at.Line), " -"); {
+	case strings.Contains(e.Message, "max depth"):
+		d.failOversized(at.Line, at.Column, "remove the extra levels", "the values are nested more than %d levels deep", maxDepth)
+		return
+	case bracketed != nil:
+		problem, fix = "the brackets of an IPv6 address start a list", `write "`+bracketed[1]+`"`
+	case strings.HasPrefix(indent, "\t"):
+		problem, fix = "a tab is used for indentation", "indent with spaces"
+	case strings.Contains(e.ContextMsg, "quoted scalar"), strings.Contains(e.ContextMsg, "flow"):
+		// The parser notices a missing quote or bracket only on a later line.
+		at, fix = e.ContextMark, "check the quotes, the brackets and the commas of the value that starts here"
+	case strings.Contains(e.ContextMsg, "simple key"):
+		at, fix = e.ContextMark, "put a colon and a space after the key, or '# ' before a comment"
+	}
+	d.failAt(at.Line, at.Column, fix, "not valid YAML: %s", problem)
+}
+
+// rejectUnusedFeatures records an error for each use of the YAML features that picket's files never need. A value that
+// starts with one of their indicators, such as a password, would otherwise lose its first word.
+func (d *document) rejectUnusedFeatures(n *yaml.Node) {
+	switch {
+	case n == nil:
+	case n.Anchor != "", n.Kind == yaml.AliasNode, n.Tag == "!!merge":
+		d.fail(n, "repeat the value in full, or quote it if it is meant as text", "anchors, aliases and merge keys (& * <<) are not supported")
+	case n.Style&yaml.TaggedStyle != 0, n.Tag == "!":
+		d.fail(n, "remove it; quote the value if it is meant as text", "YAML tags (!) are not supported")
+	case isScalar(n) && n.Style == 0 && strings.Contains(n.Value, "\t"):
+		// A stored revision means such a value without its tabs, and the same text must not have two meanings.
+		d.fail(n, "replace the tab with a space, or enclose the value in quotes", "a tab is part of a key or value that has no quotes")
+	default:
+		for _, child := range n.Content {
+			d.rejectUnusedFeatures(child)
+		}
+	}
+}

@@ -1,0 +1,153 @@
+// Package pacemaker converts the configuration of a Pacemaker cluster into a picket cluster configuration.
+//
+// It accepts the CIB as XML, or the output of pcs or crm. The result also reports what was unsafe, what has no
+// equivalent in picket, and how to migrate. The package performs no I/O: the caller supplies the text.
+// DESIGN.md in the parent directory describes the stages of the conversion.
+package pacemaker
+
+import (
+	"github.com/picket-ha/picket/internal/importer/convert"
+)
+
+// MaxFile is the maximum size of the input in bytes. The CIB of a large cluster, including its status section,
+// is a few MiB.
+const MaxFile = 16 << 20
+
+// Options supplies values that the configuration does not specify.
+type Options struct {
+	// Cluster is the name of the cluster. If it is "", the name is taken from the configuration.
+	Cluster string
+	// Interface is the default network interface of virtual IPs, and Bits is the default prefix length of IPv4
+	// ones.
+	Interface string
+	Bits      int
+	// Nodes lists the cluster members. It is used only if the input has no node list.
+	Nodes []string
+}
+
+// importer holds the state of one import.
+type importer struct {
+	convert.Log
+	opts       Options
+	cib        cib
+	nodes      []*node // cluster members, excluding remote nodes
+	noNodeList bool    // the input has no node list, so nodes may be incomplete
+
+	// The graph of resources and relations.
+	byID       map[string]*resource
+	primitives []*resource
+	relations  []*relation
+
+	// The results derived from the graph.
+	units []*unit
+	paths unitPaths
+	pings []pingAgent
+	notes []note
+	// usages has an entry for every attribute and nvpair of the source.
+	usages []*usage
+	// fenceResources holds the primitives of the class stonith.
+	fenceResources []*resource
+	alerts         [][]convert.Pair
+}
+
+func printable(s string) string { return convert.Printable(s) }
+
+// The following methods record an error or a finding for a line of the input.
+
+func (im *importer) fail(line int, fix, format string, args ...any) {
+	im.Fail("", line, fix, format, args...)
+}
+
+func (im *importer) noteLost(line int, fix, format string, args ...any) {
+	im.NoteLost("", line, fix, format, args...)
+}
+
+func (im *importer) noteUnsafe(line int, fix, format string, args ...any) {
+	im.NoteUnsafe("", line, fix, format, args...)
+}
+
+func (im *importer) noteTodo(line int, fix, format string, args ...any) {
+	im.NoteTodo("", line, fix, format, args...)
+}
+
+func (im *importer) noteMapped(line int, fix, format string, args ...any) {
+	im.NoteMapped("", line, fix, format, args...)
+}
+
+func (im *importer) noteDropped(line int, fix, format string, args ...any) {
+	im.NoteDropped("", line, fix, format, args...)
+}
+
+// Import converts a Pacemaker configuration. A non-nil error is a [convert.Errors]. Import never panics, and
+// neither findings nor errors contain a password from the input.
+func Import(text []byte, o Options) (convert.Result, error) {
+	im := &importer{
+		Log: convert.Log{Files: []string{""}}, opts: o, byID: map[string]*resource{}, cib: cib{tags: map[string][]string{}},
+	}
+	if len(text) > MaxFile {
+		im.FailOversized("", 0, "import only the 'configuration' element", "the input is larger than %d bytes", MaxFile)
+		return convert.Result{}, im.Errors()
+	}
+	lines, ok := im.ReadConfig("", text, newSyntax())
+	if !ok {
+		return convert.Result{}, im.Errors()
+	}
+	root, unknown := im.parse(lines)
+	if root == nil || !im.checkTree(root) {
+		return convert.Result{}, im.Errors()
+	}
+	im.trackTree(root)
+	upgradeLegacyCIB(root)
+	if resolveRefs(root); !im.checkTree(root) {
+		return convert.Result{}, im.Errors()
+	}
+	if im.readElement(root); !im.checkInheritedSettings() {
+		return convert.Result{}, im.Errors()
+	}
+	im.reportUnknownLines(lines, unknown)
+	im.inheritSettings()
+	if im.determineClusterNodes(); im.Failed() {
+		return convert.Result{}, im.Errors()
+	}
+	im.collectPingAgents()
+	if im.buildGraph(); im.Failed() {
+		return convert.Result{}, im.Errors()
+	}
+
+	im.assignAllowedNodes()
+	im.markStopped()
+	im.classifyPrimitives()
+	im.markHeld()
+	im.uncloneSingleNodeClones()
+	im.convertPrimitives()
+
+	if im.makeUnits(); !im.checkUnits(maxResources) {
+		return convert.Result{}, im.Errors()
+	}
+	if im.mergeColocatedUnits(); !im.checkUnits(maxGroups) {
+		return convert.Result{}, im.Errors()
+	}
+	im.recordRequiredClones()
+	im.deriveUnitConstraints()
+	inner := im.relationsWithinUnits()
+	for _, u := range im.units {
+		u.orderMembers(inner[u])
+	}
+	im.nameUnits()
+	im.restrictUnitsToCommonNodes()
+	im.dropInvalidLinks()
+	im.paths = newUnitPaths(im.units)
+	im.scoreUnits()
+	im.applyOptionalAntiColocations()
+	im.choosePings()
+
+	im.reportUnstartedResources()
+	im.reportReplicaDifferences()
+	im.reportLostNotifications()
+	im.reportConstraintVerdicts()
+	im.audit()
+	r := im.buildResult()
+	im.reportUnused(root)
+	r.Findings = im.SortedFindings()
+	return r, nil
+}

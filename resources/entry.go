@@ -1,6 +1,11 @@
 package resources
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
 
 // entry is one resource of the group. Three state machines describe it: run says whether the resource may be running,
 // proof says whether a successful stop would prove that it is not, and trial says whether it is handled apart from the
@@ -159,4 +164,73 @@ func (e *entry) allowTrialStopRetry() {
 	if e.trial == trialStuck {
 		e.trial = trialActive
 	}
+}
+
+// AdoptOnly takes over the selected resources of a group that an earlier process has left running, and does not touch the others.
+// The group stays in PhaseStopped, and a failure stops nothing. It is reported by Problem, and the
+// caller may call AdoptOnly again. A later Start or Stop waits for the requests.
+func (r *Runner) AdoptOnly(now time.Duration, epoch ids.Epoch, selected map[ids.Resource]bool) (out []Request) {
+	r.advanceClock(now)
+	if r.phase != PhaseStopped {
+		return nil
+	}
+	r.epoch = epoch
+	for _, e := range r.entries {
+		if selected[e.spec.ID] && !e.adoptedAlone && e.op == nil && e.abandonedStart == 0 {
+			e.adopt = true
+			op := pendingOp{op: OpStart, alone: true}
+			out = append(out, r.newRequest(e, op, "start", r.now+r.startTimeout, e.spec.StartTimeout, r.startTimeout))
+		}
+	}
+	return out
+}
+
+// finishAdoption records the result of a request of AdoptOnly. err is empty if it has succeeded.
+func (e *entry) finishAdoption(err string) { e.adoptedAlone, e.adoptionErr = err == "", err }
+
+// HasFailedAdoption reports whether the latest request of AdoptOnly for some resource has failed.
+func (r *Runner) HasFailedAdoption() bool {
+	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.adoptionErr != "" })
+}
+
+// A resource that depends on a broken one often fails its health check first, as a web server does when its
+// database has died. Before the runner reports a failed health check in an ordered group, it therefore checks
+// the resources that precede the failed one, and it reports the earliest failed resource first. Restarting that
+// resource also restarts those that follow it.
+
+// dependencyCheckWait is the longest time for which a failed health check is held back while the preceding
+// resources, which may be the cause, are checked.
+const dependencyCheckWait = unsureRetryDelay
+
+// dependencyCheckMaxAge is how long a successful health check spares a resource another check when a later
+// resource fails.
+const dependencyCheckMaxAge = time.Second
+
+// scheduleDependencyChecks makes a health check due at once for the resources that precede the failed entry e.
+func (r *Runner) scheduleDependencyChecks(e *entry) {
+	e.reportBy = r.now
+	if r.parallel {
+		return
+	}
+	for _, dep := range r.entries[:slices.Index(r.entries, e)] {
+		if dep.isStarted() && !dep.dropped && !dep.isCheck() && dep.spec.Monitor > 0 && dep.state == StateRunning &&
+			r.now-dep.lastHealthyAt >= dependencyCheckMaxAge {
+			dep.suspected, dep.nextCheckAt, e.reportBy = true, min(dep.nextCheckAt, r.now), r.now+dependencyCheckWait
+		}
+	}
+}
+
+// isFailureReportDue reports whether the failure of the i-th resource may be reported now.
+func (r *Runner) isFailureReportDue(i int) bool {
+	e := r.entries[i]
+	return r.now >= e.reportBy || !slices.ContainsFunc(r.entries[:i], func(b *entry) bool { return b.suspected })
+}
+
+// heldReportDeadline returns the time at which a failure that is being held back is reported at the latest, or
+// -1 if none is held back.
+func (e *entry) heldReportDeadline(now time.Duration) time.Duration {
+	if e.pendingReport == nil || e.reportBy <= now {
+		return -1
+	}
+	return e.reportBy
 }

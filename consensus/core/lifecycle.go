@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // stage is the state of the node's lifecycle. It begins as lifeCatchUp and has these transitions:
@@ -273,4 +274,113 @@ func (n *lifecycle) noteIfLinksRefused(e Applied) {
 	n.refusedLinks = cmd.Links
 	n.reports.drop("links")
 	n.journalSelf(e.Index, n.selfReason(reason.LinksRefused, "why", e.Result.Refused.Text()))
+}
+
+// A node that starts without a record stops the resources that an init script or an operator may have started
+// on it (rule 5). Such groups are called strays. The leader does not grant a group while a node is stopping it
+// as a stray, because two instances would run until that stop ends. No proof depends on these reports.
+
+// reportCleanup sends the leader the list of strays that are still being stopped. A stray that has exceeded its
+// stop timeout is omitted, so that it no longer delays a grant.
+func (n *lifecycle) reportCleanup() {
+	if n.leader == "" || n.cleanupSentAt != 0 && !n.elapsedOrWake(n.cleanupSentAt, n.timing.Retry) {
+		return
+	}
+	var names []ids.Group
+	for _, l := range n.owner.sortedGroups() {
+		if l.state == localStray && !l.isStopped() && (l.leftover || n.now-l.grantedAt < l.stopTimeout) {
+			names = append(names, l.name)
+		}
+	}
+	if len(names) > 0 {
+		n.cleanupSentAt = n.now
+		n.wakeAt(n.now + n.timing.Retry)
+		n.emit(Send{n.leader, Message{Cleans: names}})
+	}
+}
+
+// reportBlockedCleanup reports the first stop of a stray that has taken too long, so that the status can show
+// it.
+func (n *lifecycle) reportBlockedCleanup() {
+	for _, l := range n.owner.sortedGroups() {
+		problem, ok := l.runner.Problem(n.now)
+		if l.state != localStray || !ok || !n.elapsedOrWake(l.grantedAt, plan.SlowOperationThreshold) {
+			continue
+		}
+		if n.leader != "" && (n.blockedSentAt == 0 || n.elapsedOrWake(n.blockedSentAt, n.timing.Retry)) {
+			n.blockedSentAt = n.now
+			n.wakeAt(n.now + n.timing.Retry)
+			n.emit(Send{n.leader, Message{Cleanup: &plan.BlockedCleanup{Group: l.name, Resource: problem.ID, Why: display.Truncate(problem.Err, maxErrorLen)}}})
+		}
+		return
+	}
+}
+
+// onLeaderChange makes the cleanup reports due immediately, for a new leader.
+func (n *lifecycle) onLeaderChange() { n.cleanupSentAt, n.blockedSentAt = 0, 0 }
+
+// watchdogFactsTimeout limits how long an announcement waits for the first WatchdogFacts.
+const watchdogFactsTimeout = 500 * time.Millisecond
+
+// reportWatchdog reports the watchdog declaration if it differs from the one in the log.
+func (n *lifecycle) reportWatchdog() {
+	want, node := n.owner.watchdog.declaration(), n.st.Node(n.opt.Self)
+	if node == nil || node.Up != n.inc || node.HasDeclaredWatchdog(want) || (n.refusedWatchdog != nil && want.SameSettings(n.refusedWatchdog.Watchdog)) {
+		n.reports.drop("watchdog")
+		return
+	}
+	if old, ok := n.reports.pendingCmd("watchdog").(state.NodeWatchdog); ok && !old.Watchdog.SameSettings(want) {
+		n.reports.drop("watchdog") // The pending report is outdated.
+	}
+	n.reports.enqueueOrUpdate("watchdog", state.NodeWatchdog{Inc: n.inc, Watchdog: want})
+}
+
+// noteIfWatchdogRefused records and logs that this node's watchdog declaration was refused. This process does
+// not report the same declaration again.
+func (n *lifecycle) noteIfWatchdogRefused(e Applied) {
+	cmd, ok := e.Entry.Cmd.(state.NodeWatchdog)
+	if !ok || e.Result.OK() || cmd.Inc != n.inc || cmd.Watchdog == nil {
+		return
+	}
+	n.refusedWatchdog = &cmd
+	n.journalSelf(e.Index, n.selfReason(reason.WatchdogFailed, "why", e.Result.Refused.Text()))
+}
+
+// isAwaitingWatchdogFacts reports whether the announcement should wait for the first WatchdogFacts. Otherwise
+// the watchdog would be declared in a second entry, and any grant between the two entries would be refused.
+func (n *lifecycle) isAwaitingWatchdogFacts() bool {
+	if !n.wantsWatchdog() || n.owner.watchdog.hasReported() {
+		return false
+	}
+	if n.announceReadyAt == 0 {
+		n.announceReadyAt = n.now
+	}
+	return !n.elapsedOrWake(n.announceReadyAt, watchdogFactsTimeout)
+}
+
+// resetIfDiskSuspended resets a machine that cannot stop a former group with a replicated disk, and reports whether it did so. Nothing
+// else ends the suspended writes without acknowledging them, and until then the new owner has no replica (rule 22).
+func (n *lifecycle) resetIfDiskSuspended() bool {
+	if n.stage == lifeCatchUp || n.stage >= lifeLeaving {
+		return false
+	}
+	for i := range n.st.FormerOwners {
+		f := &n.st.FormerOwners[i]
+		if !f.Owner.SameBoot(n.inc) || !f.HasSuspendedDisk() {
+			continue
+		}
+		isFormer := func(r state.ResourceConfig) bool { return slices.Contains(f.StillRunning, r.ID) }
+		for _, l := range n.owner.sortedGroups() { // Without a record, the group is a stray, perhaps under a new name.
+			isStuck := l.stopFailure != "" && !l.isStopped() && slices.ContainsFunc(l.held, isFormer)
+			if isStuck && n.isResetHarmless(f) {
+				n.resetMachine(n.selfReason(reason.StopFailed, "group", string(l.name), "why", l.stopFailure))
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (n *lifecycle) isResetHarmless(f *state.FormerOwner) bool {
+	return n.leader != "" && !n.isNeededForQuorum() && n.st.FindResetObstacle(f) == state.NoResetObstacle
 }

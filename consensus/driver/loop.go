@@ -2,11 +2,13 @@ package driver
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 const (
@@ -197,5 +199,85 @@ func (d *Driver) pollLeader() {
 		if d.vote.Epoch != 0 {
 			d.pollResponsivePeers()
 		}
+	}
+}
+
+// beatQueueLen is the number of received heartbeats that can wait for the loop.
+const beatQueueLen = 1024
+
+// PostHeartbeat queues a received heartbeat. It never blocks, and drops the heartbeat if the queue is full.
+func (d *Driver) PostHeartbeat(b core.Beat) {
+	b.QueuedAt = d.opts.Clock()
+	select {
+	case d.beats <- b:
+	default:
+		d.dropped.Add(1)
+	}
+	select {
+	case d.beatsArrived <- struct{}{}:
+	default:
+	}
+}
+
+// deliverHeartbeats passes all queued heartbeats to the core in one step.
+func (d *Driver) deliverHeartbeats() {
+	beats := make([]core.Beat, len(d.beats))
+	for i := range beats {
+		beats[i] = <-d.beats
+	}
+	if len(beats) > 0 {
+		d.step(core.BatchOf(beats))
+	}
+}
+
+// stallThreshold is the duration from which an iteration of the loop is logged as a stall. HeartbeatContent
+// also uses it to recognize a stalled loop.
+const stallThreshold = time.Second
+
+// iterationTimer times the current iteration of the event loop, so that other goroutines can detect a stall.
+type iterationTimer struct {
+	mu        sync.Mutex
+	running   bool
+	startedAt time.Duration
+	detector  core.StallDetector
+}
+
+func (t *iterationTimer) begin(now time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.running, t.startedAt = true, now
+}
+
+func (t *iterationTimer) end(now time.Duration) (took time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.running, took = false, now-t.startedAt
+	t.detector.RecordIteration(now, took)
+	return took
+}
+
+// IsStalled reports whether the event loop is stuck in an iteration, in which case this node must not be the
+// leader. It never waits for the loop.
+func (d *Driver) IsStalled(t state.Timing) bool {
+	now := d.opts.Clock()
+	d.iteration.mu.Lock()
+	defer d.iteration.mu.Unlock()
+	return d.iteration.running && d.iteration.detector.IsStalled(t, now, now-d.iteration.startedAt)
+}
+
+// RecheckPeers asks the event loop to refresh the list of responsive Raft peers. Call it when a node stops
+// sending heartbeats, because the cached list may predate the failure. It never blocks.
+func (d *Driver) RecheckPeers() {
+	select {
+	case d.queue <- d.pollResponsivePeers:
+	default:
+	}
+}
+
+// RecheckLeader asks the event loop to poll the leader and the Raft configuration immediately. It never blocks.
+func (d *Driver) RecheckLeader() {
+	select {
+	case d.queue <- func() { d.pollLeader(); d.pollServers() }:
+	default:
 	}
 }

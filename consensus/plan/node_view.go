@@ -359,3 +359,36 @@ func (x nodeView) conditionReason(f Facts) reason.Reason {
 	}
 	return r
 }
+
+// diskSpaceExclusion returns the reason why a lack of disk space keeps group g off the node, or the zero
+// Reason. A node that is low on space receives no new groups. A node whose disk is full also gives up the
+// groups that it owns, because further Raft log entries go into a reserve, and the daemon exits when that is
+// used up. If no other node is eligible, the group stays, or is granted to the node anyway (see
+// chooseLastResort).
+func (x *nodeView) diskSpaceExclusion(g *state.Group) reason.Reason {
+	if x.fact.DiskFull || x.fact.DiskShort && (g.Epoch == 0 || g.Owner.Node != x.node.Name) {
+		return reason.New(reason.NoRoom, "node", string(x.node.Name))
+	}
+	return reason.Reason{}
+}
+
+// quarantineOps returns a NodeQuarantine for each node that has been fenced too often and is not quarantined
+// yet.
+func quarantineOps(s state.State) []Op {
+	var ops []Op
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Quarantined == 0 {
+			if _, _, exceeded := s.ExceedsFenceLimit(n.Name); exceeded {
+				ops = append(ops, Op{"quarantine/" + string(n.Name), state.NodeQuarantine{Node: n.Name}})
+			}
+		}
+	}
+	return ops
+}
+
+// lastResortReason returns the reason for granting a group to quarantined node n because there is no other
+// node.
+func (v nodeViews) lastResortReason(n ids.Node) reason.Reason {
+	q := v.get(n).quarantine
+	return reason.New(reason.LastResort, "node", string(n), "count", q.Get("count"), "window", q.Get("window"), "why", q.Get("why"))
+}

@@ -231,7 +231,7 @@ func (t *transport) handleInline(handler func(raft.RPC), rpc raft.RPC) {
 // adjustAppendRequest rewrites an append request so that Raft handles it correctly. It caps the commit index at
 // the last entry of the request, because entries that this node holds beyond that may come from another leader.
 // If the request begins at the end of the latest snapshot, it also disables the check of the previous entry
-// (see snapshot_boundary.go).
+// (see snapshots.go).
 func (t *transport) adjustAppendRequest(q *raft.AppendEntriesRequest) {
 	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
 	if end := t.snapshotBoundary.Load(); end != nil && *end == (logPosition{q.PrevLogEntry, q.PrevLogTerm}) {

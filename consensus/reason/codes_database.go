@@ -95,3 +95,84 @@ var databaseCatalogue = []definition{
 			"and be lost in a failover",
 		Remedy{Do("set statement_timeout to 0 in the sessions that finish prepared transactions, or that commit in CALL or DO")}},
 }
+
+// The codes that concern the backups and the WAL archive of a PostgreSQL resource.
+const (
+	DatabaseArchiveFailing     Code = "DATABASE_ARCHIVE_FAILING"
+	DatabaseArchiveGap         Code = "DATABASE_ARCHIVE_GAP"
+	DatabaseArchiveGapAccepted Code = "DATABASE_ARCHIVE_GAP_ACCEPTED"
+	DatabaseRecovered          Code = "DATABASE_RECOVERED"
+	DatabaseRestored           Code = "DATABASE_RESTORED"
+)
+
+var backupCatalogue = []definition{
+	{DatabaseArchiveFailing, Warning, NeedsRepair,
+		"WAL of {resource} is accumulating on {node} instead of reaching the archive: {why}",
+		Remedy{Do("read {file} on {node}, and repair the archive before the disk fills"), Do("see docs/how-to/postgresql-backups.md")}},
+	{DatabaseArchiveGap, Warning, NeedsRepair,
+		"the archive of {resource} may lack the WAL files {what}, and no backup can be recovered across them: {why}",
+		Remedy{Do("repair the archive or bring the previous primary back"),
+			Run("if the files are lost, take a new base backup, then run", "picket postgresql accept-archive-gap {group}")}},
+	{DatabaseArchiveGapAccepted, Warning, NeedsRepair, "an operator has accepted that the archive of {resource} lacks {what}", nil},
+	{DatabaseRecovered, Info, Informs, "the restored data of {resource} on {node} has been recovered: {what}", nil},
+	{DatabaseRestored, Warning, NeedsRepair,
+		"{dir} on {node} seems to have been restored ({why}), so it is neither started nor changed",
+		Remedy{Do("decide whether the restored data or the current data is to be kept"),
+			Run("to return all nodes to this data once the restore has finished, run", "picket postgresql recover {group} --node {node}").Risky(),
+			Run("to replace it with the primary's data while {group} runs, run", "picket postgresql reinit {group} --node {node}").Risky()}},
+}
+
+// The codes that concern the replication slots and subscriptions of a PostgreSQL resource.
+const (
+	DatabaseSlotAbandoned       Code = "DATABASE_SLOT_ABANDONED"
+	DatabaseSlotAcknowledged    Code = "DATABASE_SLOT_ACKNOWLEDGED"
+	DatabaseSlotAtRisk          Code = "DATABASE_SLOT_AT_RISK"
+	DatabaseSlotInvalid         Code = "DATABASE_SLOT_INVALID"
+	DatabaseSlotLags            Code = "DATABASE_SLOT_LAGS"
+	DatabaseSlotLost            Code = "DATABASE_SLOT_LOST"
+	DatabaseSlotNotSynced       Code = "DATABASE_SLOT_NOT_SYNCED"
+	DatabaseSlotRemoved         Code = "DATABASE_SLOT_REMOVED"
+	DatabaseSlotStale           Code = "DATABASE_SLOT_STALE"
+	DatabaseSubscriptionAltered Code = "DATABASE_SUBSCRIPTION_ALTERED"
+	DatabaseSubscriptionAsync   Code = "DATABASE_SUBSCRIPTION_ASYNC"
+	RefusedSwitchoverLoss       Code = "REFUSED_SWITCHOVER_LOSS"
+	SwitchoverWaits             Code = "SWITCHOVER_WAITS"
+)
+
+var slotCatalogue = []definition{
+	{RefusedSwitchoverLoss, Info, Informs, "{why}",
+		Remedy{Do("see 'Data loss' in docs/concepts/replication.md"), Do("to accept that loss, repeat the command with --accept-loss").Risky()}},
+	{SwitchoverWaits, Warning, NeedsRepair | Noteworthy,
+		"group {group} stays on {node} although {why}, because a switchover would lose {loss}",
+		Remedy{Do("see 'Data loss' in docs/concepts/replication.md"), Do("to accept that loss, move the group with --accept-loss").Risky()}},
+	{DatabaseSlotAbandoned, Warning, NeedsRepair | Standing,
+		"the standby of {resource} on {node} retains WAL for the unused replication slots {slots}",
+		Remedy{Run("unless a consumer still needs a slot, drop it on {node}", "select pg_drop_replication_slot('NAME')")}},
+	{DatabaseSlotAcknowledged, Info, Informs, "an operator has acknowledged the warning about the replication slot {slot} of {resource}", nil},
+	{DatabaseSlotAtRisk, Info, Informs,
+		"a switchover or failover of {resource} loses the replication slots {slots}",
+		Remedy{Do("see docs/how-to/postgresql-logical-replication.md")}},
+	{DatabaseSlotInvalid, Warning, NeedsRepair,
+		"{resource} on {node} has invalidated the replication slots {slots}, so their consumers cannot continue",
+		Remedy{Do("drop the slots and resynchronize their consumers"),
+			Do("if the server's log says that they exceeded max_slot_wal_keep_size, consider raising it")}},
+	{DatabaseSlotLags, Warning, NeedsRepair,
+		"{resource} is close to invalidating the replication slots {slots}, because max_slot_wal_keep_size limits the WAL that they retain",
+		Remedy{Do("let their consumers catch up, raise max_slot_wal_keep_size under 'parameters', or drop the slots if they are unused")}},
+	{DatabaseSlotLost, Warning, NeedsRepair | Standing,
+		"{resource} lost the replication slots {slots} when its primary changed, so their consumers may have missed changes",
+		Remedy{Run("create the slots again and resynchronize their consumers, then run", "picket postgresql acknowledge-slots {group}")}},
+	{DatabaseSlotNotSynced, Warning, NeedsRepair,
+		"a switchover or failover of {resource} to {node} may lose the failover slots {slots}",
+		Remedy{Do("keep their consumers running, and wait before a switchover"),
+			Do("if this lasts, see docs/how-to/postgresql-logical-replication.md")}},
+	{DatabaseSlotRemoved, Info, Informs, "the replication slot {slot} was removed from the standby of {resource} on {node}, because {why}", nil},
+	{DatabaseSlotStale, Warning, NeedsRepair | Standing,
+		"a promotion of {resource} has brought back the abandoned replication slots {slots} at their old positions",
+		Remedy{Run("drop the slots, or check that their consumers can handle repeated changes, then run", "picket postgresql acknowledge-slots {group}")}},
+	{DatabaseSubscriptionAltered, Info, Informs,
+		"picket has set synchronous_commit to on for the subscription {subscription} of {resource}, so that a failover loses none of its rows", nil},
+	{DatabaseSubscriptionAsync, Warning, NeedsRepair | Standing,
+		"a failover of {resource} could lose rows of the subscriptions {subscriptions}, because picket could not make their commits wait for the standbys",
+		Remedy{Run("run for each of them", "ALTER SUBSCRIPTION name SET (synchronous_commit = on)")}},
+}

@@ -163,7 +163,7 @@ type Entry struct {
 	At  int64
 	Cmd Command
 	// ID optionally identifies an operator's command, so that it is applied only once even if it appears in the
-	// log several times (see dedup.go).
+	// log several times (see apply.go).
 	ID string
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -12,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/internal/clusterfile"
 )
 
 // logoutTimeout is the time limit for the logout. Without a logout, libvirtd would log an error for every
@@ -188,4 +190,107 @@ func (h *hypervisor) translateError(ctx context.Context, w *guardedConn, stage s
 	}
 	return h.Errorf(call.FaultUnreachable, err,
 		"closed the connection during %s: on the hypervisor, run journalctl -u libvirtd", stage)
+}
+
+var clip = clusterfile.Clip
+
+// classifyError returns the fault and the message for a libvirt error code (see virterror.h). sasl indicates
+// that the server requires SASL authentication.
+func classifyError(code libvirt.ErrorNumber, message string, sasl bool) (call.Fault, string) {
+	detail := clip(message)
+	switch code {
+	case libvirt.ErrOperationInvalid:
+		return call.FaultState, "refuses the operation in the machine's current state: " + detail
+	case libvirt.ErrAccessDenied, libvirt.ErrOperationDenied:
+		return call.FaultPrivilege, "denies this login the operation; check the polkit rules on the host: " + detail
+	case libvirt.ErrAuthFailed, libvirt.ErrAuthCancelled, libvirt.ErrAuthUnavailable:
+		return call.FaultLogin, "refuses the login; check the polkit rules on the host: " + detail
+	case libvirt.ErrRPC:
+		if sasl || strings.Contains(message, "authentication required") {
+			return call.FaultLogin,
+				`requires a password (SASL), which is not supported: use ssh, or certificates with auth_tls = "none"`
+		}
+	case libvirt.ErrNoConnect, libvirt.ErrNoSupport:
+		return call.FaultProtocol, "does not support the driver or the operation: " + detail
+	}
+	return call.FaultBusy, "could not perform the operation: " + detail
+}
+
+// stateReading is the state of a machine as libvirt reports it.
+type stateReading struct {
+	state  libvirt.DomainState
+	reason int32
+	// notFound is true if libvirt no longer knows the machine.
+	notFound bool
+}
+
+// machineState is the conclusion that can be drawn from a stateReading.
+type machineState int
+
+const (
+	// machineOn means that the machine is running or has memory from which it could resume.
+	machineOn machineState = iota
+	// machineOff means that the machine's most recent run on this host has ended.
+	machineOff
+	// machineMigrating means that the machine is starting or is migrating to or from this host, so it is not
+	// yet certain which host runs it.
+	machineMigrating
+	// machineMigrated means that the machine has migrated to another host.
+	machineMigrated
+	// machineSaved means that the machine's memory is saved in a file, from which it could resume.
+	machineSaved
+	// machineUnknown means that libvirt has no record that the machine ever ran on this host. Another host may
+	// be running it.
+	machineUnknown
+	// machineVanished means that the machine no longer exists on this host, and that this session did not
+	// destroy it.
+	machineVanished
+)
+
+// inconclusiveStates holds the fault and the message for each state that proves neither on nor off. Each
+// message explains the state and what to do, with %s for the machine's name.
+var inconclusiveStates = map[machineState]struct {
+	fault call.Fault
+	text  string
+}{
+	machineMigrating: {call.FaultBusy,
+		"is starting or migrating %s: wait, or check virsh domjobinfo"},
+	machineMigrated: {call.FaultIdentity,
+		"has migrated %s to another host, where it is running: specify that host in the cluster configuration"},
+	machineSaved: {call.FaultIdentity,
+		"has saved the memory of %s to a file, so the machine could resume: virsh start it"},
+	machineUnknown: {call.FaultIdentity,
+		"has no record that %s ever ran there: check whether another host has it, then virsh start it"},
+	machineVanished: {call.FaultIdentity,
+		"no longer has %s, which may be running on another host: virsh define it where it runs"},
+}
+
+// classifyState returns what r proves about the machine. destroyed indicates that this session has powered the
+// machine off.
+func classifyState(r stateReading, destroyed bool) machineState {
+	switch {
+	case r.notFound && destroyed: // a transient machine disappears when it stops
+		return machineOff
+	case r.notFound:
+		return machineVanished
+	case r.state == libvirt.DomainPaused:
+		switch libvirt.DomainPausedReason(r.reason) {
+		case libvirt.DomainPausedMigration, libvirt.DomainPausedPostcopy, libvirt.DomainPausedPostcopyFailed,
+			libvirt.DomainPausedStartingUp:
+			return machineMigrating
+		}
+		return machineOn
+	case r.state != libvirt.DomainShutoff:
+		return machineOn // includes crashed: <on_crash>preserve</on_crash> keeps QEMU and its memory
+	}
+	switch libvirt.DomainShutoffReason(r.reason) {
+	case libvirt.DomainShutoffMigrated:
+		return machineMigrated
+	case libvirt.DomainShutoffSaved:
+		return machineSaved
+	case libvirt.DomainShutoffShutdown, libvirt.DomainShutoffDestroyed, libvirt.DomainShutoffCrashed,
+		libvirt.DomainShutoffDaemon:
+		return machineOff
+	}
+	return machineUnknown
 }

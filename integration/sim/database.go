@@ -4,8 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
 )
 
 // The replicated resource of a world with Options.Replicas, and the group that contains it.
@@ -265,4 +267,109 @@ func (m *machine) stopBeingPrimary() {
 func (m *machine) stopDatabase() {
 	m.stopBeingPrimary()
 	m.db.dbServer = dbServer{}
+}
+
+// This file makes the simulated database behave like DRBD with 'proof: replication' (Options.DRBD). The kernel's own
+// states are left to the model.
+
+// drbdMount is the file system on the replicated disk.
+const drbdMount ids.Resource = "filesystem:/srv/drbd"
+
+// isMountSuspended reports whether the machine's file system has writes that wait for a peer, so that it cannot be unmounted.
+func (m *machine) isMountSuspended() bool {
+	run, p := m.running[drbdMount], m.db.primary
+	waitsFor := func(o *machine) bool { return p.peers[o.name] != nil && p.peers[o.name].awaited && !p.isStreamingTo(o) }
+	return run != nil && (m.w.hasLapsed(run.epoch) || p != nil && slices.ContainsFunc(m.w.machines, waitsFor))
+}
+
+// tendDRBD tracks the primary's confirmation. It also checks that the view never permits a detached node to connect while
+// the former primary has suspended writes, because a connection would complete them.
+func (m *machine) tendDRBD(v resources.View) {
+	db := &m.db
+	switch p := db.upstream; {
+	case v.Passive:
+		db.confirmed = 0
+	case p != nil && p.epoch == v.Epoch && !v.Deposed && p.isStreamingTo(m) && p.m.proc != nil && !p.m.proc.paused:
+		db.confirmed = v.Epoch
+	}
+	if v.Passive || v.Deposed || v.FormerPrimary != "" {
+		return
+	}
+	for _, o := range m.w.machines {
+		if run := o.running[drbdMount]; o != m && o.isOn() && run != nil && m.w.hasLapsed(run.epoch) {
+			m.w.violationf("rule 28: %s may connect to the former primary on %s", m.name, o.name)
+		}
+	}
+}
+
+// lacksConfirmation reports whether the machine has a DRBD secondary that cannot vouch for the primary of the given epoch.
+func (m *machine) lacksConfirmation(e ids.Epoch) bool { return m.w.opt.DRBD && m.db.confirmed != e }
+
+// notePeakStandbys keeps the checker's account of how many standbys the database has had in the committed state s.
+func (w *World) notePeakStandbys(s *state.State) {
+	if gc := s.Config.Group(s.GroupOf(dataResource)); gc != nil {
+		w.clients.peakStandbys = min(max(w.clients.peakStandbys, len(s.Replica(dataResource).Complete)-1), len(gc.Nodes)-1)
+	}
+}
+
+// promisedStandbys returns the number of standbys that the manual promises for each write under the configuration of s.
+func (w *World) promisedStandbys(s *state.State) int {
+	gc := s.Config.Group(s.GroupOf(dataResource))
+	if gc == nil || gc.Resource(dataResource) == nil {
+		return 0
+	}
+	r := *gc.Resource(dataResource)
+	for _, g := range s.Groups { // An owner that is not managed or is stopping keeps its configuration.
+		if i := slices.IndexFunc(g.Held, func(held state.ResourceConfig) bool { return held.ID == dataResource }); i >= 0 {
+			r = g.Held[i]
+		}
+	}
+	want := r.MinStandbys
+	if !s.Has(state.RuleStandbyByDefault) {
+		return want
+	}
+	if want == 0 && r.Kind() == "postgresql" && !w.opt.Async && len(gc.Nodes) > 2 && len(s.Config.MayCommitAlone) == 0 {
+		want = 1
+	}
+	w.notePeakStandbys(&w.ledger.head)
+	return min(want, w.clients.peakStandbys)
+}
+
+// isSilenced reports whether the daemon has cut the primary off from its clients.
+func (p *primary) isSilenced() bool {
+	return p.m.w.opt.Silences && p.m.proc != nil && slices.Contains(p.m.proc.silenced, core.Primary{Group: dataGroup, Resource: dataResource})
+}
+
+// checkIsolation checks a primary that answers its clients. If no packet reaches its machine from any other, and its daemon runs, it
+// may do so only until the failure has been detected.
+func (p *primary) checkIsolation() {
+	w, m := p.m.w, p.m
+	if !w.opt.Silences || p.byHand || m.proc == nil || m.proc.paused || m.mayHaveWitnessVote() {
+		return
+	}
+	s, g := &m.proc.raft.st, m.proc.raft.st.Group(dataGroup)
+	isReached := slices.ContainsFunc(w.machines, func(o *machine) bool { return o != m && (w.canSend(o, m, 0) || w.canSend(o, m, 1)) })
+	if isReached || g == nil || s.IsUnmanaged(g) {
+		return
+	}
+	if w.now-p.isolated.at > writeInterval {
+		p.isolated.since = w.now
+	}
+	p.isolated.at = w.now
+	t := w.timing()
+	if lasted := w.now - max(p.isolated.since, m.proc.runningSince); lasted > max(t.Dead, t.Renew+t.Retry)+t.Interval {
+		w.violationf("rule 34: the primary on %s answers its clients after %v of isolation", m.name, lasted)
+	}
+}
+
+// mayHaveWitnessVote reports whether m is one of a pair, and can reach a witness store or has its claim in one.
+func (m *machine) mayHaveWitnessVote() bool {
+	for _, store := range m.w.stores {
+		for _, claim := range store.claims {
+			if claim.By == m.name {
+				return true
+			}
+		}
+	}
+	return m.w.opt.Pair != "" && m.nics[0] == nic{loss: m.nics[0].loss}
 }

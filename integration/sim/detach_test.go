@@ -72,9 +72,9 @@ var detachMutants = []mutant{
 	{"detach: DRBD is not told of a former primary", []sourceEdit{
 		{"core/replica_view.go", "v.FormerPrimary = f.Owner.Node", `v.FormerPrimary = ""`}}, caughtByDetach},
 	{"detach: a former DRBD primary never resets itself", []sourceEdit{
-		{"core/lifecycle_former_primary.go", "if isStuck && n.isResetHarmless(f) {", "if isStuck && false {"}}, caughtByDetach},
+		{"core/lifecycle.go", "if isStuck && n.isResetHarmless(f) {", "if isStuck && false {"}}, caughtByDetach},
 	{"detach: a former DRBD primary resets itself at any cost", []sourceEdit{
-		{"core/lifecycle_former_primary.go", "if isStuck && n.isResetHarmless(f) {", "if isStuck {"}}, caughtByDetach},
+		{"core/lifecycle.go", "if isStuck && n.isResetHarmless(f) {", "if isStuck {"}}, caughtByDetach},
 	{"detach: an ownership lapses before a standby has detached", []sourceEdit{withoutDetachCheck,
 		{"state/detach.go", "return c == nil || c.Detached != g.Epoch", "return c == nil"}}, caughtByDetach},
 	{"detach: a standby outside the in-sync set counts", []sourceEdit{withoutDetachCheck,

@@ -275,3 +275,70 @@ func (w *World) isTooDistant(oneWay time.Duration) bool { return 2*oneWay > w.ti
 func (w *World) hasSickMachine() bool {
 	return slices.ContainsFunc(w.machines, func(m *machine) bool { return m.isSick() || w.isTooDistant(m.latency) })
 }
+
+// powerState is the stage of a machine's power cycle. Faults that stall a running machine, such as a freeze, are
+// recorded separately.
+type powerState uint8
+
+const (
+	// poweredOff means that the machine has no power and no memory image. powerOn boots it, which leads to poweredOn.
+	poweredOff powerState = iota
+	// poweredOn means that the machine has booted. powerOff leads to poweredOff, reset to resetting, and hibernate to
+	// hibernated.
+	poweredOn
+	// resetting means that the machine is between a reset and its next boot: it has power, but nothing runs. The boot
+	// leads to poweredOn, and powerOff to poweredOff.
+	resetting
+	// hibernated means that the machine's memory is saved on its disk. powerOn resumes the same boot, which leads to
+	// poweredOn. powerOff leads to poweredOff while the image is still being written, and has no effect afterwards.
+	hibernated
+)
+
+// isOn reports whether a machine has booted and has not been switched off, reset or hibernated since.
+func (m *machine) isOn() bool { return m.power == poweredOn }
+
+// isOff reports whether a machine has no power, and no memory image from which it could resume.
+func (m *machine) isOff() bool { return m.power == poweredOff }
+
+// This file injects service faults that stay within the configured tolerances. They must not cause a node to be
+// fenced or a running resource to be restarted.
+
+// injectTransientServiceFault either makes one health check time out, or moves a group and makes its stop fail
+// for at most half of the stop timeout.
+func (w *World) injectTransientServiceFault() {
+	g := groupName(w.rng.IntN(w.opt.Groups))
+	if w.chance(50) {
+		m := w.randomMachine()
+		w.tracef("fault: on %s, one monitor of %s has no answer", m.name, g)
+		m.opFaults["monitor "+string(g)] = "once"
+		return
+	}
+	owner := w.ledger.head.Group(g)
+	if owner == nil || owner.Epoch == 0 {
+		return
+	}
+	m, what := w.machine(owner.Owner.Node), "stop "+string(g)
+	d := w.randomDuration(0, owner.HeldStop/2)
+	w.tracef("fault: on %s, %s fails for %v", m.name, what, d)
+	m.opFaults[what] = "fail"
+	w.submitOperatorCommand(state.Move{Group: g, To: w.randomOtherMachine(m).name, Operator: "root"})
+	w.after(d, func() { delete(m.opFaults, what) })
+}
+
+// consumeTimeoutFault reports whether an operation in the given fault mode times out. The mode "once" is cleared, so
+// that the next health check succeeds.
+func (m *machine) consumeTimeoutFault(mode string, group ids.Group) bool {
+	if mode == "once" {
+		delete(m.opFaults, "monitor "+string(group))
+	}
+	return mode == "once" || mode == "hang"
+}
+
+// flagSpuriousMonitorFailure reports a violation if a running resource is logged as failed in a gentle world, where
+// only isolated health checks time out.
+func (w *World) flagSpuriousMonitorFailure(index uint64, cmd state.MonitorFailed) {
+	m := w.machine(cmd.Inc.Node)
+	if w.gentle && m.isOn() && m.boot == cmd.Inc.Boot && m.running[cmd.Resource] != nil {
+		w.violationf("[%d] %s failed on %s by the log, and runs: %s", index, cmd.Resource, cmd.Inc.Node, cmd.Why)
+	}
+}

@@ -15,7 +15,7 @@ var bmcMutants = []mutant{
 	{"a machine that returns and resets itself during a fence attempt is left off", []sourceEdit{
 		{"core/executor.go", "a.targetReturned = true", "a.targetReturned = false"}}, caughtByAnyWorld},
 	{"heartbeats that were queued during a pause count as recent", []sourceEdit{
-		{"core/heartbeat_age.go", "sentAt <= b.until", "false"}}, caughtByAnyWorld},
+		{"core/peers.go", "sentAt <= b.until", "false"}}, caughtByAnyWorld},
 	{"a recovered BMC does not end the backoff of a fence", []sourceEdit{
 		{"plan/devices.go", "d.OK && d.Age < ff.SinceEnd", "false"}}, caughtByAnyWorld},
 	{"a machine that resumes from hibernation does not reset itself", []sourceEdit{

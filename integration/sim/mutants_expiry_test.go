@@ -3,12 +3,12 @@ package sim
 // expiryMutants each remove a rule of address expiry (see "Address expiry" in consensus/DESIGN.md).
 var expiryMutants = []mutant{
 	{"the expiry wait allows neither for the last extension nor for the kernel's delay", []sourceEdit{
-		{"lease/expiry.go", "x := ExtensionWindow(lifetime) + lifetime + maxKernelDelay", "x := lifetime"}}, caughtByAnyWorld},
+		{"lease/deadline.go", "x := ExtensionWindow(lifetime) + lifetime + maxKernelDelay", "x := lifetime"}}, caughtByAnyWorld},
 	{
 		"the expiry wait omits the time between a renewal and its extension",
 		[]sourceEdit{
 			{
-				"lease/expiry.go",
+				"lease/deadline.go",
 				"x := ExtensionWindow(lifetime) + lifetime + maxKernelDelay",
 				"x := lifetime + maxKernelDelay - 200*time.Millisecond",
 			},

@@ -10,13 +10,13 @@ var powerMutants = []mutant{
 	{"a new boot that was powered off in place of the fenced boot is not powered on again", []sourceEdit{
 		{"plan/power_on.go", "n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, caughtByAnyWorld},
 	{"pending power-off: a group with data is granted", []sourceEdit{
-		{"state/power_last_resort.go", "isBeingFenced || holdsData(resources)", "isBeingFenced"}}, caughtByAnyWorld},
+		{"state/power_return.go", "isBeingFenced || holdsData(resources)", "isBeingFenced"}}, caughtByAnyWorld},
 	{"pending power-off: an address waits although no other node can serve", []sourceEdit{
-		{"state/power_last_resort.go", "isBeingFenced || holdsData(resources)", "isBeingFenced || true"}}, caughtByAnyWorld},
+		{"state/power_return.go", "isBeingFenced || holdsData(resources)", "isBeingFenced || true"}}, caughtByAnyWorld},
 	{"pending power-off: a group stays although another node has become eligible", []sourceEdit{
 		{"plan/placement.go", "p.group.Why.Code == reason.PowerOffRisked &&", "false &&"}}, caughtByAnyWorld},
 	{"pending power-off: a group is granted while further commands may be sent", []sourceEdit{
-		{"state/power_last_resort.go", "f.Target.Node == n && f.IsOpen()", "false"}}, caughtByState},
+		{"state/power_return.go", "f.Target.Node == n && f.IsOpen()", "false"}}, caughtByState},
 	{"pending power-off: data is added to a running group", []sourceEdit{
 		{"state/held.go", "c.s.exposesDataToPowerOff(g, now)", "false"}}, caughtByState},
 	{"pending power-off: an off reading during a reset ends the wait", []sourceEdit{

@@ -1,7 +1,7 @@
 package sim
 
 // timeWindowMutants each remove a rule about how long a failure, a crash or an off reading counts, and against
-// which node (see state/expiry.go).
+// which node (see state/cmd_expire.go).
 var timeWindowMutants = []mutant{
 	{"the restart window is measured with the wall clock", []sourceEdit{
 		{"state/failure.go", "\tif c.has(ruleTimedByEntries) {\n\t\tf.Recent", "	if false {\n		f.Recent"},
@@ -13,7 +13,7 @@ var timeWindowMutants = []mutant{
 		{"state/crash.go", "		alone = false\n", ""},
 		{"state/crash.go", "		o.Falls[last].Alone = false\n", ""}}, caughtByAnyWorld},
 	{"a quarantined node is not used as the last resort", []sourceEdit{
-		{"plan/last_resort.go", "verdict.Reason.Code == reason.NodeQuarantined", "false"}}, caughtByAnyWorld},
+		{"plan/choice.go", "verdict.Reason.Code == reason.NodeQuarantined", "false"}}, caughtByAnyWorld},
 	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{
 		{"core/leader_facts.go", "Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, caughtByCore},
 	{"an unconfirmed configuration waits again from the start after every restart", []sourceEdit{

@@ -4,9 +4,9 @@ package sim
 // consensus/DESIGN.md).
 var watchdogMutants = []mutant{
 	{"the watchdog bound omits the delay between a renewal and its feed", []sourceEdit{
-		{"lease/bound.go", "		return 2\n	}\n	return 3\n", "		return 1\n	}\n	return 2\n"}}, caughtByAnyWorld},
+		{"lease/deadline.go", "		return 2\n	}\n	return 3\n", "		return 1\n	}\n	return 2\n"}}, caughtByAnyWorld},
 	{"the watchdog bound omits the feed caused by closing the device", []sourceEdit{
-		{"lease/bound.go", "	return 3\n", "	return 2\n"}}, caughtByAnyWorld},
+		{"lease/deadline.go", "	return 3\n", "	return 2\n"}}, caughtByAnyWorld},
 	{"the watchdog bound omits the closing feed if PID 1 holds the descriptor", []sourceEdit{
 		{"core/owner_watchdog.go", "	facts.Held = false\n", ""}}, caughtByAnyWorld},
 	{"the watchdog bound assumes that every device resets at its first timeout", []sourceEdit{
@@ -14,7 +14,7 @@ var watchdogMutants = []mutant{
 	{"the watchdog bound ignores a drill that used a different timeout", []sourceEdit{
 		{"lease/reset_delay.go", "\tif measured == 0 {\n", "\tif measured == 0 || timeout != d.Timeout {\n"}}, caughtByAnyWorld},
 	{"the watchdog bound has no allowance for a fast clock", []sourceEdit{
-		{"lease/bound.go", "return x + (x+Rho-1)/Rho", "return x"}}, caughtByAnyWorld},
+		{"lease/deadline.go", "return x + (x+Rho-1)/Rho", "return x"}}, caughtByAnyWorld},
 	{"the watchdog bound is measured only on the clock that may be slewed", []sourceEdit{
 		{"lease/stamps.go", "min(now.Boot-m.adjusted, now.Raw-m.raw)", "now.Boot-m.adjusted"}}, caughtByAnyWorld},
 	{"the watchdog bound uses the cluster's timeout instead of the fenced node's", []sourceEdit{

@@ -133,12 +133,12 @@ func TestPoolIsNeverLeftPaused(t *testing.T) {
 
 // poolMutants each remove a rule about pausing clients.
 var poolMutants = []mutant{
-	{"pool: a shutdown does not pause", []sourceEdit{{"core/owner_handover.go", "why.Code == reason.CleanStop || ", ""}}, caughtByPool},
-	{"pool: a failed group pauses", []sourceEdit{{"core/owner_handover.go", " && o.isHealthy(l, g)", ""}}, caughtByPool},
-	{"pool: a group that stays stopped pauses", []sourceEdit{{"core/owner_handover.go", " || g.Stopped", ""}}, caughtByPool},
-	{"pool: a removed pool is paused", []sourceEdit{{"core/owner_handover.go", "next != nil && ", "next == nil || "}}, caughtByPool},
+	{"pool: a shutdown does not pause", []sourceEdit{{"core/owner_local.go", "why.Code == reason.CleanStop || ", ""}}, caughtByPool},
+	{"pool: a failed group pauses", []sourceEdit{{"core/owner_local.go", " && o.isHealthy(l, g)", ""}}, caughtByPool},
+	{"pool: a group that stays stopped pauses", []sourceEdit{{"core/owner_local.go", " || g.Stopped", ""}}, caughtByPool},
+	{"pool: a removed pool is paused", []sourceEdit{{"core/owner_local.go", "next != nil && ", "next == nil || "}}, caughtByPool},
 	{"pool: a pause begins when the lease ends", []sourceEdit{
-		{"core/owner_handover.go", " && !o.reachedOrWakeAt(o.latestStopStartTime(l))", ""}}, caughtByPool},
+		{"core/owner_local.go", " && !o.reachedOrWakeAt(o.latestStopStartTime(l))", ""}}, caughtByPool},
 	{"pool: a pause outlasts the lease", []sourceEdit{{"core/owner_stop.go", "o.cancelPause(l)", ""}}, caughtByPool},
 	{"pool: only a start ends a pause", []sourceEdit{{"../resources/pause.go", "return now-t.since >= limit", "return false"}}, caughtByPool},
 }

@@ -63,13 +63,13 @@ func TestStorageDrainSeeds(t *testing.T) {
 // storageDrainMutants each change which resources are exempt from the drain time.
 var storageDrainMutants = []mutant{
 	{"storage drain: a synchronous database waits", []sourceEdit{
-		{"state/storage_drain.go", "err == nil && options.MaxLoss == 0", "err == nil && false"}}, caughtByStorageDrain},
+		{"state/drain.go", "err == nil && options.MaxLoss == 0", "err == nil && false"}}, caughtByStorageDrain},
 	{"storage drain: an asynchronous database does not wait", []sourceEdit{
-		{"state/storage_drain.go", " && options.MaxLoss == 0", ""}}, caughtByStorageDrain},
+		{"state/drain.go", " && options.MaxLoss == 0", ""}}, caughtByStorageDrain},
 	{"storage drain: no replicated resource waits", []sourceEdit{
-		{"state/storage_drain.go", `r.Kind() != "postgresql"`, "r.Other == nil"}}, caughtByStorageDrain},
+		{"state/drain.go", `r.Kind() != "postgresql"`, "r.Other == nil"}}, caughtByStorageDrain},
 	{"storage drain: a database exempts its whole group", []sourceEdit{
-		{"state/storage_drain.go", "&& r.ToleratesLateWrites()", "&& g.Held[0].ToleratesLateWrites()"}}, caughtByStorageDrain},
+		{"state/drain.go", "&& r.ToleratesLateWrites()", "&& g.Held[0].ToleratesLateWrites()"}}, caughtByStorageDrain},
 	{"storage drain: the exemption applies in older log formats", []sourceEdit{
-		{"state/storage_drain.go", "c.has(ruleNoDrainForOwnCopy) && ", ""}}, caughtByStorageDrain},
+		{"state/drain.go", "c.has(ruleNoDrainForOwnCopy) && ", ""}}, caughtByStorageDrain},
 }

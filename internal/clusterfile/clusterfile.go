@@ -10,6 +10,8 @@ import (
 	"iter"
 	"strings"
 	"time"
+
+	"github.com/picket-ha/picket/internal/display"
 )
 
 // Position is an opaque location in the file. Only the File that produced it can interpret it.
@@ -112,3 +114,8 @@ func NewValueError(fix, format string, args ...any) error {
 
 // Error returns the problem followed by the fix.
 func (e *ValueError) Error() string { return e.Problem + ": " + e.Fix }
+
+// Clip prepares text from the file for use in a message.
+func Clip(s string) string {
+	return display.Printable(display.Truncate(strings.NewReplacer("\t", " ", "\n", "?").Replace(s), 60))
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/device"
+	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/internal/redact"
 )
 
@@ -358,4 +359,37 @@ func (r *clusterReader) collectPositions() map[string]position {
 		out[k] = position{line, column}
 	}
 	return out
+}
+
+// rejectUnsafeKeep rejects each group that cannot keep running without quorum. The proofs must have been applied.
+func (r *clusterReader) rejectUnsafeKeep() {
+	for i := range r.cfg.Groups {
+		g := &r.cfg.Groups[i]
+		if !g.KeepWithoutQuorum {
+			continue
+		}
+		if why, fix := r.cfg.KeepObstacle(g); why != "" {
+			r.fail(r.nodeAt["on_quorum_loss/"+string(g.Name)], fix, "group %s cannot keep running without quorum: %s", g.Name, why)
+		}
+	}
+}
+
+// rejectUnwatchedInterfaces refuses virtual IPs on more interfaces than a node can report on. A node watches the
+// first ones in the order of their names.
+func (r *clusterReader) rejectUnwatchedInterfaces() {
+	firstUser := map[string]ids.Resource{}
+	for _, g := range r.cfg.Groups {
+		for _, res := range g.Resources {
+			if res.IP != nil && firstUser[res.IP.Interface] == "" {
+				firstUser[res.IP.Interface] = res.ID
+			}
+		}
+	}
+	if len(firstUser) <= linkmon.MaxInterfaces {
+		return
+	}
+	unwatched := slices.Sorted(maps.Keys(firstUser))[linkmon.MaxInterfaces]
+	r.unsafe(r.nodeAt["id/"+string(firstUser[unwatched])], "move this virtual IP to another cluster, or use fewer interfaces",
+		"the virtual IPs use %d interfaces, but picket watches only %d, so a group does not move if %s or an interface "+
+			"whose name sorts after it loses its carrier", len(firstUser), linkmon.MaxInterfaces, unwatched)
 }

@@ -185,3 +185,6 @@ func (r *clusterReader) deriveGroupTimeouts(at *yaml.Node, g *state.GroupConfig,
 		failIfTooShort("stop_timeout", g.StopTimeout, res.StopTimeout, "a stop of "+string(res.ID)+" of up to "+res.StopTimeout.String())
 	}
 }
+
+// HoldsData reports whether a resource is known to keep data.
+func HoldsData(r state.ResourceConfig) bool { return r.Copies == state.Promoted || storesData(&r) }

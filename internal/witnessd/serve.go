@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"hash/maphash"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"sync"
@@ -134,4 +136,61 @@ func (w *Witness) serveNode(tcp net.Conn, config *tls.Config) {
 			return
 		}
 	}
+}
+
+// ServeStatusPage serves a read-only status page over HTTP until ctx is done. It serves the text that render returns
+// at /, and Prometheus metrics at /metrics.
+func (w *Witness) ServeStatusPage(ctx context.Context, ln net.Listener, render func(List) string) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", func(out http.ResponseWriter, _ *http.Request) {
+		out.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		out.Header().Set("Refresh", "10")
+		_, _ = io.WriteString(out, render(w.List()))
+	})
+	mux.HandleFunc("GET /metrics", func(out http.ResponseWriter, _ *http.Request) {
+		out.Header().Set("Content-Type", server.MetricsType)
+		w.List().writeMetrics(out)
+	})
+	srv := &http.Server{Handler: mux, ReadTimeout: firstRequestTimeout, WriteTimeout: firstRequestTimeout, MaxHeaderBytes: firstRequestMaxBytes}
+	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
+	_ = srv.Serve(server.LimitConnections(ln, 8))
+}
+
+// writeMetrics writes the list in the Prometheus text format.
+func (l List) writeMetrics(out io.Writer) {
+	const head = "# HELP picket_witness_%s %s\n# TYPE picket_witness_%[1]s gauge\n"
+	number := map[bool]int{true: 1}
+	fmt.Fprintf(out, head, "writable", "Whether the witness server can write vote claims to disk.")
+	fmt.Fprintln(out, "picket_witness_writable", number[l.Trouble == ""])
+	fmt.Fprintf(out, head, "cluster_state", "Always 1; the state label is the state that picket witness list shows.")
+	for _, c := range l.Clusters {
+		fmt.Fprintf(out, "picket_witness_cluster_state{name=%q,state=%q} 1\n", c.Name, c.State)
+	}
+	fmt.Fprintf(out, head, "node_missed", "Whether the node has not contacted the witness server for a minute.")
+	for _, c := range l.Clusters {
+		for _, n := range c.Nodes {
+			fmt.Fprintf(out, "picket_witness_node_missed{name=%q,node=%q,key=%q} %d\n", c.Name, n.Name, n.Key, number[n.Missed])
+		}
+	}
+}
+
+// rateLimit allows burst events at once, and then one event per interval.
+type rateLimit struct {
+	interval time.Duration
+	burst    int
+}
+
+// limiter enforces a rateLimit. It stores the time until which the allowance has been used up.
+type limiter struct{ usedUntil time.Time }
+
+// allow reports whether an event at now is within the limit r, and counts the event if so.
+func (p *limiter) allow(r rateLimit, now time.Time) bool {
+	if p.usedUntil.Before(now) {
+		p.usedUntil = now
+	}
+	if p.usedUntil.Sub(now) >= time.Duration(r.burst)*r.interval {
+		return false
+	}
+	p.usedUntil = p.usedUntil.Add(r.interval)
+	return true
 }

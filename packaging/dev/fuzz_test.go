@@ -36,7 +36,6 @@ var exemptFiles = map[string]string{
 	"internal/daemon/watchdogs/watchdog_drill.go": "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
 	"internal/report/status/reports.go":           "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
 	"internal/daemon/finalize/finalize.go":        "decodes two times and a number from the node's own file, which is discarded if it is invalid",
-	"internal/api/operate/display_names.go":       "decodes an answer that it has just encoded itself",
 	"internal/api/operate/switchover_loss.go":     "decodes one string from a cluster node, which is only displayed",
 	"resources/postgresql/tls.go":                 "reads only the signature algorithm of the server's own certificate",
 	"consensus/state/diff.go":                     "decodes a resource that it has just encoded itself",

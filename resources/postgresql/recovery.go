@@ -3,6 +3,7 @@ package postgresql
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
@@ -235,4 +237,27 @@ func (s *diskState) pollReplay(ctx context.Context, progress func(string), done 
 			return ctx.Err()
 		}
 	}
+}
+
+// readAttribute returns a value that writeAttribute has stored, or the zero value.
+func readAttribute[T any](v resources.View, id ids.Resource, name string) (zero T) {
+	for _, a := range v.Attributes {
+		if a.Node == "" && a.Name == string(id)+"/"+name {
+			if value, err := decodeJSON[T]([]byte(a.Value)); err == nil {
+				return value
+			}
+		}
+	}
+	return zero
+}
+
+// writeAttribute stores a small value in the Raft log, for all replicas of a resource. An unchanged value causes no entry.
+func writeAttribute(ctx context.Context, c resources.Cluster, id ids.Resource, name string, value any) error {
+	b, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	return c.SetAttribute(ctx, "", string(id)+"/"+name, true, new(string(b)))
 }

@@ -1,15 +1,21 @@
 package systemd
 
 import (
+	"context"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/internal/clusterfile"
 	"github.com/picket-ha/picket/internal/schema"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/process"
 )
 
 // Kind is the resource kind for systemd service units.
@@ -65,4 +71,60 @@ func withDefaultSuffix(s string) string {
 		return s
 	}
 	return s + ".service"
+}
+
+// journalDelay is the time that journald gets to store the last lines of a process that has just exited.
+const journalDelay = 200 * time.Millisecond
+
+// readJournal implements kind.Kind.ReadLog. It omits times and host names, so that the same failure reads the same on every node.
+func readJournal(ctx context.Context, c state.ResourceConfig, on kind.Node, since time.Time) string {
+	programs, err := on.Programs()
+	if err != nil {
+		return ""
+	}
+	if !bounded.Sleep(ctx, journalDelay) {
+		return ""
+	}
+	// With --since, some versions apply --lines to the beginning, so the supervisor is left to keep the end.
+	out, _ := programs.Run(ctx, process.Job{
+		Resource: c.ID,
+		Action:   "journalctl",
+		Path:     "/usr/bin/env",
+		Args:     []string{"journalctl", "--quiet", "--no-pager", "--output=cat", "--unit=" + c.Systemd.Unit, fmt.Sprintf("--since=@%d", since.Unix())},
+		Env:      []string{"PATH=" + process.SearchPath},
+	})
+	return out.Stdout
+}
+
+// isRunning implements [kind.Kind.Running]. It reports whether the unit is active, regardless of who started
+// it.
+func isRunning(ctx context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
+	m, err := dial(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer m.Close()
+	return isUnitActive(ctx, m, c.Systemd.Unit)
+}
+
+func isUnitActive(ctx context.Context, m Manager, unit string) (bool, error) {
+	p, err := m.State(ctx, unit)
+	if err != nil {
+		return false, fmt.Errorf("cannot query systemd about %s: %w", unit, err)
+	}
+	return p.ActiveState == "active" || p.ActiveState == "reloading" || p.ActiveState == "refreshing", nil
+}
+
+// describeProcess implements [kind.Kind.Process]. It names the unit's main process, or returns "" if that is
+// unknown.
+func describeProcess(ctx context.Context, c state.ResourceConfig, _ kind.Node) string {
+	m, err := dial(ctx)
+	if err != nil {
+		return ""
+	}
+	defer m.Close()
+	if _, pid, err := m.Group(ctx, c.Systemd.Unit); err == nil && pid > 0 {
+		return "process " + strconv.Itoa(pid)
+	}
+	return ""
 }

@@ -1,9 +1,12 @@
 package control
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Event describes something that happened in the cluster. Each line of the response of GET /v1/events is one
@@ -54,4 +57,45 @@ func NewEvent(kind string, r reason.Reason) Event {
 		e.Args = append(e.Args, Arg{Key: a.Key, Value: a.Value})
 	}
 	return e
+}
+
+// Arg returns the value of an argument of the event's reason, or an empty string.
+func (e Event) Arg(key string) string {
+	for _, a := range e.Args {
+		if a.Key == key {
+			return a.Value
+		}
+	}
+	return ""
+}
+
+// EndsFailedAttempt reports whether e ends a failed attempt to start a group or to power off a node.
+func (e Event) EndsFailedAttempt() bool {
+	return e.Step == string(state.StepPowerFailed) || e.Group != "" && e.Code == string(reason.StartFailedHere)
+}
+
+// StartsAttempt reports whether e begins an attempt to start a group or to power off a node.
+func (e Event) StartsAttempt() bool {
+	return e.Step == string(state.StepPowerOff) || e.Step == string(state.StepGrant)
+}
+
+// WithRemedy returns r with the given advice. A ReasonText must stay comparable, so it cannot hold the steps themselves.
+func (r ReasonText) WithRemedy(remedy reason.Remedy) ReasonText {
+	r.Action, r.Risky = remedy.String(), ""
+	first := slices.IndexFunc(remedy, func(s reason.Step) bool { return s.DestroysData })
+	for last, step := range remedy {
+		if step.DestroysData {
+			r.Risky = remedy[first : last+1].String()
+		}
+	}
+	return r
+}
+
+// Remedy returns Action as steps, of which those that can destroy data are marked.
+func (r ReasonText) Remedy() reason.Remedy {
+	steps := reason.Remedy{reason.Do(r.Action)}
+	if before, after, found := strings.Cut(r.Action, r.Risky); found && r.Risky != "" {
+		steps = reason.Remedy{reason.Do(strings.TrimSuffix(before, "; ")), reason.Do(r.Risky).Risky(), reason.Do(strings.TrimPrefix(after, "; "))}
+	}
+	return slices.DeleteFunc(steps, func(s reason.Step) bool { return s.Text == "" })
 }

@@ -1,12 +1,15 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Thresholds at which a finding becomes Warn or Bad.
@@ -159,5 +162,75 @@ func (j *checker) checkNodeConfig() {
 		j.report("", Bad, j.facts.NodeFile, "correct the error in node.yaml")
 	default:
 		j.reportOK("node.yaml is valid")
+	}
+}
+
+func collectDeadlineCoverage(s control.Status) map[string]control.DeadlineCoverage {
+	out := map[string]control.DeadlineCoverage{}
+	for _, g := range s.Groups {
+		if g.Deadline != nil {
+			out[g.Name] = *g.Deadline
+		}
+	}
+	return out
+}
+
+func (j *checker) checkServiceDeadline() {
+	if j.facts.NoFence != "" {
+		j.reportSkipped(j.facts.NoFence)
+		return
+	}
+	for _, group := range slices.Sorted(maps.Keys(j.facts.Deadlines)) {
+		d := j.facts.Deadlines[group]
+		switch text := "group " + group + ": " + d.Text(); d.Cause {
+		case "":
+			j.report(group, OK, text+", but not local clients that use a Unix socket", "")
+		case control.UncoveredEscapes:
+			j.report(group, Bad, text, "remove the cause, because this service can stay reachable on a failed node (see docs/concepts/service-deadline.md)")
+		case control.UncoveredUnverified:
+			j.reportSkipped(text)
+		default: // This is the administrator's choice, and a warning would change the exit code after an upgrade.
+			j.report(group, OK, text, "")
+		}
+	}
+	j.reportOKIfNoFindings("no group fails over without fencing")
+}
+
+// checkSafeSetup fails if the cluster works, but its setup puts data at risk or lets a failure go unnoticed.
+func (j *checker) checkSafeSetup() {
+	s := j.facts.Status
+	if s == nil || s.Source != control.SourceLeader {
+		j.reportSkipped("the safety of the configuration was not checked, because no leader has answered")
+		return
+	}
+	for _, c := range s.Conditions {
+		switch reason.Code(c.Code) {
+		case reason.ConfigUnsafe, reason.ConfigOutdated, reason.ResourceUnsafe, reason.NobodyAlerted:
+			j.report(c.Subject, Bad, c.Text, c.Action)
+		}
+	}
+	if j.facts.LacksAlertTargets {
+		j.reportOKIfNoFindings("the configuration has no unsafe setting, but no alert target, so nobody would be notified of a failure; see docs/how-to/monitoring.md")
+	}
+	j.reportOKIfNoFindings("the configuration has no unsafe setting")
+}
+
+func (j *checker) checkHealthEndpoint() {
+	if j.facts.Daemon == nil {
+		j.reportSkipped("the health endpoint: " + needsDaemonText)
+		return
+	}
+	switch e := j.facts.Daemon.HealthEndpoint; {
+	case e == nil:
+		j.reportOK("the health endpoint for load balancers is disabled")
+	case e.Problem != "":
+		j.report("", Bad, fmt.Sprintf("the health endpoint cannot listen on %s, so load balancers send this node no clients: %s", e.Addr, e.Problem),
+			"free that port, and picket opens it automatically; or change 'health' in node.yaml, then run: picket reload")
+	default:
+		text := fmt.Sprintf("the health endpoint listens on %s, and answers 200 for %s", e.Addr, cmp.Or(strings.Join(e.Serving, ", "), "no group"))
+		if e.RootGroup != "" {
+			text += "; /primary and /replica refer to group " + e.RootGroup
+		}
+		j.reportHealthPort(text)
 	}
 }

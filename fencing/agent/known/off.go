@@ -1,6 +1,9 @@
 package known
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // OffSemantics describes what an agent's "off" status may mean other than that the machine is down. The zero
 // value means that "off" always proves that the machine is down.
@@ -57,7 +60,7 @@ var Better = map[string]string{
 }
 
 // Offs gives the meaning of "off" for each usable agent of fence-virt and of fence-agents, from 4.12.1 to the
-// version in versions.go. Each entry is based on the agent's source code, namely the function
+// version in off.go. Each entry is based on the agent's source code, namely the function
 // that reads the power status. docs/reference/fence-devices.md contains the same table.
 var Offs = map[string]OffSemantics{
 	// The platform that runs the machine has stopped it, and "off" means only that state. A guest that
@@ -140,4 +143,38 @@ var Offs = map[string]OffSemantics{
 	"fence_virt":      {MayRun: true, SkipsStatus: true}, // shut off (also after a migration), or unknown to the agent
 	"fence_xvm":       {MayRun: true, SkipsStatus: true},
 	"fence_zvmip":     {MayRun: true}, // not active on this member of the z/VM cluster
+}
+
+// The newest release of fence-agents whose source Offs describes.
+const newestMajor, newestMinor = 4, 17
+
+// EarlyOff identifies the versions of an agent that report "off" while the machine is still running, even after their own command.
+type EarlyOff struct {
+	// Param is a parameter that appeared together with that behavior. Distributions backport such changes without a new version number.
+	Param       string
+	Why, Advice string
+}
+
+// EarlyOffs lists those versions by agent. picket does not use them.
+var EarlyOffs = map[string]EarlyOff{
+	"fence_aws": {"identity_method", "of this version reports an instance that is still stopping as off", "use fence_aws_cli from examples/floating-ip"},
+}
+
+// DependsOnVersion reports whether picket relies on the source of the agent, and that source is part of fence-agents.
+func DependsOnVersion(agent string) bool {
+	return !OffSemanticsOf(agent).MayRun && agent != "fence_aws_cli"
+}
+
+// UnknownVersion returns a warning if Offs may not describe an agent that prints version for --version, and otherwise "".
+func UnknownVersion(version string) string {
+	var major, minor int
+	what := "does not report its version"
+	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err == nil {
+		if major < newestMajor || major == newestMajor && minor <= newestMinor {
+			return ""
+		}
+		what = fmt.Sprintf("has version %d.%d", major, minor)
+	}
+	return fmt.Sprintf("%s, and picket knows what \"off\" means only up to version %d.%d, so a machine that is already off must be confirmed manually",
+		what, newestMajor, newestMinor)
 }

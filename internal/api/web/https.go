@@ -86,3 +86,21 @@ func parseHostIP(text string) netip.Addr {
 	ip, _ := netip.ParseAddr(strings.Trim(text, "[]"))
 	return ip.Unmap()
 }
+
+// These constants limit each request.
+const (
+	ioTimeout      = 5 * time.Second // for reading a request or writing part of a response
+	maxHeaderBytes = 8 << 10
+)
+
+func newHTTPServer(h http.Handler, log *slog.Logger) *http.Server {
+	return &http.Server{
+		Handler:           h,
+		ReadHeaderTimeout: ioTimeout,
+		ReadTimeout:       ioTimeout,
+		WriteTimeout:      2 * ioTimeout,
+		IdleTimeout:       12 * ioTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+	}
+}

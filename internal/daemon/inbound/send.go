@@ -2,15 +2,18 @@ package inbound
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/mdlayher/packet"
 	"golang.org/x/net/icmp"
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
@@ -184,4 +187,75 @@ func (p probe) workingInterface() (*net.Interface, error) {
 // as it reports a port on which nothing listens.
 func IsRejected(ctx context.Context, iface string, to netip.AddrPort) bool {
 	return probe{To: to, Interface: iface}.dial(ctx).isRejected
+}
+
+// An errorQueue tells a firewall's "port unreachable" from the reset of a closed port. connect(2) reports both as
+// ECONNREFUSED, but a recent kernel also queues the ICMP message (see IP_RECVERR in ip(7)).
+type errorQueue struct {
+	fd       int // a duplicate, because a net.Dialer closes a socket that fails to connect
+	attached bool
+}
+
+func (q *errorQueue) attach(socket uintptr) {
+	q.close()
+	// One of the two options fits the socket's family.
+	_ = unix.SetsockoptInt(int(socket), unix.SOL_IP, unix.IP_RECVERR, 1)
+	_ = unix.SetsockoptInt(int(socket), unix.SOL_IPV6, unix.IPV6_RECVERR, 1)
+	fd, err := unix.FcntlInt(socket, unix.F_DUPFD_CLOEXEC, 0)
+	q.fd, q.attached = fd, err == nil
+}
+
+func (q *errorQueue) hasError() bool {
+	if !q.attached {
+		return false
+	}
+	_, _, err := unix.Recvfrom(q.fd, make([]byte, 1), unix.MSG_ERRQUEUE|unix.MSG_DONTWAIT)
+	return err == nil
+}
+
+func (q *errorQueue) close() {
+	if q.attached {
+		_ = unix.Close(q.fd)
+		q.attached = false
+	}
+}
+
+// sendFrames sends copies of an ICMP message straight to p.MAC. The kernel would first send an ARP request from p.Source, which
+// belongs to another interface. Every neighbor that hears it would then send that address's traffic to the wrong interface.
+func (p probe) sendFrames(message []byte) error {
+	if !p.Source.Is4() {
+		return errors.New("the probe has no IPv4 source address")
+	}
+	nic, err := p.workingInterface()
+	if err != nil {
+		return err
+	}
+	c, err := packet.Listen(nic, packet.Datagram, unix.ETH_P_IP, nil)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	datagram := icmpDatagram(p.Source, p.To.Addr(), message)
+	for range echoCopies {
+		if _, err := c.WriteTo(datagram, &packet.Addr{HardwareAddr: p.MAC}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// icmpDatagram puts an IPv4 header (RFC 791) before an ICMP message.
+func icmpDatagram(from, to netip.Addr, message []byte) []byte {
+	const timeToLive = 64
+	header := slices.Concat([]byte{ipv4.Version<<4 | ipv4.HeaderLen/4, 0, 0, 0, 0, 0, 0, 0, timeToLive, unix.IPPROTO_ICMP, 0, 0}, from.AsSlice(), to.AsSlice())
+	binary.BigEndian.PutUint16(header[2:], uint16(len(header)+len(message)))
+	var sum uint32
+	for word := range slices.Chunk(header, 2) {
+		sum += uint32(binary.BigEndian.Uint16(word))
+	}
+	for sum > 0xffff {
+		sum = sum&0xffff + sum>>16
+	}
+	binary.BigEndian.PutUint16(header[10:], ^uint16(sum))
+	return append(header, message...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
@@ -146,4 +147,29 @@ func (ls *Links) LinkChanged(l core.LinkChanged) {
 	if shouldReport {
 		ls.opts.Tell(l.Told)
 	}
+}
+
+// LinkRanks holds a rank for each link, based on its heartbeats. It is safe for concurrent use.
+type LinkRanks struct {
+	mu    sync.Mutex
+	ranks map[heartbeat.Path]mesh.Rank
+}
+
+// NewLinkRanks returns a LinkRanks in which every link has an unknown rank.
+func NewLinkRanks() *LinkRanks { return &LinkRanks{ranks: map[heartbeat.Path]mesh.Rank{}} }
+
+func (r *LinkRanks) set(p heartbeat.Path, v mesh.Rank) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ranks[p] = v
+}
+
+// Rank returns the rank of a link to a peer. The mesh dials the best-ranked link first.
+func (r *LinkRanks) Rank(peer ids.Node, link string) mesh.Rank {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if v, ok := r.ranks[heartbeat.Path{Peer: peer, Interface: link}]; ok {
+		return v
+	}
+	return mesh.RankUnknown
 }

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +20,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/internal/daemon/cluster"
+	"github.com/picket-ha/picket/internal/netif"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
@@ -232,4 +235,70 @@ func (r *Resources) Close() error {
 		errs = append(errs, x.close())
 	}
 	return errors.Join(append(errs, r.Inspector.Close())...)
+}
+
+// Announce announces the virtual IPs on an interface to the network again. The cluster configuration may refer
+// to the interface by a different name.
+//
+// It returns at once, because the event loop calls it, and looking up a name waits for the kernel's network configuration
+// lock. Calls that are made during that wait share one announcement.
+func (r *Resources) Announce(iface string) {
+	if _, isPending := r.pendingAnnouncements.LoadOrStore(iface, true); isPending {
+		return
+	}
+	go func() {
+		name := r.primaryName(iface)
+		r.pendingAnnouncements.Delete(iface)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for _, x := range r.instances {
+			if a, ok := x.resource.(resources.Announcer); ok {
+				a.AnnounceOn(name)
+			}
+		}
+	}()
+}
+
+// primaryNameOf returns the primary name of an interface, or iface if it cannot be found.
+func primaryNameOf(iface string) string {
+	if i, err := netif.ByName(iface); err == nil {
+		return i.Name
+	}
+	return iface
+}
+
+// mayRepair reports whether a resource may automatically restore something that another program has removed.
+func (r *Resources) mayRepair(x *instance) bool {
+	req := x.lastStart.Load()
+	return req != nil && isStillOwned(r.opts.State(), r.opts.Self, *req)
+}
+
+// isStillOwned reports whether self still owns the group under the epoch of the given start request, the grant
+// has not been revoked, and the group is still managed.
+func isStillOwned(s state.State, self ids.Node, start resources.Request) bool {
+	g := s.Group(start.Group)
+	return g != nil && g.Owner.Node == self && g.Epoch == start.Epoch && !s.IsUnmanaged(g) &&
+		(g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted)
+}
+
+// reportRestoredAddress reports that a removed address was restored. The event names the program that may have removed
+// it, and explains how to prevent that.
+func (r *Resources) reportRestoredAddress(x *instance, b kind.Restored) {
+	req := x.lastStart.Load()
+	if req == nil {
+		return
+	}
+	m := linkmon.ManagerOf(b.Interface)
+	if x.config.IP != nil {
+		m = m.ForAddress(x.config.IP.Prefix.Addr(), x.config.IP.Lifetime > 0)
+	}
+	r.report(*req, true, reason.New(reason.ResourcePutBack,
+		"what", x.resource.Describe(),
+		"node", string(r.opts.Self),
+		"who", m.DescribeLikelyCulprit(),
+		"remedy", m.Remedy(b.Interface),
+		"times", strconv.Itoa(b.Times),
+		"most", strconv.Itoa(b.Most),
+		"within", b.Window(),
+	))
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/picket-ha/picket/internal/report/status"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/deadline"
+	"github.com/picket-ha/picket/resources/kinds"
 	"github.com/picket-ha/picket/resources/ocf"
 	"github.com/picket-ha/picket/resources/process"
 )
@@ -281,4 +282,25 @@ func (n *Node) Exit(clean bool) {
 	case n.exited <- clean:
 	default:
 	}
+}
+
+// newPoolGuard creates the component that keeps connection pools from staying paused. It sees no configuration in shadow
+// mode, or before the log has been replayed up to this process's announcement.
+func (n *Node) newPoolGuard() *kinds.PoolGuard {
+	return &kinds.PoolGuard{Self: n.self, Tell: n.emitGroupEvent, State: func() state.State {
+		s := n.replica.State()
+		self := s.Node(n.self)
+		if n.ca.Shadow || self == nil || self.Session != n.session {
+			return state.State{}
+		}
+		return s
+	}}
+}
+
+// poolConditions reports the connection pools that this node cannot control.
+func (n *Node) poolConditions() (out []plan.Condition) {
+	for _, why := range n.poolGuard.Conditions() {
+		out = append(out, plan.Condition{Subject: why.Get("group"), Reason: why})
+	}
+	return out
 }

@@ -6,9 +6,13 @@
 package keepalived
 
 import (
+	"fmt"
 	"net/netip"
+	"path"
 	"slices"
+	"strings"
 
+	"github.com/picket-ha/picket/internal/display"
 	"github.com/picket-ha/picket/internal/importer/convert"
 )
 
@@ -143,3 +147,154 @@ func (im *importer) uniqueFindings() []convert.Finding {
 		return twice
 	})
 }
+
+// buildResult assembles the result of the import.
+func (im *importer) buildResult() convert.Result {
+	r := convert.Result{
+		Manager:  "keepalived",
+		Cluster:  convert.ClusterName(im.opts.Cluster),
+		Timing:   im.timing,
+		Fencing:  slices.ContainsFunc(im.groups, func(g *group) bool { return g.hasData }),
+		Pings:    im.pings,
+		Stop:     im.stopKeepalivedStep(),
+		Disable:  im.startedUnits,
+		Findings: im.uniqueFindings(),
+	}
+	var read []string
+	for _, n := range im.nodes {
+		r.Nodes = append(r.Nodes, convert.Node{Host: n.host, Name: n.name})
+		if n.parsed != nil {
+			read = append(read, n.name)
+		}
+	}
+	r.Source = "the keepalived.conf of " + display.And(read)
+	for _, i := range im.nodes[0].instances {
+		if convert.IsPlainWord(i.nic) && !slices.Contains(r.Links, i.nic) {
+			r.Links = append(r.Links, i.nic)
+		}
+	}
+	for _, g := range im.groups {
+		r.Groups = append(r.Groups, g.convertGroup())
+	}
+	if len(im.alerts.To) > 0 {
+		r.Alerts = [][]convert.Pair{im.alerts.Keys()}
+	}
+	return r
+}
+
+// stopKeepalivedStep returns the migration step that stops keepalived or restricts it to LVS. It returns "" if there are
+// no groups.
+func (im *importer) stopKeepalivedStep() string {
+	switch {
+	case len(im.groups) == 0:
+		return ""
+	case len(im.lvsBlocks) == 0:
+		return "on every node, starting with the backups, run 'systemctl disable --now keepalived'. The virtual IPs " +
+			"are down until you apply the cluster configuration"
+	}
+	verb := "restart"
+	if im.director != nil {
+		verb = "disable --now"
+	}
+	return "on every node, starting with the backups, set keepalived's --check option as described above and run 'systemctl " +
+		verb + " keepalived'. The virtual IPs are down until you apply the cluster configuration"
+}
+
+func (g *group) convertGroup() convert.Group {
+	out := convert.Group{Name: g.name, Failback: g.failback, Resources: g.resources, Checks: g.checks}
+	var was []string
+	for _, s := range g.services {
+		i := s.firstInstance(g.nodes)
+		was = append(was, fmt.Sprintf("%s, virtual_router_id %d", printable(s.name), i.vrid))
+	}
+	out.Was = []string{convert.PrintableN(strings.Join(was, "; "), 110)}
+	for _, n := range g.nodes {
+		out.Nodes = append(out.Nodes, n.name)
+	}
+	if g.with != nil {
+		out.With = []string{g.with.name}
+	}
+	if !g.hasData {
+		out.Settings = append(out.Settings, convert.Pair{Key: "proof", Value: "expiry"})
+	}
+	return out
+}
+
+// loadSources parses the sources into entries and creates their nodes. A single file with '@NODE' conditions
+// serves as the file of every node that it names.
+func (im *importer) loadSources(sources []Source) {
+	if !im.checkNodeCount("", len(sources)) {
+		return
+	}
+	names, guessed := nodeNames(sources, im.opts.Host)
+	for i, s := range sources {
+		if guessed {
+			im.noteTodo(allNodes, "specify the node names as NODE=FILE",
+				"%s is assumed to belong to a node named %s", printable(parentAndBaseName(s.Path)), names[i])
+		}
+		label, _, _ := strings.Cut(names[i], ".")
+		if len(sources) == 1 {
+			label = "" // with a single file, findings need only a line number
+		}
+		im.Files = append(im.Files, label)
+		if len(s.Text) > MaxFile {
+			im.FailOversized(label, 0, "check that it is the right file, or move parts of it into included files",
+				"%s is larger than %d bytes", printable(s.Path), MaxFile)
+			return
+		}
+		syntax := s.syntax()
+		lines, ok := im.ReadConfig(label, s.Text, syntax)
+		if !ok {
+			continue
+		}
+		s.analyzed = map[string]bool{}
+		n := &node{host: names[i], source: s, file: configFile{label, lines}, syntax: syntax, log: &im.Log, nic: im.opts.Interface}
+		n.included = map[string]configFile{}
+		if n.parse(n.host); im.IsOversized() {
+			return
+		}
+		if len(n.parsed.root.block)+len(n.parsed.mentionedIDs)+len(n.parsed.problems) == 0 {
+			im.Fail(label, 0, "specify the node's keepalived.conf",
+				"%s contains no configuration", printable(path.Base(s.Path)))
+		}
+		if ids := n.parsed.mentionedIDs; len(ids) > 1 && len(sources) == 1 && !containsFold(ids, n.host) {
+			if !im.checkNodeCount(printable(s.Path), len(ids)) {
+				return
+			}
+			for _, id := range ids {
+				m := *n
+				m.host = id
+				m.parse(id)
+				im.checkObjectCounts(&m)
+				im.nodes = append(im.nodes, &m)
+			}
+			continue
+		}
+		if im.checkObjectCounts(n); im.IsOversized() {
+			return
+		}
+		im.nodes = append(im.nodes, n)
+	}
+	var hosts []string
+	for _, n := range im.nodes {
+		hosts = append(hosts, n.host)
+	}
+	for _, n := range im.nodes {
+		if len(sources) == 1 && containsFold(n.parsed.mentionedIDs, n.host) {
+			continue
+		}
+		for _, id := range n.parsed.mentionedIDs {
+			if !containsFold(hosts, id) {
+				im.noteLost(allNodes, "specify the file once for each node, using the names in the file: "+printable(id)+"=FILE",
+					"the lines that begin with @%s were not imported, because no node has that name", printable(id))
+			}
+		}
+	}
+	for i, name := range convert.NodeNames(hosts) {
+		im.nodes[i].name = name
+	}
+}
+
+// parentAndBaseName returns the file name together with its parent directory, which often distinguishes the files of
+// different nodes.
+func parentAndBaseName(p string) string { return path.Join(path.Base(path.Dir(p)), path.Base(p)) }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/internal/drbdtool"
 	"github.com/picket-ha/picket/resources/reservation"
@@ -192,4 +193,28 @@ func VolatileReservationObstacle(path string) *resources.Obstacle {
 	return &resources.Obstacle{Unsafe: true, Works: true, TwoNodes: true, Text: fmt.Sprintf("%s does not keep reservations across a power failure, "+
 		"after which a former active node that is still running could write to it: "+
 		"enable APTPL on the storage system, or remove 'proof' from the group and configure fencing", path)}
+}
+
+// holdRetryDelay is the pause between two attempts to read a reservation.
+const holdRetryDelay = 500 * time.Millisecond
+
+// CheckHold is the health check of a reservation. check is [reservation.Hold.Check], and name says what is reserved.
+//
+// Reservations are read through the individual paths, which all fail for a while when a storage system changes controllers. Multipath
+// queues the service's requests meanwhile, so this check waits too, and then ends like one that has timed out.
+func CheckHold(ctx context.Context, name string, check func(context.Context) error) error {
+	for {
+		err := check(ctx)
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, reservation.ErrPathUnregistered): // The path may be unused, and a restart would fail because of it.
+			return markedError{fmt.Errorf("%s: %w", name, err), resources.ErrNotAsked}
+		case !errors.Is(err, reservation.ErrUnreadable):
+			return fmt.Errorf("this node no longer has exclusive access to %s: %w", name, err)
+		}
+		if !bounded.Sleep(ctx, holdRetryDelay) {
+			return unsure(fmt.Errorf("cannot read the reservation of %s: %w", name, err))
+		}
+	}
 }

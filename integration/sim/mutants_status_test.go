@@ -10,7 +10,7 @@ var statusMutants = []mutant{
 	{"status: downtime counts from the failure of a stop", []sourceEdit{
 		{historyDir + "history.go", "\tg.recordStop(e)\n", ""}}, caughtByStatus},
 	{"status: a rebooted node is called unreachable", []sourceEdit{
-		{"plan/rejoin.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
+		{"plan/node_view.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
 		{"plan/trouble_owner.go", "x.Silent && owner.Node != c.f.Self", "x.Silent || true"}}, caughtByStatus},
 	{"status: fence confirm is recommended for a running node", []sourceEdit{
 		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, caughtByStatus},

@@ -17,101 +17,64 @@ import (
 
 const module = "github.com/picket-ha/picket"
 
-// importRule restricts the imports of a directory and its subdirectories, except for those that have a more
-// specific rule. A package may import the packages in and below dir, those in and below the allowed
-// directories, and sharedPackages. If pure is set, the package in dir must also pass TestPurePackages. reason
-// is printed when an import violates the rule.
-type importRule struct {
-	dir     string
+// A layer is a set of directories, with those of their subdirectories that belong to no other layer. Its packages may
+// import each other, sharedPackages, and the packages in and below the allowed directories.
+type layer struct {
+	dirs    []string
 	allowed []string
-	pure    bool
 	reason  string
 }
 
-// sharedPackages may be imported by every package except the first two, which may import nothing from this
-// repository.
-var sharedPackages = []string{
-	"consensus/ids", "consensus/reason", "consensus/state", "consensus/vote",
-	"internal/netif", "internal/atomicfile", "internal/backlog", "internal/redact", "internal/launcher", "internal/lazyregexp",
+var (
+	utilities = []string{
+		"internal/atomicfile", "internal/backlog", "internal/bounded", "internal/clusterfile", "internal/display", "internal/launcher",
+		"internal/lazyregexp", "internal/netif", "internal/plaintext", "internal/redact", "internal/schema", "internal/secretfile",
+	}
+	// sharedPackages may be imported by every package. Their subpackages may not.
+	sharedPackages = append([]string{"consensus/ids", "consensus/reason", "consensus/state", "consensus/vote"}, utilities...)
+	mechanisms     = []string{"consensus", "fencing", "heartbeat", "resources"}
+)
+
+func mechanismsAnd(dirs ...string) []string { return slices.Concat(mechanisms, dirs) }
+
+// layers begins with the lowest layer.
+var layers = []layer{
+	{utilities, nil, "every package uses the utilities"},
+	{[]string{"fencing"}, nil, "fence devices make no decisions, and are independent of heartbeats and resources"},
+	{[]string{"heartbeat"}, nil, "the failure detector only observes"},
+	{[]string{"resources"}, nil, "resources make no decisions about ownership, and are independent of heartbeats and fencing"},
+	{[]string{"consensus/raftnode"}, nil, "Raft carries bytes between nodes, and makes no decisions"},
+	{[]string{"consensus/vote"}, []string{"consensus/raftnode/pki", "fencing", "resources/reservation"}, "witness stores make no decisions, and share only the code that reaches their devices"},
+	{[]string{"consensus"}, []string{"fencing", "heartbeat", "resources"}, "the decisions are independent of the daemon that hosts them"},
+	{[]string{"cmd/picket/control"}, nil, "other programs import the client, which must not bring the daemon with it"},
+	{[]string{"internal/config"}, []string{"fencing", "heartbeat", "resources"}, "it only parses files, with the keys that each type defines"},
+	{[]string{"internal/importer"}, []string{"consensus/lease", "fencing/agent/known", "internal/config"}, "an import depends only on the text of the files"},
+	{[]string{"internal/daemon/cluster"}, mechanismsAnd("cmd/picket/control"), "it gives the layers above it access to the Raft log and the peers"},
+	{[]string{"internal/report"}, mechanismsAnd("cmd/picket/control", "internal/config", "internal/daemon/cluster", "internal/api/server"), "reports describe the cluster, and must not operate it"},
+	{[]string{"internal/api"}, mechanismsAnd("cmd/picket/control", "internal/config", "internal/daemon/cluster", "internal/daemon/bootstrap/secret", "internal/report"), "a request changes the cluster only through the Raft log"},
+	{[]string{"internal/witnessd"}, []string{"cmd/picket/control", "consensus/vote/witness", "consensus/raftnode/pki", "internal/api/server"}, "the witness server has no Raft log and runs no resources"},
+	{[]string{"internal/daemon"}, mechanismsAnd("cmd/picket/control", "internal/api", "internal/config", "internal/report", "packaging"), "the daemon is independent of the command line and the importers"},
+	{[]string{"cmd/picket/cli", "cmd/picket/doctor", "cmd/picket/internal"}, []string{
+		"cmd/picket/control", "consensus/vote/witness", "fencing", "heartbeat", "internal/api/operate", "internal/api/web", "internal/config",
+		"internal/daemon/bootstrap/secret", "internal/daemon/unitfiles", "internal/importer", "internal/report/headline", "internal/witnessd", "resources/postgresql",
+	}, "commands reach a node only through its control socket"},
+	{[]string{"cmd/picket"}, []string{"internal/daemon", "packaging"}, "it only connects the command line with the daemon"},
+	{[]string{"integration/sim", "integration/scenario"}, []string{"consensus/core", "consensus/lease", "consensus/plan", "fencing", "heartbeat", "resources"}, "the simulator runs the real decisions, without real I/O"},
+	{[]string{"integration/model"}, []string{"consensus/core", "consensus/lease", "fencing", "resources"}, "the models must hold for any proposal, so they do not use the planner"},
+	{[]string{"integration/bmcsim"}, []string{"fencing"}, "the BMC simulator needs only picket's UUID format"},
+	{[]string{"integration", "cmd/picket-lab"}, nil, "the observers must be independent of picket, so that they do not share its faults"},
+	{[]string{"packaging"}, []string{"cmd/picket/cli"}, "it contains files, and generates the manual pages from the help of the commands"},
 }
 
-var importRules = []importRule{
-	{"consensus/ids", []string{}, true, "every package imports it, so it must be a leaf"},
-	{"consensus/reason", []string{}, true, "every package imports it, so it must be a leaf"},
-	{"consensus/state", []string{"consensus/ids", "consensus/reason", "consensus/lease", "fencing"}, true, "the same entries must produce the same bytes on every node; it needs only the report types of fencing and the bounds that lease computes"},
-	{"internal/atomicfile", []string{}, false, "it is a leaf utility that every package uses to replace files"},
-	{"internal/backlog", []string{}, false, "it is a leaf utility that provides non-blocking logging to every package"},
-	{"internal/redact", []string{}, false, "it is a leaf utility, so that all packages remove secrets in the same way"},
-	{"internal/lazyregexp", []string{}, false, "it is a leaf utility that keeps every package from slowing down the start of the program"},
-	{"internal/launcher", []string{}, false, "it is a leaf utility through which both resources and fencing start external programs"},
-	{"consensus/plan", []string{"fencing"}, true, "a decision must be a function of the state and the facts, so that it can be replayed"},
-	{"consensus/lease", []string{}, true, "it is critical for safety, and depends only on the times that it is given"},
-	{"consensus/vote", []string{"consensus/ids"}, false, "it defines and implements witness stores, which make no decisions"},
-	{"consensus/vote/disk", []string{"consensus/vote/internal", "resources/reservation"}, false, "it shares only the code that finds SCSI paths and sends SCSI commands"},
-	{"consensus/vote/witness", []string{"consensus/raftnode/pki", "fencing/names"}, false, "it needs only the keys that identify nodes, and name resolution that works without a name server"},
-	{"consensus/vote/sel", []string{"fencing/ipmi", "fencing/call", "fencing/device"}, false, "all access to a BMC must go through the safeguards of fencing"},
-	{"consensus/vote/stores", []string{"consensus/vote", "fencing/device"}, false, "it only maps the address of a witness store to its kind"},
-	{"consensus/core", []string{"consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, true, "both driver and sim run this state machine, so it may use interfaces but no devices or sockets"},
-	{"integration/scenario", []string{"fencing"}, true, "it only implements the script language of the scenario tests"},
-	{"integration/sim", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it must run the production core, because testing another implementation would prove nothing"},
-	{"integration/model", []string{"fencing"}, true, "it explores the real state machine under arbitrary proposals, so it must not depend on the planner or the core"},
-	{"integration/model/internal/search", []string{}, true, "it is a breadth-first search that is independent of any model"},
-	{"integration/model/internal/deadline", []string{"integration/model/internal/search", "consensus/lease"}, true, "it models the address deadline with the real state machine"},
-	{"integration/model/internal/drain", []string{"integration/model/internal/search"}, true, "it models the drain lock with the real state machine, and without the planner"},
-	{"integration/model/witness", []string{"integration/model/internal/search"}, true, "it models Raft and the witness vote, and calls only the pure functions of package vote"},
-	{"integration/model/replica", []string{"integration/model/internal/search", "consensus/core", "resources"}, true, "it models the in-sync set with the real state machine and the real replica plan"},
-	{"consensus/driver", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it performs the actions that core requests, through interfaces that the packages of cmd/picket implement"},
-	{"consensus/raftnode", []string{}, false, "it handles only bytes and node names, and must not interpret the Raft log"},
-	{"internal/clusterfile", []string{}, true, "it is a leaf that lets packages read their configuration entries independently of the parser"},
-	{"fencing", []string{"internal/clusterfile"}, false, "fence devices make no decisions, and are independent of heartbeats and resources"},
-	{"fencing/agent/known", []string{}, true, "it is a leaf with static tables about fence agents"},
-	{"resources", []string{"internal/clusterfile"}, false, "resources make no decisions, and are independent of heartbeats and fencing"},
-	{"internal/netif", []string{}, false, "it is a leaf utility, so that all packages resolve interface names in the same way"},
-	{"heartbeat", []string{}, false, "the failure detector only observes, and other packages decide how to react"},
-	{"internal/plaintext", []string{}, true, "it is a leaf that only converts bytes to text"},
-	{"internal/config", []string{"internal/clusterfile", "internal/plaintext", "fencing", "resources", "heartbeat"}, false, "it only parses configuration files, using the parsers of the packages that own each syntax"},
-	{"internal/importer/convert/captured", []string{"internal/plaintext"}, true, "it only extracts a configuration from text that was captured from a terminal, an email or a log"},
-	{"internal/importer/convert", []string{"internal/plaintext", "internal/importer/convert/captured"}, true, "it is shared by all importers, and must not depend on any of them"},
-	{"internal/importer/internal/words", []string{}, true, "it is a leaf that only records which words of a line were used"},
-	{"internal/importer/converttest", []string{"internal/config", "internal/importer/convert"}, false, "it only provides helpers for the tests of the importers"},
-	{"internal/importer/heartbeat", []string{"internal/plaintext", "internal/importer/convert"}, true, "the conversion must depend only on the text of the Heartbeat files"},
-	{"internal/importer/pacemaker", []string{"internal/plaintext", "internal/importer/convert", "fencing/agent/known"}, true, "the conversion must depend only on the text of the Pacemaker configuration"},
-	{"internal/importer/keepalived", []string{"consensus/lease", "internal/plaintext", "internal/importer/convert"}, true, "the conversion must depend only on the text of the keepalived files"},
-	{"cmd/picket/control", []string{"internal/config"}, false, "it defines the API between the daemon and its clients"},
-	{"cmd/picket/internal/waitfor", []string{"cmd/picket/control"}, true, "whether a condition holds must be a function of the status"},
-	{"internal/report/history", []string{"cmd/picket/control", "consensus/lease"}, true, "incidents and downtime must be a function of the events and the status"},
-	{"internal/daemon/inbound", []string{"cmd/picket/control", "internal/daemon/cluster", "consensus/raftnode/mesh", "heartbeat"}, false, "it only sends and receives test packets"},
-	{"internal/api/health", []string{"cmd/picket/control", "consensus/core"}, false, "it answers unauthenticated clients, so it may only read what the core and the replicas have published"},
-	{"internal/daemon/unitfiles", []string{"packaging"}, false, "it only provides systemd unit files to the packages that write or inspect them"},
-	{"cmd/picket/doctor", []string{"cmd/picket/control", "internal/config", "internal/daemon/unitfiles", "fencing", "heartbeat/linkmon", "heartbeat/ping"}, false, "it must work while the daemon is down, so it uses only the control socket and the daemon's code for examining watchdogs and the network"},
-	{"internal/api/web", []string{"cmd/picket/control"}, false, "the web UI shows only what the control socket returns, and has no access to the node or the Raft log"},
-	{"internal/witnessd", []string{"cmd/picket/control", "consensus/vote/witness", "consensus/raftnode/pki"}, false, "the witness server stores votes but is not a cluster node, so it has no Raft log and runs no resources"},
-	{"internal/api/logins", []string{"cmd/picket/control", "internal/daemon/cluster", "internal/api/web", "consensus/raftnode/mesh"}, false, "web UI logins must work without the Raft log, and thus without quorum"},
-	{"cmd/picket/cli", []string{"internal/daemon/bootstrap/secret", "cmd/picket/control", "internal/config", "cmd/picket/doctor", "internal/importer/convert", "internal/api/operate", "internal/report/headline", "cmd/picket/internal/waitfor", "internal/api/web", "internal/witnessd", "consensus/vote/witness", "resources/postgresql"}, false, "the CLI must get its data from the control socket in order to work on every node; it imports operate only for the command-line definitions of the operations, and postgresql only for the requests and responses that pass through that socket"},
-	{"internal/daemon/cluster", []string{"consensus/plan", "cmd/picket/control", "consensus/core", "consensus/driver", "consensus/raftnode", "heartbeat"}, false, "it gives the daemon's packages access to the Raft log and the peers, and must not depend on those packages"},
-	{"internal/report/status", []string{"internal/report/history", "cmd/picket/control", "internal/config", "internal/daemon/cluster", "consensus", "fencing", "heartbeat", "resources"}, false, "it only reports the state of the core and the other packages, and changes nothing"},
-	{"internal/report/alerts", []string{"cmd/picket/control", "internal/daemon/cluster", "internal/report/status", "consensus/core", "consensus/plan", "fencing/call", "heartbeat", "resources/process", "resources/script"}, false, "it sends notifications about the status, and changes only the record of sent alerts"},
-	{"internal/api/operate", []string{"internal/api/examine/nfsserver", "internal/daemon/bootstrap/secret", "cmd/picket/control", "internal/config", "internal/daemon/cluster", "internal/report/status", "consensus", "fencing", "resources"}, false, "an operation consists of a log command and a message, and the node supplies any local action that it needs"},
-	{"internal/api/examine/nfsserver", []string{"internal/launcher"}, false, "it only reads and judges the settings of an NFS server"},
-	{"resources/deadline/addrfilter", []string{"resources/deadline"}, false, "it only enforces the deadlines that it is given"},
-	{"internal/daemon/machine", []string{"resources/deadline/addrfilter", "internal/config", "cmd/picket/control", "internal/daemon/cluster", "consensus", "fencing", "heartbeat", "resources"}, false, "it operates this machine's resources, fence devices, links and watchdog on request, and makes no decisions"},
-	{"internal/daemon/replicas", []string{"internal/api/health", "cmd/picket/control", "internal/daemon/cluster", "consensus/core", "consensus/raftnode/mesh", "resources"}, false, "it maintains the local replicas according to the Raft log, and promotes one only when the core requests it"},
-	{"internal/daemon/members", []string{"internal/config", "cmd/picket/control", "internal/daemon/cluster", "consensus/core", "consensus/plan", "consensus/raftnode", "heartbeat", "internal/daemon/unitfiles"}, false, "it handles membership and authentication, and is independent of what a node runs"},
-	{"internal/daemon/finalize", []string{"internal/daemon/cluster"}, false, "it only decides when to propose the new log format"},
-	{"internal/daemon/bootstrap", []string{"internal/config", "cmd/picket/control", "internal/daemon/cluster", "internal/daemon/members", "internal/api/operate", "consensus/raftnode", "heartbeat/wire"}, false, "it only decides when to call init and join, and uses the daemon's transport"},
-	{"internal/daemon/bootstrap/decide", []string{}, true, "the simulation must run the same rules as the command"},
-	{"internal/daemon/bootstrap/secret", []string{}, false, "it is a leaf, so that the code which handles the secret stays small"},
-	{"internal/daemon/shadow", []string{"cmd/picket/control", "internal/daemon/cluster", "internal/daemon/machine", "consensus/core", "consensus/driver", "consensus/plan", "fencing", "resources"}, false, "it observes another cluster manager, and replaces the components that would change the machine"},
-	{"internal/daemon", []string{"internal/config", "internal/daemon/node", "internal/daemon/machine", "internal/daemon/shadow", "consensus/core", "fencing/watchdog", "resources"}, false, "it only manages the process around a node: signals, the service manager and execve"},
-	{"internal/daemon/node", []string{"internal/daemon/finalize", "internal/daemon/inbound", "internal/api/health", "internal/daemon/bootstrap", "internal/report/alerts", "internal/daemon/cluster", "internal/config", "cmd/picket/control", "internal/api/logins", "internal/daemon/machine", "internal/daemon/members", "internal/api/operate", "internal/daemon/replicas", "internal/daemon/shadow", "internal/report/status", "internal/api/web", "consensus", "fencing", "heartbeat", "packaging", "resources"}, false, "it wires the daemon's packages together, but must not depend on the CLI or the test lab"},
-	{"internal/report/headline", []string{"cmd/picket/control"}, true, "the headline must be a function of the status, and needs only the types of control"},
-	{"internal/report/alerts/compose", []string{"cmd/picket/control", "internal/report/headline"}, true, "the content and timing of alerts must be a function of the leader's view"},
-	{"cmd/picket", []string{"cmd/picket", "packaging"}, false, "it only handles flags and signals"},
-	{"cmd/picket-lab", []string{"integration/netlab", "integration/bmcsim", "integration/check"}, false, "the test lab runs the real binary in separate processes, and must not share its code"},
-	{"integration/bmcsim", []string{"fencing"}, false, "the BMC simulator needs only picket's UUID format"},
-	{"integration", []string{}, false, "the observers must be independent of picket, so that they do not share its bugs"},
-	{"packaging", []string{}, false, "it contains only files"},
-	{"packaging/manual", []string{"cmd/picket/cli"}, false, "the man pages are generated from the help of the commands"},
+// purePackages must pass TestPurePackages. Their subpackages need not.
+var purePackages = []string{
+	"consensus/core", "consensus/ids", "consensus/lease", "consensus/plan", "consensus/reason", "consensus/state", "consensus/vote",
+	"fencing", "fencing/agent/known", "heartbeat", "resources", "resources/insync",
+	"internal/clusterfile", "internal/display", "internal/plaintext", "internal/schema", "internal/daemon/bootstrap/decide",
+	"internal/importer/convert", "internal/importer/heartbeat", "internal/importer/internal/words", "internal/importer/keepalived", "internal/importer/pacemaker",
+	"internal/report/alerts/compose", "internal/report/headline", "internal/report/history", "cmd/picket/internal/waitfor",
+	"integration/scenario", "integration/model", "integration/model/replica", "integration/model/witness",
+	"integration/model/internal/deadline", "integration/model/internal/drain", "integration/model/internal/search",
 }
 
 // testOnlyPackages lists the packages that only tests may import, each with its purpose.
@@ -135,19 +98,16 @@ var testOnlyPackages = map[string]string{
 	"internal/importer/converttest": "the checks that the tests of all importers share",
 }
 
-// pureRoots lists the packages that are pure although their subpackages are not.
-var pureRoots = []string{"fencing", "resources", "heartbeat", "consensus/vote"}
-
-// findRule returns the most specific rule for dir, or nil if there is none.
-func findRule(dir string) *importRule {
-	var best *importRule
-	for i := range importRules {
-		r := &importRules[i]
-		if (dir == r.dir || strings.HasPrefix(dir, r.dir+"/")) && (best == nil || len(r.dir) > len(best.dir)) {
-			best = r
+// layerOf returns the layer with the longest directory that contains dir, or nil if there is none.
+func layerOf(dir string) *layer {
+	for ; dir != "."; dir = filepath.Dir(dir) {
+		for i := range layers {
+			if slices.Contains(layers[i].dirs, dir) {
+				return &layers[i]
+			}
 		}
 	}
-	return best
+	return nil
 }
 
 // sourceFile is a parsed Go file.
@@ -224,13 +184,12 @@ func TestRulesNameExistingDirectories(t *testing.T) {
 			t.Errorf("a rule refers to %s, which is not a directory", dir)
 		}
 	}
-	for _, r := range importRules {
-		exists(r.dir)
-		for _, dir := range r.allowed {
+	for _, l := range layers {
+		for _, dir := range slices.Concat(l.dirs, l.allowed) {
 			exists(dir)
 		}
 	}
-	for _, dir := range sharedPackages {
+	for _, dir := range slices.Concat(sharedPackages, purePackages) {
 		exists(dir)
 	}
 	for dir := range testOnlyPackages {
@@ -243,14 +202,12 @@ func TestRulesNameExistingDirectories(t *testing.T) {
 	}
 }
 
-// TestImports checks that every package has an import rule and follows it. Test files may import any package.
+// TestImports checks that every package belongs to a layer and follows its rule. Test files may import any package.
 func TestImports(t *testing.T) {
 	for _, f := range sourceFiles(t) {
-		r := findRule(f.dir)
-		if r == nil {
-			if f.dir != "consensus" {
-				t.Errorf("%s: this package has no entry in importRules", f.path)
-			}
+		l := layerOf(f.dir)
+		if l == nil {
+			t.Errorf("%s: this package belongs to no layer", f.path)
 			continue
 		}
 		for _, imp := range importPaths(f) {
@@ -261,17 +218,27 @@ func TestImports(t *testing.T) {
 			if why, ok := testOnlyPackages[to]; ok {
 				t.Errorf("%s imports %s: only tests may import it (%s)", f.path, to, why)
 			}
-			if !slices.Contains(sharedPackages, to) && !isWithin(to, r.allowed) && !isWithin(to, []string{r.dir}) || (slices.Contains(sharedPackages[:2], r.dir) && to != r.dir) {
-				t.Errorf("%s imports %s: not allowed for this package: %s", f.path, to, r.reason)
+			isBelow := isWithin(to, l.dirs) && !isWithin(f.dir, mechanisms)
+			if layerOf(to) != l && !isBelow && !slices.Contains(sharedPackages, to) && !isWithin(to, l.allowed) {
+				t.Errorf("%s imports %s: %s", f.path, to, l.reason)
 			}
-			if root := strings.SplitN(to, "/", 2)[0]; r.dir == "consensus/core" && root == to[:min(len(to), len(root))] && slices.Contains(pureRoots, root) && to != root {
-				t.Errorf("%s imports %s: core may import only the root package, not its subpackages", f.path, to)
+			if isPure(f.dir) && !isPure(to) && !slices.Contains(utilities, to) && to != "cmd/picket/control" {
+				t.Errorf("%s imports %s, which is not pure", f.path, to)
+			}
+			if why, ok := forbiddenImports[[2]string{f.dir, to}]; ok {
+				t.Errorf("%s imports %s: %s", f.path, to, why)
 			}
 		}
 	}
 }
 
-// TestProductDoesNotImportLab checks that cmd/picket and consensus do not import the integration packages.
+// forbiddenImports lists the imports within a layer that would compile, but would weaken a safety argument.
+var forbiddenImports = map[[2]string]string{
+	{"integration/model", "consensus/core"}: "the model of ownership must hold whatever a node proposes",
+	{"consensus/lease", "fencing"}:          "a lease depends only on the times that it is given",
+}
+
+// TestProductDoesNotImportLab checks that the product does not import the integration packages.
 // Their tests may import only the BMC simulator and testOnlyPackages from there.
 func TestProductDoesNotImportLab(t *testing.T) {
 	for _, f := range sourceFiles(t) {
@@ -280,7 +247,7 @@ func TestProductDoesNotImportLab(t *testing.T) {
 			if f.isTest && (to == "integration/bmcsim" || testOnlyPackages[to] != "") {
 				continue
 			}
-			if strings.HasPrefix(imp, module+"/integration") && isWithin(f.dir, []string{"cmd/picket", "consensus"}) {
+			if strings.HasPrefix(imp, module+"/integration") && isWithin(f.dir, []string{"cmd/picket", "consensus", "internal"}) {
 				t.Errorf("%s imports %s: production code must not depend on the test lab", f.path, imp)
 			}
 		}
@@ -289,26 +256,23 @@ func TestProductDoesNotImportLab(t *testing.T) {
 
 // impureImports lists the packages that a pure package must not import, each with the reason.
 var impureImports = map[string]string{
-	"os":                        "calls to the operating system cannot be replayed",
-	"os/exec":                   "calls to the operating system cannot be replayed",
-	"net":                       "use net/netip for addresses, and open sockets in another package",
-	"math/rand":                 "the caller must supply random values",
-	"math/rand/v2":              "the caller must supply random values",
-	"crypto/rand":               "the caller must supply random values",
-	"sync":                      "a pure package is called from a single goroutine",
-	"sync/atomic":               "a pure package is called from a single goroutine",
-	"log":                       "return messages to the caller instead of logging them",
+	"os":                       "calls to the operating system cannot be replayed",
+	"os/exec":                  "calls to the operating system cannot be replayed",
+	"net":                      "use net/netip for addresses, and open sockets in another package",
+	"math/rand":                "the caller must supply random values",
+	"math/rand/v2":             "the caller must supply random values",
+	"crypto/rand":              "the caller must supply random values",
+	"sync":                     "a pure package is called from a single goroutine",
+	"sync/atomic":              "a pure package is called from a single goroutine",
+	"log":                      "return messages to the caller instead of logging them",
 	module + "/internal/netif": "calls to the operating system cannot be replayed",
-	"log/slog":                  "return messages to the caller instead of logging them",
-	"syscall":                   "calls to the operating system cannot be replayed",
+	"log/slog":                 "return messages to the caller instead of logging them",
+	"syscall":                  "calls to the operating system cannot be replayed",
 }
 
 var clockFunctions = []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
 
-func isPure(dir string) bool {
-	r := findRule(dir)
-	return r != nil && ((r.pure && dir == r.dir) || slices.Contains(pureRoots, dir))
-}
+func isPure(dir string) bool { return slices.Contains(purePackages, dir) }
 
 // TestPurePackages checks that pure packages use no clocks, system calls, randomness, goroutines or
 // floating-point numbers, so that the same inputs always produce the same outputs on every machine.

@@ -144,9 +144,6 @@ func (o *Owner) OldestUnansweredAge(now time.Duration) time.Duration {
 	return 0
 }
 
-// IsIdle reports whether no streak is in progress.
-func (o *Owner) IsIdle() bool { return o.streakStart == 0 }
-
 // LeaseEnd returns the time at which the lease ends, or false if no renewal of the current streak has been
 // granted.
 func (o *Owner) LeaseEnd() (time.Duration, bool) {

@@ -108,13 +108,6 @@ func (n *Node) Bootstrap() error {
 	return nil
 }
 
-// Bootstrapped reports whether the store belongs to a cluster, either because it was bootstrapped or because
-// the node has joined one.
-func (n *Node) Bootstrapped() bool {
-	servers, _, err := n.Servers()
-	return err == nil && len(servers) > 0
-}
-
 // Leader returns the leader that this node knows of, or "" if there is none, and the current term.
 func (n *Node) Leader() (ids.Node, uint64) {
 	_, id := n.raft.LeaderWithID()

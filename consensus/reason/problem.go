@@ -185,11 +185,6 @@ func WithDuration(text string, d time.Duration) string {
 	return first
 }
 
-// WithoutDuration removes the duration d that WithDuration added to text.
-func WithoutDuration(text string, d time.Duration) string {
-	return strings.Replace(text, durationSuffix(d), "", 1)
-}
-
 func durationSuffix(d time.Duration) string {
 	if d < time.Second {
 		return ""

@@ -45,10 +45,6 @@ func (d Drain) IsCompleted() bool { return !d.IsZero() && d.Pending.IsZero() }
 // Excludes reports whether the drain keeps groups off node n.
 func (d Drain) Excludes(n ids.Node) bool { return !d.IsZero() && d.Node == n && d.SuspendedFor == "" }
 
-// StopsClonesOn reports whether the drain keeps the clones on node n stopped. A node that has returned starts
-// them again, because the lock is not released until they are ready.
-func (d Drain) StopsClonesOn(n ids.Node) bool { return d.Excludes(n) && !d.Returned }
-
 // HeldReason returns the reason why no other node may go down.
 func (d Drain) HeldReason() reason.Reason {
 	return reason.New(reason.DrainHeld, "node", string(d.Node), "since", d.Since(), "operator", d.Operator)

@@ -68,22 +68,6 @@ func (s *Service) Destinations() []Destination {
 	return slices.Clone(s.destinations)
 }
 
-// PathsBetween returns the paths between the local links and the peers that do not cross a router. A NIC has such a path
-// to a peer if the peer has an address in the NIC's connected subnet. The result is sorted by peer and interface, and has
-// no duplicates.
-func PathsBetween(locals []LocalSubnet, peers []Peer) []heartbeat.Path {
-	var out []heartbeat.Path
-	for _, l := range locals {
-		for _, p := range peers {
-			if slices.ContainsFunc(p.Links, func(k Link) bool { return l.Subnet.Contains(k.Addr) }) {
-				out = append(out, heartbeat.Path{Peer: p.Name, Interface: l.Interface})
-			}
-		}
-	}
-	slices.SortFunc(out, heartbeat.Path.Compare)
-	return slices.Compact(out)
-}
-
 // pairLinks returns the pairs between the local links and those of one peer, without any history.
 //
 // Every combination of two links in the same subnet is a pair. If nodes have two NICs in one subnet, all combinations

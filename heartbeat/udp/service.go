@@ -348,13 +348,6 @@ func (s *Service) SetKeys(keys ...wire.Key) error {
 	return nil
 }
 
-// Paths returns the current paths, sorted by peer and interface.
-func (s *Service) Paths() []heartbeat.Path {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.paths)
-}
-
 // Counters returns the counters of received packets, which the Service keeps updating.
 func (s *Service) Counters() *wire.Counters { return &s.counters }
 

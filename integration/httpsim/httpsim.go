@@ -126,13 +126,6 @@ func (s *Server) InjectFaults(f ...Fault) {
 	}
 }
 
-// ClearFaults removes all faults.
-func (s *Server) ClearFaults() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.faults = nil
-}
-
 // Requests returns the requests received so far, each as "METHOD /path".
 func (s *Server) Requests() []string {
 	s.mu.Lock()

@@ -80,16 +80,6 @@ func (e *Errors) Error() string {
 	return strings.Join(out, "\n")
 }
 
-// Short returns the one-line form of every diagnostic, without source lines. It is intended for logs and
-// network responses.
-func (e *Errors) Short() string {
-	var out []string
-	for _, d := range e.Diags {
-		out = append(out, d.OneLine())
-	}
-	return strings.Join(out, "\n")
-}
-
 // newDiag returns a diagnostic at the given position, with the redacted source line.
 func (d *document) newDiag(line, col int, text, fix string) Diag {
 	g := Diag{File: d.file, Line: line, Column: max(col, 1), Text: d.names.Hide(text), Fix: d.names.Hide(fix)}

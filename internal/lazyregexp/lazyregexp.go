@@ -42,10 +42,6 @@ func (r *Regexp) FindAllStringSubmatchIndex(s string, n int) [][]int {
 	return r.compiled().FindAllStringSubmatchIndex(s, n)
 }
 
-func (r *Regexp) FindAllSubmatch(b []byte, n int) [][][]byte {
-	return r.compiled().FindAllSubmatch(b, n)
-}
-
 func (r *Regexp) FindString(s string) string { return r.compiled().FindString(s) }
 
 func (r *Regexp) FindStringIndex(s string) []int { return r.compiled().FindStringIndex(s) }
@@ -69,8 +65,6 @@ func (r *Regexp) ReplaceAllString(s, with string) string {
 func (r *Regexp) ReplaceAllStringFunc(s string, with func(string) string) string {
 	return r.compiled().ReplaceAllStringFunc(s, with)
 }
-
-func (r *Regexp) Split(s string, n int) []string { return r.compiled().Split(s, n) }
 
 func (r *Regexp) String() string { return r.compiled().String() }
 

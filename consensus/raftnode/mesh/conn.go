@@ -73,15 +73,6 @@ func (c *Conn) abort() {
 	_ = c.Close()
 }
 
-// PeerOf returns the peer and the local link of c. ok is false if c is not a mesh connection.
-func PeerOf(c net.Conn) (peer ids.Node, link string, ok bool) {
-	mc, ok := c.(*Conn)
-	if !ok {
-		return "", "", false
-	}
-	return mc.peer, mc.link, true
-}
-
 // protocolListener is the net.Listener for one ALPN protocol.
 type protocolListener struct {
 	alpn       string

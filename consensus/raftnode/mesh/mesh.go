@@ -347,22 +347,6 @@ func (m *Mesh) RecheckNICs() {
 	}
 }
 
-// ListenErrors returns the status of each link by name: nil if the link is listening, and otherwise the reason why
-// it is not.
-func (m *Mesh) ListenErrors() map[string]error {
-	out := map[string]error{}
-	for _, l := range m.links {
-		out[l.Name] = l.listenError()
-	}
-	return out
-}
-
-// Stats returns the counters.
-func (m *Mesh) Stats() Stats {
-	return Stats{Accepted: m.counts.accepted.Load(), Busy: m.counts.evicted.Load(), Failed: m.counts.failed.Load(),
-		Dialled: m.counts.dialled.Load(), Dropped: m.counts.dropped.Load()}
-}
-
 // logLimiter allows one log message per period and counts the suppressed ones.
 type logLimiter struct {
 	mu      sync.Mutex
@@ -382,4 +366,14 @@ func (l *logLimiter) allow(now time.Time, period time.Duration) (bool, int) {
 	n := l.skipped
 	l.next, l.skipped = now.Add(period), 0
 	return true, n
+}
+
+// ListenErrors returns the status of each link by name: nil if the link is listening, and otherwise the reason why
+// it is not.
+func (m *Mesh) ListenErrors() map[string]error {
+	out := map[string]error{}
+	for _, l := range m.links {
+		out[l.Name] = l.listenError()
+	}
+	return out
 }

@@ -72,20 +72,6 @@ func (m *Mesh) Refused(peer ids.Node) (refused bool, age time.Duration) {
 	return refused, age
 }
 
-// ProbeForRefusal attempts a plain TCP connection to the peer on all links in parallel, and reports whether at least one
-// was refused and none connected. It records the results for Refused. The error wraps ErrUnknownPeer or
-// ErrClosed.
-func (m *Mesh) ProbeForRefusal(ctx context.Context, peer ids.Node) (refused bool, err error) {
-	list, err := m.ProbeLinks(ctx, peer)
-	for _, a := range list {
-		if a.Connected {
-			return false, nil
-		}
-		refused = refused || a.Refused
-	}
-	return refused, err
-}
-
 // ProbeResult is the result of a plain TCP connect to a peer over one link.
 type ProbeResult struct {
 	Link string // name of the local link

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/picket-ha/picket/integration/history"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
@@ -58,6 +59,53 @@ func TestUpgrade(t *testing.T) {
 	}
 	tc.runScenario("final", func(s *scenario) { s.upgradeAndFinalize(old) })
 	tc.runScenario("used at last", (*scenario).exerciseCluster)
+}
+
+// TestSkippedReleases replaces each release before the last with this version. The reload must be refused without harm. The steps
+// that the refusal names must keep all stored history, even if the active node does not come back until later.
+func TestSkippedReleases(t *testing.T) {
+	for _, commit := range history.Releases[:len(history.Releases)-1] {
+		t.Run(commit, func(t *testing.T) {
+			old, err := history.Build(t.Context(), commit, t.TempDir())
+			if errors.Is(err, history.ErrCommitNotFound) {
+				t.Skip(err)
+			} else if err != nil {
+				t.Fatal(err)
+			}
+			tc := newReleaseCluster(t, old)
+			tc.runScenario("used", (*scenario).exerciseCluster)
+			tc.runScenario("reload", func(s *scenario) {
+				s.installProgram(suite.binary, "picket")
+				if output := s.runPicketRefused(s.owner, "reload"); !strings.Contains(output, "stop picket on all nodes") {
+					s.Errorf("the refusal does not name the steps: %s", output)
+				}
+				s.installProgram(old, "picket")
+				s.assertNotMoved(s.awaitHealthy())
+				s.assertNoOutage()
+			})
+			tc.runScenario("stop and start", (*scenario).migrateWithoutOwner)
+			tc.runScenario("used with the new one", (*scenario).exerciseCluster)
+		})
+	}
+}
+
+// migrateWithoutOwner stops all daemons and starts this version, on the node of the group web only when the others have migrated the log.
+func (s *scenario) migrateWithoutOwner() {
+	before, others := s.storedHistory(), s.otherMembers()
+	for _, n := range append([]string{s.owner}, others...) {
+		s.must(s.Lab.StopDaemon(s.ctx, n))
+	}
+	s.installProgram(suite.binary, "picket")
+	for _, n := range others {
+		s.must(s.Lab.StartDaemon(s.ctx, n))
+	}
+	s.awaitStatus("the groups run without "+s.owner, func(st cluster.Status) bool {
+		return st.Group(cluster.WebGroup).State == "running" && appStatus(st).State == "running"
+	})
+	s.must(s.Lab.StartDaemon(s.ctx, s.owner))
+	s.awaitHealthy()
+	s.assertHistoryPreserved(before, s.storedHistory())
+	s.assertNothingToFinalize(s.owner)
 }
 
 var stateArchive = flag.String("record-state", "", "make TestUpgradeOfSnapshots save a state directory of the last release in this zip file")

@@ -194,20 +194,23 @@ func TestConfined(t *testing.T) {
 		})
 	}
 
-	t.Run("upgrade and back", func(t *testing.T) {
-		old, err := history.Build(t.Context(), unconfinedRelease, dir)
-		if errors.Is(err, history.ErrCommitNotFound) {
-			t.Skip(err)
+	t.Run("upgrade", func(t *testing.T) {
+		install := func(commit string) string {
+			program, err := history.Build(t.Context(), commit, dir)
+			if errors.Is(err, history.ErrCommitNotFound) {
+				t.Skip(err)
+			} else if err != nil {
+				t.Fatal(err)
+			}
+			return "install /packages/" + filepath.Base(program) + " /usr/bin/picket"
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		installOld := "install /packages/" + filepath.Base(old) + " /usr/bin/picket"
 		m := start(t)
-		m.runShell(installOld)
+		m.runShell(install(unconfinedRelease))
 		m.initCluster()
 		pid := m.awaitServing()
-		m.runShell("cp /etc/systemd/system/picket.service /root; dpkg -i /packages/" + deb)
+		// A reload keeps the privileges of the process, so the daemon is still not confined.
+		m.runShell(install(history.Last()) + "; picket reload; picket wait healthy; picket upgrade finalize")
+		m.runShell("dpkg -i /packages/" + deb)
 		m.awaitOutput(`"version":"9.0.0"`, "picket status --json | tr -d ' '")
 		m.assertServiceUntouched(pid, "the upgrade")
 		m.crashDaemon()
@@ -215,18 +218,6 @@ func TestConfined(t *testing.T) {
 		m.restartService("picket.service")
 		m.runShell("systemctl restart picket")
 		m.awaitServing()
-		pid = m.restartService("picket-services.service")
-
-		m.runShell(installOld)
-		const remedy = "systemctl daemon-reload && systemctl restart picket"
-		if out, err := m.tryRun("picket", "reload"); err == nil || !strings.Contains(out, remedy) {
-			t.Fatalf("reload to a version without a launcher = %v, want an error that suggests a restart: %s", err, out)
-		}
-		m.assertServiceUntouched(pid, "a reload that was refused")
-		m.runShell(`cd /usr/lib/systemd/system; rm picket-launcher.service; cp /root/picket.service .
-			systemctl daemon-reload; systemctl kill --kill-who=main picket-launcher`)
-		m.assertServiceUntouched(pid, "the end of a launcher whose unit is gone")
-		m.runShell(remedy)
-		m.awaitOutput("NoNewPrivs:\t0\nSeccomp:\t0", "cat /proc/"+m.awaitServing()+"/status")
+		m.restartService("picket-services.service")
 	})
 }

@@ -7,19 +7,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/picket-ha/picket/integration/history"
 )
 
 const (
 	copiedUnit   = "/etc/systemd/system/picket.service"
 	packagedUnit = "/usr/lib/systemd/system/picket.service"
 )
-
-// buildOldPackage builds the deb of version 0.1.0 from the Git history, with that version's Makefile, and
-// returns its file name in dir.
-func buildOldPackage(t *testing.T, dir string) (deb string) {
-	deb, _ = packagesOfCommit(t, "c1918b1", "0.1.0")
-	return copyInto(t, dir, deb)
-}
 
 // runningNode is a single-node cluster whose address changes are recorded in /run/watch.
 type runningNode struct {
@@ -102,7 +97,10 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
-	old, next := "/packages/"+buildOldPackage(t, dir), "/packages/"+deb
+	released, _ := packagesOfCommit(t, history.Last(), releasedVersion)
+	ancient, _ := packagesOfCommit(t, "c1918b1", "0.1.0")
+	old, next := "/packages/"+copyInto(t, dir, released), "/packages/"+deb
+	skipped := "/packages/" + copyInto(t, dir, ancient)
 	if err := os.WriteFile(filepath.Join(dir, "cluster.yaml"), []byte(clusterFile), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -111,18 +109,27 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		m.mustRun("sh", "-c", `dpkg-deb -x "$0" /tmp/deb && install -D -m 0755 /tmp/deb/usr/bin/picket "$1"`, deb, to)
 	}
 
-	t.Run("package", func(t *testing.T) {
+	t.Run("skipped release", func(t *testing.T) {
 		m := bootMachine(t, tree, dir, 1)
-		m.mustRun("dpkg", "-i", old)
-		s := startCluster(m, "picket")
+		m.mustRun("dpkg", "-i", skipped)
+		startCluster(m, "picket")
 		m.mustRun("test", "-f", copiedUnit)
-		m.mustRun("dpkg", "-i", next)
-		s.assertOnlyPackagedUnits()
+		if output := m.mustRun("sh", "-c", "dpkg -i "+next+" 2>&1"); !strings.Contains(output, "stop picket on all nodes") {
+			t.Errorf("the installation does not say why the old daemon keeps running:\n%s", output)
+		}
+		if removed := m.mustRun("sed", "-n", "/Deleted/p", "/run/watch"); removed != "" {
+			t.Errorf("the refused reload removed an address: %s", removed)
+		}
+		m.mustRun("systemctl", "stop", "picket")
+		m.mustRun("systemctl", "start", "picket")
+		m.awaitOutput(`"version":"9.0.0"`, "picket status --json | tr -d ' '")
+		m.awaitOutput("192.168.60.200", "ip address show dev eth0")
+		assertNoUnitCopies(m)
 	})
 
 	t.Run("daemon stopped and disabled", func(t *testing.T) {
 		m := bootMachine(t, tree, dir, 1)
-		m.mustRun("dpkg", "-i", old)
+		copyProgram(m, old, "/usr/bin/picket")
 		startCluster(m, "picket")
 		m.mustRun("systemctl", "disable", "--now", "picket")
 		m.mustRun("dpkg", "-i", next)
@@ -133,7 +140,7 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 
 	t.Run("edited copy", func(t *testing.T) {
 		m := bootMachine(t, tree, dir, 1)
-		m.mustRun("dpkg", "-i", old)
+		copyProgram(m, old, "/usr/bin/picket")
 		s := startCluster(m, "picket")
 		m.mustRun("sh", "-c", "sed -i s/^Nice=.*/Nice=-5/ "+copiedUnit+" && systemctl daemon-reload")
 		edited := m.mustRun("cat", copiedUnit)
@@ -154,8 +161,6 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		m := bootMachine(t, tree, dir, 1)
 		copyProgram(m, old, "/usr/local/bin/picket")
 		s := startCluster(m, "/usr/local/bin/picket")
-		// Imitate another version, whose file had different comments.
-		m.mustRun("sed", "-i", "1d", "/etc/needrestart/conf.d/picket.conf")
 
 		copyProgram(m, next, "/root/picket")
 		before := m.mustRun("cat", copiedUnit)

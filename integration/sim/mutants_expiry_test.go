@@ -35,7 +35,7 @@ var expiryMutants = []mutant{
 	{"expiry ignores resources that were dropped from the group but may still run", []sourceEdit{
 		{"state/proof.go", "return combinedProof(append(slices.Clip(g.Held), g.Dropped...))", "return combinedProof(g.Held)"}}, caughtByState},
 	{"a resource without a lifetime is assumed to expire", []sourceEdit{
-		{"state/proof.go", "case r.Twice, r.needsNoProof():", "case true:"}}, caughtByState},
+		{"state/proof.go", "case r.MayRunTwice, r.needsNoProof():", "case true:"}}, caughtByState},
 	{"a file system without a disk reservation is assumed to expire", []sourceEdit{
 		{"state/proof.go", "on two nodes.\n\t\treturn RequiredProof{Kind: ProofFencing}", "on two nodes.\n\t\treturn RequiredProof{Kind: ProofNone}"},
 		{"state/proof.go", "r.Proof().Kind == ProofReservation && r.ID", "r.Filesystem != nil && r.ID"}}, caughtByState},

@@ -29,9 +29,9 @@ var pairMutants = []mutant{
 	{"two nodes: an overruled node may claim the overruled vote again", []sourceEdit{
 		{"core/witness.go", "case v.isVoteContested() && v.st.Votes.Overruled == v.opt.Self:", "case false:"}}, caughtByPairs},
 	{"two nodes: a store fault makes a node claim the vote while its peer is healthy", []sourceEdit{
-		{"core/witness.go", "return v.stuckSince != 0 && v.elapsedOrWake(v.stuckSince, v.timing.Dead/2+v.claimDelay())", "return v.stores.obstacle(v.vote.Place) != \"\""}}, caughtByPairs},
+		{"core/witness.go", "return v.stuckSince != 0 && t.elapsed(v.stuckSince, v.timing.Dead/2+v.claimDelay())", "return v.stores.obstacle(v.vote.Place) != \"\""}}, caughtByPairs},
 	{"two nodes: a booting node claims the vote without waiting for initial_dead", []sourceEdit{
-		{"core/witness.go", "!v.elapsedOrWake(v.opt.Now, v.timing.InitialDead):", "!v.elapsedOrWake(v.opt.Now, 0):"}}, caughtByPairs},
+		{"core/witness.go", "!t.elapsed(v.opt.Now, v.timing.InitialDead):", "!t.elapsed(v.opt.Now, 0):"}}, caughtByPairs},
 	{"two nodes: the active node does not get to claim the vote first", []sourceEdit{
 		{"core/witness.go", "case v.preferredHolder() != v.opt.Self:", "case v.preferredHolder() == v.opt.Self:"}}, caughtByPairs},
 	{"two nodes: the vote is stored in the BMC of the idle node", []sourceEdit{

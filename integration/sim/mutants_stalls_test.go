@@ -10,7 +10,7 @@ var stallMutants = []mutant{
 	{"a stalled node reports the heartbeats that have waited for it as new", []sourceEdit{
 		{"core/peers.go", "cmp.Or(e.QueuedAt, p.now)", "cmp.Or(0, p.now)"}}, caughtByStalledNode},
 	{"dropped lines of log output are not counted", []sourceEdit{
-		{"backlog/backlog.go", "\t\tl.dropped++\n", ""}}, caughtByAnyWorld},
+		{"../internal/backlog/backlog.go", "\t\tl.dropped++\n", ""}}, caughtByAnyWorld},
 	{"blocked log output is buffered without a limit", []sourceEdit{
-		{"backlog/backlog.go", "if len(l.list) >= MaxLines {", "if false {"}}, caughtByAnyWorld},
+		{"../internal/backlog/backlog.go", "if len(l.list) >= MaxLines {", "if false {"}}, caughtByAnyWorld},
 }

@@ -70,7 +70,7 @@ var safetyMutants = []mutant{
 		{"state/evidence.go", "case r.Op != fencing.OpOff || r.Outcome != fencing.OutcomeOff || r.OffReadings < 2:", "case r.Op != fencing.OpOff || (r.Sent == 0 && !r.AlreadyOff):"},
 		{"core/leader_facts.go", "if a.Report.Outcome == fencing.OutcomeOff {", "if true {"}}, caughtByAnyWorld},
 	{"a boot that is marked for fencing may announce itself and does not reset", []sourceEdit{
-		{"state/cmd_node_up.go", "if slices.Contains(old.Condemned, cmd.Boot) {", "if false {"},
+		{"state/cmd_node_up.go", "if slices.Contains(old.MarkedBoots, cmd.Boot) {", "if false {"},
 		{"core/lifecycle.go", "if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {", "if false {"}}, caughtByAnyWorld},
 	{"a start does not require a lease", []sourceEdit{
 		{"lease/owner.go", "return o.granted.k != 0 && o.granted.at >= since && applied >= o.grantIndex && now < o.granted.at+o.cfg.Lease-o.cfg.Budget", "return true"}}, caughtByAnyWorld},

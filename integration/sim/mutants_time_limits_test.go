@@ -11,7 +11,7 @@ var timeWindowMutants = []mutant{
 		{"plan/expiry.go", "if f.pendingExpiryAge(e.Entry) < e.For {", "if f.pendingExpiryAge(e.Entry) < e.For || e.Group != \"\" {"}}, caughtByAnyWorld},
 	{"a site-wide power failure counts toward the quarantine of each node", []sourceEdit{
 		{"state/crash.go", "		alone = false\n", ""},
-		{"state/crash.go", "		o.Falls[last].Alone = false\n", ""}}, caughtByAnyWorld},
+		{"state/crash.go", "		o.Crashes[last].CountsForQuarantine = false\n", ""}}, caughtByAnyWorld},
 	{"a quarantined node is not used as the last resort", []sourceEdit{
 		{"plan/choice.go", "verdict.Reason.Code == reason.NodeQuarantined", "false"}}, caughtByAnyWorld},
 	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{

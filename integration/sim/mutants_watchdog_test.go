@@ -14,7 +14,7 @@ var watchdogMutants = []mutant{
 	{"the watchdog bound ignores a drill that used a different timeout", []sourceEdit{
 		{"lease/reset_delay.go", "\tif measured == 0 {\n", "\tif measured == 0 || timeout != d.Timeout {\n"}}, caughtByAnyWorld},
 	{"the watchdog bound has no allowance for a fast clock", []sourceEdit{
-		{"lease/deadline.go", "return x + (x+Rho-1)/Rho", "return x"}}, caughtByAnyWorld},
+		{"lease/deadline.go", "+ drain\n\treturn x + (x+Rho-1)/Rho", "+ drain\n\treturn x"}}, caughtByAnyWorld},
 	{"the watchdog bound is measured only on the clock that may be slewed", []sourceEdit{
 		{"lease/stamps.go", "min(now.Boot-m.adjusted, now.Raw-m.raw)", "now.Boot-m.adjusted"}}, caughtByAnyWorld},
 	{"the watchdog bound uses the cluster's timeout instead of the fenced node's", []sourceEdit{
@@ -22,7 +22,7 @@ var watchdogMutants = []mutant{
 	{"a leader that has no timestamp for an intent assumes that the bound has elapsed", []sourceEdit{
 		{"lease/stamps.go", "\t\ts.storeWaitStart(index, newStamp(now))\n\t}\n\treturn", "\t\ts.storeWaitStart(index, newStamp(ClockReading{now.Boot - time.Hour, now.Raw - time.Hour}))\n\t}\n\treturn"}}, caughtByLease},
 	{"the watchdog bound is measured from the wrong log entry", []sourceEdit{
-		{"lease/stamps.go", "if m[i].inc.Boot == b && m[i].index == index {", "if m[i].inc.Boot == b && m[i].index != index {"}}, caughtByAnyWorld},
+		{"lease/stamps.go", "\tif s.entries[index] == nil {\n\t\ts.storeWaitStart(index, newStamp(now))", "\tfor other := range s.entries {\n\t\tindex = min(index, other)\n\t}\n\tif s.entries[index] == nil {\n\t\ts.storeWaitStart(index, newStamp(now))"}}, caughtByLease},
 	{"a lease is granted without a quorum round", []sourceEdit{
 		{"core/leader_leases.go", "\td.emit(Verify{Nonce: n})",
 			"\td.finishLeaseRound(Verified{Nonce: n, OK: true, Commit: d.st.Index})"}}, caughtByCore},

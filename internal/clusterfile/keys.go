@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/internal/display"
-	"github.com/picket-ha/picket/internal/lazyregexp"
 	"github.com/picket-ha/picket/internal/schema"
 )
 
@@ -175,15 +174,9 @@ func (specs Specs) Schema() *schema.Schema {
 		} else if s.Default != "" && s.Schema.Default == nil {
 			description += " Default: " + s.Default + "."
 		}
-		m.Properties[s.Name] = s.Schema.Described(withoutMarkup(description))
+		m.Properties[s.Name] = s.Schema.Described(description)
 	}
 	return m
-}
-
-var linkPattern = lazyregexp.New(`\[([^][]*)\]\([^)]*\)`)
-
-func withoutMarkup(markdown string) string {
-	return strings.NewReplacer("`", "'", "**", "").Replace(linkPattern.ReplaceAllString(markdown, "$1"))
 }
 
 // Table returns the table of the reference, in Markdown.

@@ -23,7 +23,7 @@ const (
 	confinedEnv = "PICKET_CONFINED"
 	// launcherVerb is the first argument of a launcher process. The second is its socket path or launcherCheck.
 	launcherVerb = "launcher"
-	// launcherCheck is the argument that tests whether a binary can act as a launcher.
+	// launcherCheck is the argument with which the previous release tests, before a reload, that this binary can act as a launcher.
 	launcherCheck = "--check"
 	// launcherSocket is the socket on which picket-launcher.service listens.
 	launcherSocket = "/run/picket-launcher/socket"

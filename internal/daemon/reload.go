@@ -14,7 +14,6 @@ import (
 	"github.com/picket-ha/picket/internal/bounded"
 	"github.com/picket-ha/picket/internal/config"
 	"github.com/picket-ha/picket/internal/daemon/node"
-	"github.com/picket-ha/picket/internal/launcher"
 )
 
 // installedBinary returns the path of the program that a reload executes. It is the path by which this process
@@ -52,9 +51,6 @@ func newBinaryCheckFunc(binary string, p config.Paths) node.ReloadTrial {
 			return "", fmt.Errorf("%s", strings.TrimPrefix(strings.TrimSpace(stderr.String()), "picket: "))
 		case err != nil:
 			return "", fmt.Errorf("%s daemon --check: %w", binary, err)
-		}
-		if launcher.InUse() && exec.CommandContext(ctx, binary, launcherVerb, launcherCheck).Run() != nil {
-			return "", node.ErrNoLauncher
 		}
 		version, _, _ := strings.Cut(strings.TrimSpace(stdout.String()), "\n")
 		return version, nil

@@ -43,6 +43,13 @@ func TestCheck(t *testing.T) {
 		!strings.Contains(err.Error(), "older than the one that runs") {
 		t.Errorf("unsupported log entries: %v", err)
 	}
+	if _, err := CheckCanStart(paths, state.RequiredLogKinds(state.OldestWorkingFormat)); err != nil {
+		t.Errorf("a reload from the previous release: %v", err)
+	}
+	if _, err := CheckCanStart(paths, state.RequiredLogKinds(state.OldestWorkingFormat-1)); err == nil ||
+		!strings.Contains(err.Error(), "stop picket on all nodes") {
+		t.Errorf("a reload that skips a release: %v", err)
+	}
 	for _, f := range []string{"pki/node.key", "pki/ca.pem", "pki/heartbeat.key", members.TimingFile, members.PeersFile, "seen.json"} {
 		p := filepath.Join(paths.StateDir, f)
 		was, _ := os.ReadFile(p)

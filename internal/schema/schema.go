@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/internal/lazyregexp"
 )
 
 // Schema holds the keywords that picket uses. ErrorMessage and PatternErrorMessage are extensions of
@@ -16,7 +18,7 @@ import (
 type Schema struct {
 	Schema               string     `json:"$schema,omitempty"`
 	Ref                  string     `json:"$ref,omitempty"`
-	Description          string     `json:"description,omitempty"`
+	Description          Markdown   `json:"description,omitempty"`
 	Type                 Types      `json:"type,omitempty"`
 	Enum                 []any      `json:"enum,omitempty"`
 	Default              any        `json:"default,omitempty"`
@@ -44,6 +46,16 @@ type Schema struct {
 
 	// Target is the schema that Ref refers to.
 	Target *Schema `json:"-"`
+}
+
+// Markdown is a text from the reference. It is encoded without its markup, which not every editor renders.
+type Markdown string
+
+var linkPattern = lazyregexp.New(`\[([^][]*)\]\([^)]*\)`)
+
+// MarshalText implements encoding.TextMarshaler.
+func (m Markdown) MarshalText() ([]byte, error) {
+	return []byte(strings.NewReplacer("`", "'", "**", "").Replace(linkPattern.ReplaceAllString(string(m), "$1"))), nil
 }
 
 // Properties holds schemas by key.
@@ -97,7 +109,7 @@ func (s *Schema) Named(name string) *Schema { return &Schema{Ref: definitionPref
 
 // Described sets the text that editors show.
 func (s Schema) Described(description string) *Schema {
-	s.Description = description
+	s.Description = Markdown(description)
 	return &s
 }
 

@@ -36,10 +36,6 @@ type ReloadTrial func(ctx context.Context, logKinds int) (version string, err er
 // cluster's Raft log. Other versions match this text, so it must not change.
 const LogTooNewMessage = "is older than the one that runs"
 
-// ErrNoLauncher is returned by a ReloadTrial if this process is sandboxed and the new binary would fork
-// services directly.
-var ErrNoLauncher = errors.New("it would run services inside this daemon's sandbox")
-
 // ReloadOptions gives a Reloader access to the node that is to be replaced.
 type ReloadOptions struct {
 	cluster.Cluster
@@ -117,13 +113,6 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 			"",
 			"cannot reload into the installed picket binary: it "+LogTooNewMessage+" and cannot read this cluster's Raft log, so a downgrade to it is not possible",
 			"install picket "+s.OldestCompatibleVersion()+" or later; the current daemon keeps running",
-		)
-	}
-	if errors.Is(err, ErrNoLauncher) {
-		return control.Answer{}, control.Refused(
-			"",
-			"cannot reload into the installed picket binary in place: "+err.Error(),
-			"install that version's picket.service (its package and make install do so), then restart the daemon, which moves this node's groups: systemctl daemon-reload && systemctl restart picket",
 		)
 	}
 	if err != nil {

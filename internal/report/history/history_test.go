@@ -39,9 +39,8 @@ func groupRunsEvent(at time.Time, group, node string) control.Event {
 }
 
 func replay(past []control.Event) *History {
-	log := events.NewEventLog(1000)
-	log.MergeIntoHistory(past...)
-	return Replay(log.All(), &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Timeout: 5 * time.Second, Fall: 3},
+	byTime := slices.SortedStableFunc(slices.Values(past), func(a, b control.Event) int { return a.Time.Compare(b.Time) })
+	return Replay(byTime, &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Timeout: 5 * time.Second, Fall: 3},
 		Resources: []state.ResourceConfig{{ID: "script:app", Monitor: 10 * time.Second}}}}})
 }
 

@@ -132,5 +132,5 @@ func suggestAgentEntry(words []string, node ids.Node) string {
 			params = append(params, k+": "+v)
 		}
 	}
-	return "write {agent: " + name + ", params: {" + display.Printable(strings.Join(params, ", ")) + "}}"
+	return "write {agent: " + name + ", params: {" + display.Inline(strings.Join(params, ", ")) + "}}"
 }

@@ -62,7 +62,7 @@ func readOptions(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*sta
 	}
 	p, err := Parse(s)
 	if err != nil {
-		e.Fail(f.Val, "", "fence device of %s: %s", node, display.Printable(err.Error()))
+		e.Fail(f.Val, "", "fence device of %s: %s", node, display.Inline(err.Error()))
 		return nil, device.InlineSecret{}
 	}
 	for _, w := range p.Warnings {

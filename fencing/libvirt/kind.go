@@ -159,7 +159,7 @@ func readURI(e *clusterfile.Entry, f clusterfile.Field) string {
 		inputErr = &inputError{"the URI is too long", "write " + uriExample}
 	}
 	if inputErr != nil {
-		e.Fail(f.Val, display.Printable(inputErr.fix), "%s: libvirt: %s", e.What, display.Printable(inputErr.text))
+		e.Fail(f.Val, display.Inline(inputErr.fix), "%s: libvirt: %s", e.What, display.Inline(inputErr.text))
 		return ""
 	}
 	for _, w := range warnings {

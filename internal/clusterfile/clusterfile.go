@@ -117,5 +117,5 @@ func (e *ValueError) Error() string { return e.Problem + ": " + e.Fix }
 
 // Clip prepares text from the file for use in a message.
 func Clip(s string) string {
-	return display.Printable(display.Truncate(strings.NewReplacer("\t", " ", "\n", "?").Replace(s), 60))
+	return display.Inline(display.Truncate(strings.ReplaceAll(s, "\t", " "), 60))
 }

@@ -281,7 +281,7 @@ func TestJSONSchemaAcceptsFiles(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if strings.Contains(file, "convert") && parseClusterText(string(data)) != nil {
+			if strings.Contains(file, "importer") && parseClusterText(string(data)) != nil {
 				continue // The importer reported that this file is incomplete.
 			}
 			check(file, string(data))

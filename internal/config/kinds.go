@@ -16,7 +16,7 @@ import (
 )
 
 // clip and printable make untrusted text safe to include in a message.
-var clip, printable = clusterfile.Clip, display.Printable
+var clip, printable = clusterfile.Clip, display.Inline
 
 // fileAdapter implements clusterfile.File on a document, so that the packages of resource and fence device
 // kinds can read their own keys.

@@ -40,6 +40,9 @@ func Printable(s string) string {
 	}, s)
 }
 
+// Inline is like [Printable], but also replaces newlines.
+func Inline(s string) string { return strings.ReplaceAll(Printable(s), "\n", "?") }
+
 // Line is like [Printable], but also replaces each run of white space with one space, and trims the result.
 func Line(s string) string { return Printable(strings.Join(strings.Fields(s), " ")) }
 

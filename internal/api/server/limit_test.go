@@ -151,7 +151,7 @@ func TestLimit(t *testing.T) {
 
 // TestREADMELimits checks that README.md states the limits that the code enforces.
 func TestREADMELimits(t *testing.T) {
-	b, err := os.ReadFile("README.md")
+	b, err := os.ReadFile("../../../cmd/picket/control/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

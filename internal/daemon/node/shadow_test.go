@@ -20,8 +20,8 @@ func TestShadowQueryRequiresShadowCluster(t *testing.T) {
 // TestMachineAccessIsCentralized checks in the source that each component that can modify the machine is
 // created or called in only one function, so that shadow mode has to be handled only there.
 func TestMachineAccessIsCentralized(t *testing.T) {
-	allowedIn := map[string]string{"machine.NewResources": "machine.go createMachineComponents", "machine.NewFenceDevices": "machine.go createMachineComponents",
-		"machine.NewWatchdogGuard": "open.go openCore", "n.opt.Reset": "machine.go Reset"}
+	allowedIn := map[string]string{"machine.NewResources": "machine.go createMachineComponents", "fencers.NewFenceDevices": "machine.go createMachineComponents",
+		"watchdogs.NewWatchdogGuard": "open.go openCore", "n.opt.Reset": "machine.go Reset"}
 	found := map[string]int{}
 	files, err := filepath.Glob("*.go")
 	if err != nil {

@@ -80,7 +80,10 @@ func checkPages(t *testing.T, repo fs.FS) (problems []string) {
 			}
 			if inManual(name) {
 				for _, line := range page.code {
-					report(commands.check(line))
+					// The tests of package cli check the first column of the table of removed spellings.
+					if name != "CHANGELOG.md" || !strings.Contains(string(content), "\n| `"+line+"` | `picket ") {
+						report(commands.check(line))
+					}
 				}
 			}
 		}

@@ -206,7 +206,7 @@ func readHeaderValue(e *clusterfile.Entry, f clusterfile.Field, name string) str
 }
 
 func isHeaderValue(s string) bool {
-	return len(s) <= maxTextBytes && display.Printable(s) == s
+	return len(s) <= maxTextBytes && display.Inline(s) == s
 }
 
 // hostOf returns the host in HOST or HOST:PORT.

@@ -48,7 +48,7 @@ var hostNamePattern = lazyregexp.New(`^[\w.-]{1,253}$`)
 // isHost reports whether s is an IP address or a host name. A mistyped IPv4 address is neither.
 func isHost(s string) bool {
 	_, err := netip.ParseAddr(s)
-	return err == nil && display.Printable(s) == s || hostNamePattern.MatchString(s) && strings.Trim(s, "0123456789.") != ""
+	return err == nil && display.Inline(s) == s || hostNamePattern.MatchString(s) && strings.Trim(s, "0123456789.") != ""
 }
 
 func isPort(s string) bool {

@@ -239,7 +239,7 @@ func TestJSONSchemaValues(t *testing.T) {
 					}
 				}
 				if _, err := parseWith("1000h"); err != nil && property.Properties == nil {
-					if m := rangeInError.FindStringSubmatch(firstErrorText(err)); m != nil && !isTiming(key) && !strings.Contains(property.Description, "from "+m[1]+" to "+m[2]) {
+					if m := rangeInError.FindStringSubmatch(firstErrorText(err)); m != nil && !isTiming(key) && !strings.Contains(string(property.Description), "from "+m[1]+" to "+m[2]) {
 						t.Errorf("%s can be from %s to %s, but its description is: %s", key, m[1], m[2], property.Description)
 					}
 				}

@@ -39,7 +39,11 @@ func groupRunsEvent(at time.Time, group, node string) control.Event {
 }
 
 func replay(past []control.Event) *History {
-	byTime := slices.SortedStableFunc(slices.Values(past), func(a, b control.Event) int { return a.Time.Compare(b.Time) })
+	var byTime []*control.Event
+	for i := range past {
+		byTime = append(byTime, &past[i])
+	}
+	slices.SortStableFunc(byTime, func(a, b *control.Event) int { return a.Time.Compare(b.Time) })
 	return Replay(byTime, &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Timeout: 5 * time.Second, Fall: 3},
 		Resources: []state.ResourceConfig{{ID: "script:app", Monitor: 10 * time.Second}}}}})
 }

@@ -260,7 +260,7 @@ type branchFinder struct {
 }
 
 var (
-	ruleName     = regexp.MustCompile(`^Rule[A-Z]`)
+	ruleName     = regexp.MustCompile(`^[Rr]ule[A-Z]`)
 	formatTest   = regexp.MustCompile(`\b(FormatEnabled|SupportsFormat|Has|Supports)$`)
 	formatNumber = regexp.MustCompile(`[fF]ormat`)
 	comparisons  = []token.Token{token.EQL, token.NEQ, token.LSS, token.LEQ, token.GTR, token.GEQ}

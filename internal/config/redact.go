@@ -41,11 +41,17 @@ func redactLine(line, prev string) string {
 	line = urlPasswordPattern.ReplaceAllString(mistypedPasswordPattern.ReplaceAllString(line, "${1}P ***"), "${1}***@")
 	line = witnessServerPattern.ReplaceAllString(vrrpPasswordPattern.ReplaceAllString(line, "${1}***"), "${1}***")
 	line = redactSecretURLs(alertSecretPattern.ReplaceAllString(line, "${1}${2}***"))
-	if danglingPasswordOptionPattern.MatchString(prev) {
+	isValueOfSecret := secretParamPattern.MatchString(prev+" x") && !secretParamPattern.MatchString(prev) && !strings.Contains(line, ":") &&
+		strings.HasSuffix(strings.TrimSpace(prev), ":")
+	// The patterns cannot recognize a secret in UTF-16, which has a NUL byte after each letter.
+	if danglingPasswordOptionPattern.MatchString(prev) || isValueOfSecret || strings.Contains(line, "\x00") {
 		return "***"
 	}
 	return printable(secretParamPattern.ReplaceAllString(passwordOptionPattern.ReplaceAllString(line, "${1}-P ***"), "${1}***"))
 }
+
+// bareKeyPattern matches a word that follows a brace or a comma.
+var bareKeyPattern = lazyregexp.New(`[{,] *([^\s{},:]+)`)
 
 // entryLines is how far from its position a message may have found a value that it quotes.
 const entryLines = 8
@@ -55,6 +61,14 @@ const entryLines = 8
 func (d *document) maskQuotedSecrets(list []Diag) {
 	for i := range list {
 		g := &list[i]
+		// YAML reads a password that contains a brace or a comma as keys without values.
+		if own := d.line(g.Line); len(own) <= maxLineLength {
+			for _, m := range bareKeyPattern.FindAllStringSubmatch(secretParamPattern.FindString(own), -1) {
+				if !strings.Contains(own, m[1]+":") {
+					g.Text = strings.ReplaceAll(g.Text, "'"+m[1]+"'", "'***'")
+				}
+			}
+		}
 		for n := g.Line - entryLines; n <= g.Line+entryLines; n++ {
 			line := d.line(n)
 			if len(line) > maxLineLength {
@@ -81,5 +95,5 @@ func redactAndClip(s string) string {
 }
 
 // secretParamPattern matches a parameter whose name suggests a secret, together with its value and the rest of
-// the line. It does not match a value in braces, so the path in {file: ...} remains visible.
-var secretParamPattern = lazyregexp.New(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|(?:api|auth|access)[_-]?key|cookie|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)
+// the line. It does not match a mapping, so the path in {file: ...} remains visible.
+var secretParamPattern = lazyregexp.New(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|(?:api|auth|access)[_-]?key|cookie|authorization|headers?\b)[A-Za-z0-9_-]*["']?[\s\p{Zs}\p{Cf}]*[:=\x{ff1a}]\s*)(?:[^\s{]|\{[^:}]+\}).*`)

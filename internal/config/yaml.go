@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -79,7 +80,8 @@ func (d *document) parse(data []byte, limit int) (text string, root *yaml.Node) 
 		return text, d.loadLeniently(text)
 	}
 	root = d.loadTree(text)
-	if d.rejectUnusedFeatures(root); len(d.errs) > 0 {
+	d.rejectUnusedFeatures(root, false)
+	if len(d.errs) > 0 {
 		return "", nil
 	}
 	return text, root
@@ -134,6 +136,19 @@ func (d *document) loadTree(text string) (root *yaml.Node) {
 // bracketedAddressPattern matches an IPv6 address in brackets with its port or prefix length, and without quotes.
 var bracketedAddressPattern = lazyregexp.New(`: +(\[[0-9A-Fa-f.]*:[0-9A-Fa-f:.]*\][:/][0-9]+)`)
 
+var (
+	// openAddressPattern matches an IPv6 address without quotes that ends in "::".
+	openAddressPattern = lazyregexp.New(`[\s[,]([0-9A-Fa-f:]*::)(?:[\s,\]}]|$)`)
+	// reservedStartPattern matches a value that starts with a character to which YAML gives a meaning.
+	reservedStartPattern = lazyregexp.New("(?::|-) +([@`%]|[|>!]\\S*[A-Za-z])|[[,] *(-) *[],]")
+	// openQuotePattern matches a value whose quotation mark is not closed on its line.
+	openQuotePattern = lazyregexp.New(`(?::|-) +("[^"]*|'[^']*)$`)
+	// entryStartPattern matches a line that looks like a list entry or a key.
+	entryStartPattern = lazyregexp.New(`^\s*(- |\w+:[^/])`)
+)
+
+const aliasProblem, aliasFix = "anchors, aliases and merge keys (& * <<) are not supported", "repeat the value in full, or quote it if it is meant as text"
+
 // failSyntax records an error of the YAML parser.
 func (d *document) failSyntax(err error) {
 	e, ok := errors.AsType[*yaml.LoadError](err)
@@ -144,10 +159,23 @@ func (d *document) failSyntax(err error) {
 	at, problem := e.Mark, clip(redactLine(e.Message, ""))
 	fix := "check the indentation and the colons here and on the line above, and put quotes around a value that contains ': '"
 	bracketed := bracketedAddressPattern.FindStringSubmatch(d.line(at.Line))
-	switch indent := strings.TrimLeft(d.line(at.Line), " -"); {
+	code := stripUnquotedComment(d.line(at.Line))
+	openQuote := slices.IndexFunc(d.lines[:min(at.Line, len(d.lines))], hasOpenQuote)
+	switch indent := strings.TrimLeft(code, " -"); {
 	case strings.Contains(e.Message, "max depth"):
 		d.failOversized(at.Line, at.Column, "remove the extra levels", "the values are nested more than %d levels deep", maxDepth)
 		return
+	case strings.Contains(e.Message, "anchor"): // The message would quote the name, which may be a password.
+		problem, fix = aliasProblem, aliasFix
+	case strings.HasPrefix(code, "%"), strings.HasPrefix(code, "```"):
+		problem, fix = "the line is a directive or a code fence", "remove it"
+	case openQuote >= 0 && openQuote+1 < at.Line && strings.ContainsAny(code, `"'`): // A later quotation mark has closed it.
+		at.Line, at.Column = openQuote+1, 1
+		problem, fix = "a quotation mark is not closed on its line", "add the closing mark"
+	case openAddressPattern.MatchString(code):
+		problem, fix = "the last colon of an IPv6 address ends a key", `write "`+openAddressPattern.FindStringSubmatch(code)[1]+`"`
+	case reservedStartPattern.MatchString(code):
+		problem, fix = "a value starts with one of the characters @ ` % | > ! -", "enclose the value in single quotes"
 	case bracketed != nil:
 		problem, fix = "the brackets of an IPv6 address start a list", `write "`+bracketed[1]+`"`
 	case strings.HasPrefix(indent, "\t"):
@@ -161,21 +189,39 @@ func (d *document) failSyntax(err error) {
 	d.failAt(at.Line, at.Column, fix, "not valid YAML: %s", problem)
 }
 
+func hasOpenQuote(line string) bool {
+	m := openQuotePattern.FindStringSubmatch(stripUnquotedComment(line))
+	return m != nil && strings.Count(line, m[1][:1]) == 1
+}
+
+// swallowsNextLine reports whether the value n has no quotes and continues on a line that was probably meant as an entry of its own.
+func (d *document) swallowsNextLine(n *yaml.Node, isListEntry bool) bool {
+	if !isScalar(n) || n.Style != 0 || !strings.Contains(n.Value, " ") || strings.Contains(d.line(n.Line), n.Value) {
+		return false
+	}
+	return isListEntry || entryStartPattern.MatchString(d.line(n.Line+1))
+}
+
 // rejectUnusedFeatures records an error for each use of the YAML features that picket's files never need. A value that
 // starts with one of their indicators, such as a password, would otherwise lose its first word.
-func (d *document) rejectUnusedFeatures(n *yaml.Node) {
+func (d *document) rejectUnusedFeatures(n *yaml.Node, isListEntry bool) {
 	switch {
 	case n == nil:
 	case n.Anchor != "", n.Kind == yaml.AliasNode, n.Tag == "!!merge":
-		d.fail(n, "repeat the value in full, or quote it if it is meant as text", "anchors, aliases and merge keys (& * <<) are not supported")
+		d.fail(n, aliasFix, aliasProblem)
 	case n.Style&yaml.TaggedStyle != 0, n.Tag == "!":
-		d.fail(n, "remove it; quote the value if it is meant as text", "YAML tags (!) are not supported")
+		d.fail(n, "quote the value if it is meant as text, and otherwise remove the tag", "YAML tags (!) are not supported")
 	case isScalar(n) && n.Style == 0 && strings.Contains(n.Value, "\t"):
 		// A stored revision means such a value without its tabs, and the same text must not have two meanings.
 		d.fail(n, "replace the tab with a space, or enclose the value in quotes", "a tab is part of a key or value that has no quotes")
+	case d.swallowsNextLine(n, isListEntry) && !d.isStored():
+		d.failAt(n.Line+1, 1, "indent it like the other entries or add the missing comma; if it belongs to that value, enclose the value in quotes",
+			"this line continues the value on the line above")
+	case isScalar(n) && n.Style == 0 && strings.HasSuffix(n.Value, ":") && strings.Contains(d.line(n.Line), n.Value+":"):
+		d.fail(n, `write "`+redactAndClip(n.Value)+`:"`, "the last colon of an IPv6 address ends a key")
 	default:
 		for _, child := range n.Content {
-			d.rejectUnusedFeatures(child)
+			d.rejectUnusedFeatures(child, isList(n))
 		}
 	}
 }
@@ -216,6 +262,10 @@ func (d *document) checkTypography() {
 		// In a key or in the indentation, the character would change the structure even of such a value.
 		if isInValue := strings.Contains(code[:at], ": ") || strings.Contains(code[:at], "- "); !passthrough[i] || !isInValue {
 			d.failText(plaintext.RefuseTypographic(d.lines, i, at))
+			return
+		}
+		if hash := strings.IndexByte(code, '#'); hash > 0 && strings.TrimRightFunc(code[:hash], plaintext.IsInvisible) != code[:hash] {
+			d.failText(plaintext.RefuseTypographic(d.lines, i, strings.LastIndexFunc(code[:hash], plaintext.IsInvisible))) // It hides a comment.
 			return
 		}
 		if m := leadingQuotePattern.FindStringSubmatchIndex(code); m != nil {

@@ -51,8 +51,11 @@ func IsInvisible(r rune) bool { return r > unicode.MaxASCII && unicode.In(r, uni
 func RefuseTypographic(lines []string, i, at int) *Error {
 	r, _ := utf8.DecodeRuneInString(lines[i][at:])
 	if IsInvisible(r) {
-		return errorAt(i, lines[i], at, "the line contains the invisible character "+describeRune(lines[i][at:]),
-			"delete it or replace it with an ordinary space, here and on the other lines")
+		fix := "delete it"
+		if unicode.IsSpace(r) {
+			fix = "replace it with an ordinary space"
+		}
+		return errorAt(i, lines[i], at, "the line contains the invisible character "+describeRune(lines[i][at:]), fix+", here and on the other lines")
 	}
 	return errorAt(i, lines[i], at, "the line contains the typographic character "+describeRune(lines[i][at:]),
 		"retype it in ASCII, here and on the other lines; if it is meant, end the line with '"+LiteralComment+"'")

@@ -44,7 +44,7 @@ func YAMLScalar(s string) string {
 	plain := s != "" && strings.IndexFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-=+", r))
 	}) < 0 && !strings.ContainsRune("-=+.", rune(s[0]))
-	if plain {
+	if plain && !strings.EqualFold(s, "null") {
 		return s
 	}
 	var b strings.Builder

@@ -12,7 +12,6 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/internal/report/events"
 )
 
 // raftLogEvent returns an event that comes from the Raft log. args are pairs of keys and values.
@@ -38,13 +37,16 @@ func groupRunsEvent(at time.Time, group, node string) control.Event {
 	return groupEvent(at, group, reason.GroupRuns, "node", node)
 }
 
-func replay(past []control.Event) *History {
-	var byTime []*control.Event
+func byTime(past ...control.Event) (sorted []*control.Event) {
 	for i := range past {
-		byTime = append(byTime, &past[i])
+		sorted = append(sorted, &past[i])
 	}
-	slices.SortStableFunc(byTime, func(a, b *control.Event) int { return a.Time.Compare(b.Time) })
-	return Replay(byTime, &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Timeout: 5 * time.Second, Fall: 3},
+	slices.SortStableFunc(sorted, func(a, b *control.Event) int { return a.Time.Compare(b.Time) })
+	return sorted
+}
+
+func replay(past []control.Event) *History {
+	return Replay(byTime(past...), &state.Config{Groups: []state.GroupConfig{{Name: "web", ClientCheck: &state.ClientCheck{Interval: 2 * time.Second, Timeout: 5 * time.Second, Fall: 3},
 		Resources: []state.ResourceConfig{{ID: "script:app", Monitor: 10 * time.Second}}}}})
 }
 
@@ -418,10 +420,10 @@ func TestSlowFencingBoundsDowntime(t *testing.T) {
 		"failed client check": {&state.ClientCheck{}, reason.ProvenOff, time.Minute, 61 * time.Second},
 		"operator's word":     {nil, reason.ProvenHuman, time.Minute, 61 * time.Second},
 	} {
-		lost, log := at.Add(time.Hour), events.NewEventLog(10)
-		log.MergeIntoHistory(groupRunsEvent(at, "db", "node1"), nodeEvent(lost, "fence", "node1", reason.LostSilent),
+		lost := at.Add(time.Hour)
+		past := byTime(groupRunsEvent(at, "db", "node1"), nodeEvent(lost, "fence", "node1", reason.LostSilent),
 			nodeEvent(lost.Add(tt.took), "fence", "node1", tt.proof), groupRunsEvent(lost.Add(tt.took+time.Second), "db", "node2"))
-		got := Replay(log.All(), &state.Config{Groups: []state.GroupConfig{{Name: "db", ClientCheck: tt.check}}}).Incidents
+		got := Replay(past, &state.Config{Groups: []state.GroupConfig{{Name: "db", ClientCheck: tt.check}}}).Incidents
 		if most := tt.took + time.Second; len(got) != 1 || got[0].DownMS != tt.wantLeast.Milliseconds() || got[0].MostMS != most.Milliseconds() {
 			t.Errorf("%s: got %+v, want an outage of %v to %v", name, got, tt.wantLeast, most)
 		}

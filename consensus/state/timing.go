@@ -90,26 +90,9 @@ func Profile(name string) (Timing, error) {
 	const ms = time.Millisecond
 	switch name {
 	case "fastest":
-		return Timing{
-			Profile:        name,
-			Interval:       50 * ms,
-			Warn:           125 * ms,
-			Dead:           250 * ms,
-			InitialDead:    10_000 * ms,
-			RestartGrace:   1500 * ms,
-			RaftHeartbeat:  300 * ms,
-			RaftElection:   300 * ms,
-			RaftLease:      150 * ms,
-			Renew:          400 * ms,
-			Lease:          3000 * ms,
-			StopBudget:     500 * ms,
-			DiskStall:      300 * ms,
-			GrantLatency:   100 * ms,
-			Retry:          200 * ms,
-			Drain:          1000 * ms,
-			Watchdog:       3000 * ms,
-			WatchdogMargin: 1000 * ms,
-		}, nil
+		t, err := Profile("fast")
+		t.Profile, t.Interval, t.Warn, t.Dead = name, 50*ms, 125*ms, 250*ms
+		return t, err
 	case "fast":
 		return Timing{
 			Profile:        name,

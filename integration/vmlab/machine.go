@@ -8,9 +8,11 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -397,4 +399,48 @@ func (m *Machine) ConsoleOutput() string {
 		return err.Error()
 	}
 	return string(b)
+}
+
+// hardwareVirtualization matches the processor flags of Intel VT-x and AMD-V in /proc/cpuinfo.
+var hardwareVirtualization = regexp.MustCompile(`(?m)^flags\s*:.* (vmx|svm)\b`)
+
+// acceleratorArgs returns the options that make QEMU use KVM if it can, and TCG otherwise. Some hosts have a /dev/kvm without
+// hardware support, which boots only special kernels.
+var acceleratorArgs = sync.OnceValue(func() []string {
+	tcg := []string{"-accel", "tcg,thread=multi"}
+	if cpuinfo, _ := os.ReadFile("/proc/cpuinfo"); !hardwareVirtualization.Match(cpuinfo) || os.Getenv("PICKET_VM_TCG") != "" {
+		return tcg
+	}
+	return append([]string{"-accel", "kvm"}, tcg...) // QEMU uses the first one that works.
+})
+
+// portProber probes one machine through its port on the public network, regardless of cuts.
+type portProber struct {
+	mu sync.Mutex
+	check.DirectProber
+}
+
+func (m *Machine) openPortProber() error {
+	socket, from, err := check.OpenProbeSocket(tapName(m.Name, Public))
+	if err != nil {
+		return err
+	}
+	to, err := net.ParseMAC(MAC(m.Index, Public))
+	m.prober = &portProber{DirectProber: check.DirectProber{
+		Socket:  socket,
+		From:    check.Host{MAC: from, IPv4: netip.MustParseAddr("192.168.60.252")},
+		To:      check.Host{MAC: to, IPv4: Addr(m.Index, Public)},
+		Timeout: 5 * time.Second,
+	}}
+	return err
+}
+
+// Answers reports whether the machine answers ARP or ping for an IPv4 address. It requires Options.ProbePorts, and fails
+// if the machine does not even answer for its permanent address.
+func (m *Machine) Answers(vip string) (bool, error) {
+	m.prober.mu.Lock()
+	defer m.prober.mu.Unlock()
+	addr := netip.MustParseAddr(vip)
+	answers, err := m.prober.Probe(addr)
+	return answers[addr].Any(), err
 }

@@ -220,8 +220,8 @@ type Cluster interface {
 	Exclude(ctx context.Context, n ids.Node, why string, lacks int64) error
 	// Include adds node n to the in-sync set. The caller must have established two conditions: no write can be
 	// acknowledged without n any more, and n has all earlier writes. seen must be a view that was taken before
-	// both were established. The request is refused if the set has changed since that view. From log format 9
-	// on, a primary that has all data on its own disk again may include itself.
+	// both were established. The request is refused if the set has changed since that view. A primary
+	// that has all data on its own disk again may include itself.
 	Include(ctx context.Context, n ids.Node, seen View) error
 	// SetAttribute sets an attribute of node n, or of the cluster if n is "". The attribute is permanent if
 	// forever is set, and otherwise lasts until that node reboots. A nil value deletes the attribute.

@@ -93,6 +93,8 @@ func TestSkippedReleases(t *testing.T) {
 func (s *scenario) migrateWithoutOwner() {
 	before, others := s.storedHistory(), s.otherMembers()
 	for _, n := range append([]string{s.owner}, others...) {
+		_, err := s.Events(s.ctx) // The first release does not store its events, and the audit needs all of them.
+		s.must(err)
 		s.must(s.Lab.StopDaemon(s.ctx, n))
 	}
 	s.installProgram(suite.binary, "picket")

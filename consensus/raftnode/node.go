@@ -244,3 +244,10 @@ func (n *Node) spawn(f func()) bool {
 	n.wg.Go(f)
 	return true
 }
+
+// Bootstrapped reports whether the store belongs to a cluster, either because it was bootstrapped or because
+// the node has joined one.
+func (n *Node) Bootstrapped() bool {
+	servers, _, err := n.Servers()
+	return err == nil && len(servers) > 0
+}

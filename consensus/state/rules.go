@@ -82,8 +82,6 @@ const (
 	ruleAlertDetails Rule = 8
 	// ruleCommandIDs lets an entry carry the ID of an operator command, which is then applied only once.
 	ruleCommandIDs Rule = 8
-	// ruleTokenRevocation enforces the revocation of a join token in the state machine.
-	ruleTokenRevocation Rule = 8
 	// ruleStoppedByConfig lets the configuration keep a group stopped, and records who has stopped a group.
 	ruleStoppedByConfig Rule = 8
 	// ruleSharedDeviceDirectories no longer reserves device directories.

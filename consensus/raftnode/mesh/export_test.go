@@ -21,12 +21,6 @@ func (m *Mesh) ProbeForRefusal(ctx context.Context, peer ids.Node) (refused bool
 	return refused, err
 }
 
-// Stats returns the counters.
-func (m *Mesh) Stats() Stats {
-	return Stats{Accepted: m.counts.accepted.Load(), Busy: m.counts.evicted.Load(), Failed: m.counts.failed.Load(),
-		Dialled: m.counts.dialled.Load(), Dropped: m.counts.dropped.Load()}
-}
-
 // PeerOf returns the peer and the local link of c. ok is false if c is not a mesh connection.
 func PeerOf(c net.Conn) (peer ids.Node, link string, ok bool) {
 	mc, ok := c.(*Conn)

@@ -377,3 +377,9 @@ func (m *Mesh) ListenErrors() map[string]error {
 	}
 	return out
 }
+
+// Stats returns the counters.
+func (m *Mesh) Stats() Stats {
+	return Stats{Accepted: m.counts.accepted.Load(), Busy: m.counts.evicted.Load(), Failed: m.counts.failed.Load(),
+		Dialled: m.counts.dialled.Load(), Dropped: m.counts.dropped.Load()}
+}

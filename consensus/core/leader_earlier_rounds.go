@@ -35,7 +35,7 @@ type termTime struct {
 func (d *leader) recordConfigurationChange() { d.earlier.configuredAt = d.clock() }
 
 func (d *leader) sendEarlierRounds(e EarlierRounds) {
-	if d.leader != "" {
+	if d.leader != "" && len(d.st.Nodes) > 0 {
 		d.emit(Send{d.leader, Message{EarlierRounds: &e}})
 	}
 }

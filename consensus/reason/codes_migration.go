@@ -13,5 +13,5 @@ var migrationCatalogue = []definition{
 		"this node takes no part in the cluster, because the Raft log has the format of picket {version}, " +
 			"which is migrated only when no node runs an older picket",
 		Remedy{Do("stop picket on all nodes, install this version on all of them, and start them again"),
-			Do("or install picket {previous} on all nodes, and finalize that upgrade first; see docs/how-to/upgrade.md")}},
+			Do("or install version {previous} on all nodes, and finalize that upgrade first; see docs/how-to/upgrade.md")}},
 }

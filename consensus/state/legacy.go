@@ -93,7 +93,7 @@ func withinGapByWallClock(parts []Attempt) (oldest string, ok bool) {
 	return oldest, last-first <= defaultReadingGap.Milliseconds()
 }
 
-// revocationNote returns the text of the note that revokes a token without ruleTokenRevocation.
+// revocationNote returns the text of the note that revokes a token before format 8.
 func revocationNote(hash string) string { return "join token " + TokenID(hash) + " was ended" }
 
 // checkFirstFormat checks that a state in format 1 contains no fields of format 7.

@@ -57,6 +57,14 @@ var unnoticeable = []struct {
 		"RequiredFormat: RuleArgumentFiles #2 = true",
 		"RequiredFormat: RuleUncoveredNeedsFencing = true",
 	}},
+	{"It belongs to the command Migrate, which no release can decode.", []string{
+		"State.NeedsMigration: s.FormatEnabled(OldestWorkingFormat) = true",
+		"State.NeedsMigration: s.FormatEnabled(OldestWorkingFormat) = false",
+		"Migrate.apply: cmd.To < OldestWorkingFormat = true",
+		"Migrate.apply: cmd.To < OldestWorkingFormat = false",
+		"Migrate.apply: cmd.To > Format = true",
+		"Migrate.apply: cmd.To > Format = false",
+	}},
 	{"The forced outcome only removes violations, and a log that can be replayed has none.", []string{
 		"CheckStep: ruleLastResort = true",
 		"checkStepClaims: ruleObjectClaims = false",

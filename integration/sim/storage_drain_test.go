@@ -71,5 +71,5 @@ var storageDrainMutants = []mutant{
 	{"storage drain: a database exempts its whole group", []sourceEdit{
 		{"state/drain.go", "&& r.ToleratesLateWrites()", "&& g.Held[0].ToleratesLateWrites()"}}, caughtByStorageDrain},
 	{"storage drain: the exemption applies in older log formats", []sourceEdit{
-		{"state/drain.go", "c.has(ruleNoDrainForOwnCopy) && ", ""}}, caughtByStorageDrain},
+		{"state/drain.go", "c.has(ruleNoDrainForOwnCopy) && ", ""}}, caughtByState},
 }

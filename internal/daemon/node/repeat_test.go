@@ -125,7 +125,7 @@ func TestRepeatedCommands(t *testing.T) {
 		"node standby node3 --for 1h", "node maintenance node3", "node online node3",
 		"group ban web --node node3", "group unban web --node node3", "group ban web --node node3 --for 1h", "group cleanup web",
 		"group unmanage web", "group manage web",
-		"group move web --to node2", "switchover web --to node1 --for 1h", "group stop web", "group start web",
+		"group move web --to node2", "group move web --to node1 --for 1h", "group stop web", "group start web",
 		"witness use bmc", "witness use none",
 	} {
 		twice("%s", line)

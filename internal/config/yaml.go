@@ -186,7 +186,7 @@ func (d *document) failSyntax(err error) {
 	case strings.Contains(e.ContextMsg, "simple key"):
 		at, fix = e.ContextMark, "put a colon and a space after the key, or '# ' before a comment"
 	}
-	if at.Line == len(d.lines) && at.Line > 1 && d.line(at.Line) == "" { // The file ends too early.
+	if at.Line >= len(d.lines) && at.Line > 1 && d.line(at.Line) == "" { // The file ends too early.
 		at.Line, at.Column = at.Line-1, 1
 	}
 	d.failAt(at.Line, at.Column, fix, "not valid YAML: %s", problem)

@@ -176,6 +176,9 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		m := bootMachine(t, tree, dir, 1)
 		copyProgram(m, old, "/usr/bin/picket")
 		s := startCluster(m, "picket")
+		// The last release may have the same unit, so imitate one whose unit differs.
+		m.mustRun("sh", "-ec", `{ sed 1d "$0"; echo '# older'; } >/tmp/unit
+			sed "1s/[0-9a-f]*\$/$(sha256sum </tmp/unit | cut -c-64)/;q" "$0" | cat - /tmp/unit >/tmp/sealed; cp /tmp/sealed "$0"; systemctl daemon-reload`, copiedUnit)
 		copyProgram(m, next, "/usr/bin/picket")
 		m.awaitOutput("units are from a different version", "picket doctor --json")
 		m.mustRun("picket", "reload")
